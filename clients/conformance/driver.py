@@ -27,7 +27,7 @@ class Driver:
         with open(self._errors, "wb") as errors:
             self._process = await asyncio.create_subprocess_exec(
                 *self._command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=errors,
-                limit=LONGEST_LINE, start_new_session=True, env={**os.environ, "JETWAY_SOCKET": self._socket})
+                limit=LONGEST_LINE, start_new_session=True, env={**os.environ, "JETWAY_SOCKET": f"unix://{self._socket}"})
         self._reading = asyncio.ensure_future(self._read())
 
     def tell(self, order):

@@ -24,6 +24,7 @@ class Connection:
     def __init__(self, writer, address, is_peer):
         self.writer, self.address, self.is_peer = writer, address, is_peer
         self.names = set()     # the services that it has attached
+        self.detached = set()  # it may still answer in their names
         self.pings = []        # the bodies of its PINGs that have no answer
         self.asked = set()     # the bodies of the router's own PINGs that have no answer
         self.heard = 0.0       # when its last frame came
@@ -176,6 +177,7 @@ class Router:
             else:
                 connection.names |= names
         elif got.kind == "DETACH":
+            connection.detached |= connection.names & names_in(got.value)
             connection.names -= names_in(got.value)
         elif got.kind == "GOODBYE":
             connection.leaving = True
@@ -217,7 +219,7 @@ class Router:
         envelope = {"source": sender.address, **got.value}
         if "replyTo" in envelope:
             envelope.setdefault("id", 0)
-        if envelope["source"] not in (sender.address, *(f"{name}@{MACHINE}" for name in sender.names)):
+        if envelope["source"] not in (sender.address, *(f"{name}@{MACHINE}" for name in sender.names | sender.detached)):
             return self._fault(f"sent an envelope from {envelope['source']}, which it has not attached")
         destination = envelope["destination"]
         receiver = self._connection_of(destination)

@@ -219,7 +219,6 @@ export class Protocol {
       this.#ping(); // what the router has sent to these names comes before the PONG
     }
     for (const attachment of attachments) {
-      attachment.live = false;
       if (!attachment.served) {
         this.#inbox.attachments.delete(attachment.service.name);
         attachment.service.failed(ended());
@@ -267,6 +266,9 @@ export class Protocol {
     }
     if (this.#phase === "up" && this.#urgent.length === 0) {
       for (const message of this.#outbox.ready()) {
+        if (message.call !== undefined && this.#outbox.held("*")) {
+          continue; // the router stops, and takes only answers
+        }
         if (!fits(message.size)) {
           break;
         }

@@ -260,7 +260,6 @@ class Core:
                 self._fail(service.call, "closed", "the client was closed")
         if self.address and self._services:
             for service in self._services.values():
-                service.attached = False
                 self._control.append(frame(DETACH, self._pack({"services": [service.name]})))
             self._detached = self._ping()
         self._drain_ends = now + timeout
@@ -452,7 +451,7 @@ class Core:
 
     def _begin(self, call: Call) -> Call:
         if self._may_begin(call):
-            queue = self._held.get(call.destination, self._ready) if self._held else self._ready
+            queue = self._queue_for(call) if self._held else self._ready
             queue[call.number] = call
             call.queue = queue
         return call
@@ -494,8 +493,8 @@ class Core:
         if call.kind is ANSWER:
             self._end(call)
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
-            if "error" not in call.fields:
-                self._queue_answer({**call.fields, "error": {"code": "too-large", "message": message}}, NIL,
+            if "error" not in call.fields:  # not `too-large`: that would say that nothing was done
+                self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
                                    call.waiter, now)
         else:
             self._fail(call, "too-large", message)
@@ -511,6 +510,8 @@ class Core:
                 self._note("warning", "answer", f"an answer to {call.destination} was dropped: it takes nothing")
         elif not self.address and (waiting or call.kind is SERVE):
             self._fail(call, "no-router", self._why)
+        elif waiting and "*" in self._held:
+            self._fail(call, "no-router", "the router stops, and wasn't back in time")
         elif waiting:
             self._fail(call, "overloaded", f"{call.destination} takes nothing at the moment")
         elif call.kind is GATHER:
@@ -596,16 +597,22 @@ class Core:
             self._heard = now  # its frames wait unread
             self._at(now + SIGN_OF_LIFE, self._sign_of_life, connection)
 
+    def _queue_for(self, call: Call) -> OrderedDict[int, Call]:
+        """A router that stops holds `*`. It still takes answers."""
+        usual = self._ready if call.kind is ANSWER else self._held.get("*", self._ready)
+        return self._held.get(call.destination, usual)
+
     def _hold(self, destination: str) -> None:
         held = self._held.setdefault(destination, OrderedDict())
-        for call in [call for call in self._ready.values() if call.destination == destination]:
-            held[call.number] = self._ready.pop(call.number)
-            call.queue = held
+        for queue in (self._ready, self._held.get("*", self._ready)):
+            for call in [call for call in queue.values() if self._queue_for(call) is held]:
+                held[call.number] = queue.pop(call.number)
+                call.queue = held
 
     def _resume(self, destination: str) -> None:
         for number, call in self._held.pop(destination, {}).items():
-            self._ready[number] = call
-            call.queue = self._ready
+            call.queue = self._queue_for(call)
+            call.queue[number] = call
 
     def _ping(self) -> bytes:
         value = self._pack(next(self._numbers))
@@ -649,6 +656,8 @@ class Core:
         if name.startswith("?"):
             return next((service for service in self._services.values()
                          if name[1:] in service.entry.get("capabilities", ())), None)
+        if len(self._services) == 1:  # a rule of the router can send it envelopes for another name
+            return next(iter(self._services.values()))
         return self._services.get(name)
 
     # Envelopes from the router.
@@ -748,7 +757,7 @@ class Core:
 
     def _queue_answer(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], now: float) -> None:
         call = Call(ANSWER, next(self._numbers), fields["destination"], fields, data, now + ANSWER_WAITS, service)
-        queue = self._held.get(call.destination, self._ready) if self._held else self._ready
+        queue = self._queue_for(call) if self._held else self._ready
         if self._answers + len(data) > MOST_ANSWERS and self._answers and (queue is not self._ready or
                                                                            not self.address):
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: "
