@@ -4,14 +4,33 @@ import { lstatSync, readdirSync, type Stats, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 
+const SYSTEM_FOLDER = "/run/jetway";
 const OTHERS_WRITE = 0o022;
 const STICKY = 0o1000;
 
-/** The folder where routers put their sockets. */
-export function routerFolder(): string {
+/** The folder with this user's router, or else with the system's. */
+export function routerFolder(own = ownFolder(), system = SYSTEM_FOLDER): string {
+  return [own, system].find(hasSockets) ?? own;
+}
+
+function ownFolder(): string {
   const user = process.geteuid?.() ?? 0;
   const runtime = process.env.XDG_RUNTIME_DIR;
-  return user === 0 ? "/run/jetway" : runtime ? join(runtime, "jetway") : `/tmp/jetway-${user}`;
+  return user === 0 ? SYSTEM_FOLDER : runtime ? join(runtime, "jetway") : `/tmp/jetway-${user}`;
+}
+
+function socketsIn(folder: string): string[] {
+  checkFolder(folder);
+  return readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isSocket() && entry.name.endsWith(".sock"))
+    .map((entry) => join(folder, entry.name)).sort();
+}
+
+function hasSockets(folder: string): boolean {
+  try {
+    return socketsIn(folder).length > 0;
+  } catch {
+    return false; // it is missing, or not safe
+  }
 }
 
 /** The socket of this machine's router. Throws an Error if there is none, or no clear choice. */
@@ -19,9 +38,7 @@ export function findRouter(folder = routerFolder()): string {
   const ours = join(folder, `${hostname()}.sock`);
   let sockets: string[];
   try {
-    checkFolder(folder);
-    sockets = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isSocket() && entry.name.endsWith(".sock"))
-      .map((entry) => join(folder, entry.name)).sort();
+    sockets = socketsIn(folder);
   } catch (error) {
     throw (error as NodeJS.ErrnoException).code === "ENOENT" ? new Error("it isn't running") : error;
   }

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { findRouter } from "../dist/find_router.js";
+import { findRouter, routerFolder } from "../dist/find_router.js";
 import { Client, JetwayError } from "../dist/index.js";
 import { Program, Router } from "./mesh.js";
 
@@ -149,6 +149,23 @@ test("without an address, the router of this machine is found", async (test) => 
   assert.throws(() => findRouter(folder), /several routers.*b\.sock.*c\.sock/);
   await listen(`${hostname()}.sock`);
   assert.equal(findRouter(folder), join(folder, `${hostname()}.sock`));
+});
+
+test("the system's router is used if the user has none", async (test) => {
+  const above = mkdtempSync(join(tmpdir(), "jetway-js-"));
+  test.after(() => rmSync(above, { recursive: true }));
+  chmodSync(above, 0o1777);
+  const [own, system] = ["own", "system"].map((name) => mkdtempSync(join(above, name)));
+  const listen = (folder) => once(createServer().listen(join(folder, "a.sock")).unref(), "listening");
+  assert.equal(routerFolder(own, system), own, "both are empty");
+  await listen(system);
+  assert.equal(routerFolder(own, system), system, "the user's is empty");
+  assert.equal(routerFolder(join(above, "missing"), system), system);
+  await listen(own);
+  assert.equal(routerFolder(own, system), own);
+  chmodSync(own, 0o777);
+  assert.equal(routerFolder(own, system), system, "the user's is not safe");
+  assert.throws(() => findRouter(routerFolder(own, join(above, "missing"))), /not safe/);
 });
 
 test("an address must be one", () => {

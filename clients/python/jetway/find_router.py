@@ -6,7 +6,9 @@ import os
 import pathlib
 import socket
 import stat
-from typing import NamedTuple, Optional
+from typing import List, NamedTuple, Optional
+
+SYSTEM_FOLDER = pathlib.Path("/run/jetway")
 
 
 class Address(NamedTuple):
@@ -44,14 +46,16 @@ def named_router(router: Optional[str]) -> Optional[Address]:
 
 
 def local_router() -> Address:
-    """This machine's router, where the command-line tools would find it.
+    """This user's router, or else the system's, as the command-line tools find it.
 
     Raises OSError if there are several to choose from, or if their folder is missing or isn't safe.
     """
     folder = _default_folder()
+    if not _sockets(folder) and _sockets(SYSTEM_FOLDER):
+        folder = SYSTEM_FOLDER
     ours = folder / f"{socket.gethostname()}.sock"
     _check_folder(folder)  # if it is missing, don't try to connect: somebody could make it meanwhile
-    sockets = sorted(path for path in folder.iterdir() if path.suffix == ".sock" and path.is_socket())
+    sockets = _sockets(folder)
     if len(sockets) == 1:
         return Address(path=str(sockets[0]))
     if not sockets or ours in sockets:
@@ -59,9 +63,18 @@ def local_router() -> Address:
     raise OSError("there are several routers here. Choose one with JETWAY_SOCKET: " + ", ".join(map(str, sockets)))
 
 
+def _sockets(folder: pathlib.Path) -> List[pathlib.Path]:
+    """A missing or unsafe folder counts as empty."""
+    try:
+        _check_folder(folder)
+        return sorted(path for path in folder.iterdir() if path.suffix == ".sock" and path.is_socket())
+    except OSError:
+        return []
+
+
 def _default_folder() -> pathlib.Path:
     if os.geteuid() == 0:
-        return pathlib.Path("/run/jetway")
+        return SYSTEM_FOLDER
     runtime = os.environ.get("XDG_RUNTIME_DIR")
     return pathlib.Path(runtime, "jetway") if runtime else pathlib.Path(f"/tmp/jetway-{os.geteuid()}")
 

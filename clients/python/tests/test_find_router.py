@@ -49,6 +49,7 @@ class Search(unittest.TestCase):
         for path in (self.above, self.folder):
             if os.geteuid() == 0:
                 os.chown(path, user, -1)
+        self.enter(mock.patch("jetway.find_router.SYSTEM_FOLDER", self.above / "system"))
         self.enter(mock.patch("os.geteuid", lambda: user))
         self.enter(mock.patch.dict(os.environ, XDG_RUNTIME_DIR=str(self.above)))
 
@@ -72,6 +73,22 @@ class Search(unittest.TestCase):
     def test_the_host_s_own_among_several(self):
         self.listen("other.sock", self.ours)
         self.assertEqual(local_router().path, str(self.folder / self.ours))
+
+    def test_the_system_s_router_if_the_user_has_none(self):
+        (self.above / "system").mkdir()
+        self.listen("../system/a.sock")
+        self.assertEqual(local_router().path, str(self.above / "system/a.sock"))
+        self.listen("own.sock")
+        self.assertEqual(local_router().path, str(self.folder / "own.sock"))
+
+    def test_the_system_s_router_if_the_user_s_folder_is_unsafe_or_missing(self):
+        (self.above / "system").mkdir(0o755)
+        self.listen("own.sock", "../system/a.sock", f"../system/{self.ours}")
+        self.above.chmod(0o1777)
+        self.folder.chmod(0o777)
+        self.assertEqual(local_router().path, str(self.above / "system" / self.ours))
+        self.folder.rename(self.above / "gone")
+        self.assertEqual(local_router().path, str(self.above / "system" / self.ours))
 
     def test_several_others(self):
         self.listen("a.sock", "b.sock")
