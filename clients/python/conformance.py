@@ -2,9 +2,7 @@
 """The driver for the conformance tests: see clients/conformance/README.md.
 
     clients/conformance/run clients/python/conformance.py               # the client for asyncio
-    clients/conformance/run --without cancel --without signal clients/python/conformance.py --blocking
-
-With --blocking, each call has a thread of its own. So `connection_order` can fail: threads begin in any order.
+    clients/conformance/run --without cancel clients/python/conformance.py --blocking
 """
 
 import asyncio
@@ -16,7 +14,7 @@ import sys
 import threading
 import time
 from collections import defaultdict, deque
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import msgpack
 
@@ -26,6 +24,7 @@ from jetway import protocol
 
 KINDS = ("HELLO", "ENVELOPE", "ANNOUNCE", "ACK", "PING", "PONG", "ATTACH", "DETACH", "HOLD", "RESUME", "GOODBYE")
 writing = threading.Lock()
+for_main_thread = queue.SimpleQueue()
 
 
 def say(**what):
@@ -35,14 +34,50 @@ def say(**what):
         sys.stdout.flush()
 
 
+class Watched(jetway.blocking.Client):
+    """Sets the calling thread's event `begun` when a call has its place in the client's queue."""
+
+    caller = threading.local()
+
+    def _call(self, begin):
+        begun = getattr(self.caller, "begun", threading.Event())
+
+        def watched(*arguments):
+            begun.set()
+            return begin(*arguments)
+        return super()._call(watched)
+
+
 class InThreads:
     """The blocking client with the methods of the other one: each call waits in a thread of its own."""
 
     def __init__(self, **options):
-        self.client = jetway.blocking.Client(**options)
+        self.client = Watched(**options)
 
     def __getattr__(self, name):
-        return functools.partial(asyncio.to_thread, getattr(self.client, name))
+        return functools.partial(self._in_order, getattr(self.client, name))
+
+    def _in_order(self, method, *arguments, **options):
+        """Returns when the call has begun. Otherwise, the next thread could overtake this one."""
+        begun = threading.Event()
+
+        def call():
+            Watched.caller.begun = begun
+            try:
+                return method(*arguments, **options)
+            finally:
+                begun.set()
+        result = asyncio.get_running_loop().run_in_executor(None, call)
+        begun.wait()
+        return result
+
+    def close(self, timeout):
+        return asyncio.to_thread(self.client.close, timeout)
+
+    def run(self):
+        ended = Future()
+        for_main_thread.put(lambda: ended.set_result(self.client.run()))  # only that thread gets signals
+        return asyncio.wrap_future(ended)
 
 
 class Driver:
@@ -229,4 +264,9 @@ async def main():
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    if "--blocking" in sys.argv:
+        threading.Thread(target=asyncio.run, args=(main(),), daemon=True).start()
+        while True:
+            for_main_thread.get()()
+    else:
+        asyncio.run(main())
