@@ -182,7 +182,7 @@ struct MachineConfig {
     std::size_t neighbours = 4;  // with seeds: how many links this machine has, about
     std::size_t debug_sessions = 64;
     bool insecure = false;
-    base::Duration shutdown_grace = std::chrono::seconds(2);
+    base::Duration shutdown_grace = std::chrono::seconds(4);
     std::string control_group;  // empty: none
     bool strict_services = false;
     bool refuse_unknown_neighbours = false;

@@ -126,7 +126,7 @@ std::vector<Setting> make_settings() {
             "With `seeds` or `discovery`: how many other machines this one has a link to, about."),
         setting("state", Text{"the path of a folder"}, FIELD(state),
                 "Where the router keeps what it must remember after a restart: the addresses that "
-                "services have got."),
+                "services have got, and the last good rules of the `ingress`."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "

@@ -21,8 +21,8 @@ constexpr std::array<std::string_view, 4> health_names = {"up", "detached", "unh
 constexpr std::array<std::string_view, 10> announce_keys = {
     "machineId", "incarnation", "full",     "more",        "wantFull",
     "digest",    "routes",      "catalogs", "catalogPart", "requests"};
-constexpr std::array<std::string_view, 5> catalog_keys = {"machineId", "incarnation", "revision",
-                                                          "addresses", "services"};
+constexpr std::array<std::string_view, 6> catalog_keys = {"machineId", "incarnation", "revision",
+                                                          "addresses", "stopping",    "services"};
 
 bool read_name(Cursor& cursor, std::string& to) {
     std::string_view name;
@@ -182,6 +182,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             key == "machineId"     ? read_name(cursor, catalog.machine_id)
             : key == "incarnation" ? cursor.read_unsigned(catalog.incarnation)
             : key == "revision"    ? cursor.read_unsigned(catalog.revision)
+            : key == "stopping"    ? cursor.read_boolean(catalog.stopping)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
             : key == "addresses"
                 ? read_list(cursor, catalog.addresses,
@@ -370,9 +371,13 @@ std::string as_printable(std::string_view text, std::size_t most) {
 base::Bytes make_catalog_raw(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
-    packer.map(catalog.addresses.empty() ? 4 : 5).text("machineId").text(catalog.machine_id);
+    packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U));
+    packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
+    if (catalog.stopping) {
+        packer.text("stopping").boolean(true);
+    }
     if (!catalog.addresses.empty()) {
         packer.text("addresses").array(catalog.addresses.size());
         for (const std::string& address : catalog.addresses) {

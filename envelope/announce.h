@@ -66,6 +66,7 @@ struct Catalog {
     std::uint64_t revision = 0;
     std::vector<CatalogService> services;
     std::vector<std::string> addresses{};  // where other routers can dial this machine
+    bool stopping = false;                 // its router stops, and may start again at once
     base::Bytes raw;
 };
 

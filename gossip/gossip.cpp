@@ -107,6 +107,18 @@ void Gossip::set_addresses(std::vector<std::string> addresses, base::Instant now
     }
     make_own_catalog();
     own_addresses_ = std::move(addresses);
+    revise_own_catalog();
+}
+
+void Gossip::set_stopping(base::Instant now) {
+    begin_call(now);
+    make_own_catalog();
+    stopping_ = true;
+    revise_own_catalog();
+}
+
+// Makes a new revision with the same services.
+void Gossip::revise_own_catalog() {
     const envelope::Catalog& present = *own_->second.catalog;
     replace_own_catalog(present.incarnation, present.revision + 1, present.services);
     own_catalog_changed();
@@ -144,6 +156,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->revision = revision;
     catalog->services = std::move(services);
     catalog->addresses = own_addresses_;
+    catalog->stopping = stopping_;
     catalog->raw = envelope::make_catalog_raw(*catalog);
     own_->second.catalog_id = id_of(*catalog);
     own_->second.catalog = std::move(catalog);

@@ -101,6 +101,8 @@ public:
     // Sets whether this router forwards envelopes between other machines. If not, it announces only
     // its own machine.
     void set_transit(bool carries, base::Instant now);
+    // For shutdown: our catalog says from now on that this router stops.
+    void set_stopping(base::Instant now);
     // For shutdown: retracts this machine and every route that we announced.
     void retract_self(base::Instant now);
     void on_deadline(base::Instant now);
@@ -228,6 +230,7 @@ private:
     void make_own_catalog() const;
     void replace_own_catalog(std::uint64_t incarnation, std::uint64_t revision,
                              std::vector<envelope::CatalogService> services) const;
+    void revise_own_catalog();
     void own_catalog_changed();
     void drop_link(LinkId id, base::Instant now);
     bool before(LinkId a, LinkId b) const;
@@ -269,6 +272,7 @@ private:
     base::Instant now_{};
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
+    bool stopping_ = false;
     bool withdrawn_ = false;
     bool transit_ = true;
     bool too_large_ = false;  // our catalog is longer than max_catalog, and that was reported

@@ -52,9 +52,6 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_source(Connection& from, 
 
 std::optional<AddressCheck::Wrong> AddressCheck::check_reply_to(Transit& transit) {
     const std::string_view to = transit.view.reply_to;
-    if (to.empty()) {
-        return std::nullopt;
-    }
     if (!envelope::valid_address(to) || envelope::split_address(to).everywhere()) {
         return Wrong{Refusal::bad_envelope, "`replyTo` must be `service` or `service@machine`"};
     }

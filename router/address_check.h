@@ -32,7 +32,7 @@ public:
     // added. The envelope must be parsed, and is parsed afterwards; its new body is valid until the
     // next call. This is true for all these functions.
     std::optional<Wrong> check_source(Connection& from, Transit& transit);
-    // For the envelope of a service, too.
+    // For the envelope of a service that has a `replyTo`.
     std::optional<Wrong> check_reply_to(Transit& transit);
     // For any envelope, because its first router may be an older version, or lie.
     std::optional<Wrong> check_answer_address(Transit& transit);

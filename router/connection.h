@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "gossip/routes.h"
 #include "router/arrival.h"
+#include "router/open_requests.h"
 #include "router/permissions.h"
 #include "router/slots.h"
 #include "terminal/terminal.h"
@@ -45,6 +46,7 @@ struct ForwardingState {
     base::Instant last_envelope{};    // from it, or delivered to it
     base::Instant watched{};          // when AnswerWatch last looked at an envelope from it
     std::string own_source;           // the last `source` that passed the check
+    OpenRequests open_requests;
     // Services that it has detached. It may still owe answers in their names.
     std::deque<std::string> detached;
     std::string allowed_destination;  // the last destination that its terminal's rules allowed
@@ -101,6 +103,8 @@ struct Connection {
 class ConnectionTable {
 public:
     static constexpr std::size_t most = Slots<Connection>::most;
+
+    explicit ConnectionTable(std::uint16_t numbering = 0) : all_(numbering) {}
 
     // Adds a connection. Returns nullptr if there are `most` already.
     Connection* open(const terminal::Options& options, std::string name, terminal::Type type,

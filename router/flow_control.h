@@ -86,11 +86,11 @@ public:
     // Handle a HOLD or a RESUME from a neighbour.
     void on_hold(const Neighbour& by, std::string_view destination, base::Instant now);
     void on_resume(const Neighbour& by, std::string_view destination, base::Instant now);
-    // Call it when a new connection carries the link. Both sides repeat the HOLDs that still apply.
     // Sends a HOLD for all destinations, because this router stops.
     void hold_all(TerminalId client, base::Instant now) {
         send({.service = client}, envelope::Kind::hold, "*", now);
     }
+    // Call it when a new connection carries the link. Both sides repeat the HOLDs that still apply.
     void on_link_resumed(const Neighbour& neighbour, base::Instant now);
     // Call it when the sender is gone.
     void forget(Sender sender) { sent_holds_.erase(sender); }

@@ -24,6 +24,9 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
       addresses_(options, table) {}
 
+// Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
+// slower.
+
 // Where envelopes come from.
 
 void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now) {
@@ -67,17 +70,20 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
     return wrong == nullptr;
 }
 
-void Forwarder::from_service(Connection& from, Transit& transit, base::Instant now) {
+[[gnu::always_inline]] inline void Forwarder::from_service(Connection& from, Transit& transit,
+                                                           base::Instant now) {
     if (!parse(transit, now) || !pass(transit, addresses_.check_source(from, transit), now) ||
         (from.rules != nullptr && !check_destination(from, transit, now)) ||
         (transit.view.destination.starts_with("router@") && !check_request(from, transit, now)) ||
-        !pass(transit, addresses_.check_reply_to(transit), now)) {
+        (!transit.view.reply_to.empty() &&
+         !pass(transit, addresses_.check_reply_to(transit), now))) {
         return;
     }
     if (from.forwarding.envelopes_in % AnswerWatch::every == 0) {
         answer_watch_.begin(from.terminal.id(), transit.view, now - from.forwarding.watched, now);
         from.forwarding.watched = now;
     }
+    from.forwarding.open_requests.on_sent(transit.view, now);
     bind(transit, now);
 }
 
@@ -141,6 +147,10 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
     if (!to.address.machine.empty()) {
         transit.flags &= static_cast<std::uint8_t>(~flag::reroutable);
         transit.pin = to.address.machine;
+        if (to.machine != nullptr && to.machine->stopping && to.service != nullptr &&
+            wait_for_return(transit, Refusal::no_instance, now)) {
+            return;
+        }
     }
     carry_out(transit, to, decision, now);
 }
@@ -376,7 +386,8 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
 }
 
 // Sends an envelope to a service or client of this machine.
-void Forwarder::deliver(Transit& transit, Connection& to, base::Instant now) {
+[[gnu::always_inline]] inline void Forwarder::deliver(Transit& transit, Connection& to,
+                                                      base::Instant now) {
     if (!transit.dry()) {
         const envelope::Header header{
             .kind = Kind::envelope, .flags = transit.flags, .hops = transit.hops, .pin = {}};
@@ -385,6 +396,7 @@ void Forwarder::deliver(Transit& transit, Connection& to, base::Instant now) {
             return;
         }
         to.forwarding.last_envelope = now;
+        to.forwarding.open_requests.on_delivered(transit.view);
         flow_.on_queued(to, transit, now);
         if (answer_watch_.watches(to.terminal.id())) {
             answer_watch_.on_delivered(transit.view, now);
@@ -448,7 +460,9 @@ void Forwarder::deliver_to_echo(Transit& transit, base::Instant now) {
               0, now);
 }
 
-void Forwarder::count_delivered(const Transit& transit, std::string_view to, base::Instant now) {
+[[gnu::always_inline]] inline void Forwarder::count_delivered(const Transit& transit,
+                                                              std::string_view to,
+                                                              base::Instant now) {
     ++counters_.delivered;
     const std::uint8_t limit = options_.hop_limit;
     passage_.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);
@@ -472,11 +486,12 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
     }
 }
 
-// If the service will probably be back soon, keeps the envelope, and returns true.
+// If the destination will probably be back soon, keeps the envelope, and returns true.
 bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
-    const Address to = envelope::split_address(transit.view.destination);
-    const base::Instant until = returning_.until(to.service);
-    if (until <= now || transit.dry() || to.everywhere() ||
+    const base::Instant until =
+        std::min(returning_.until(envelope::split_address(transit.view.destination)),
+                 transit.arrived + 2 * Returning::patience);
+    if (until <= now || transit.dry() ||
         (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
         return false;
     }

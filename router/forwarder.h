@@ -119,7 +119,7 @@ public:
     std::vector<Pause> take_pauses() { return flow_.take_pauses(); }
     const FlowControl& flow() const { return flow_; }
 
-    // Services that will probably come back soon: envelopes wait for them.
+    // Destinations that will probably come back soon: envelopes wait for them.
     Returning& returning() { return returning_; }
     const Returning& returning() const { return returning_; }
     // Asks a client to send no more requests on this connection.
@@ -169,7 +169,8 @@ private:
     void bind_again(Transit& transit, base::Instant now);
     Destination find(Transit& transit) {
         Destination to = destinations_.find(transit.view.destination);
-        transit.redirected = destinations_.apply_rules(to, transit.view.headers);
+        transit.redirected =
+            !transit.view.headers.empty() && destinations_.apply_rules(to, transit.view.headers);
         return to;
     }
     void carry_out(Transit& transit, const Destination& to, const Decision& decision,

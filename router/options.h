@@ -40,6 +40,9 @@ struct ConfiguredLink {
 struct Options {
     std::string machine;
     std::uint64_t incarnation = 1;  // grows with every start; the daemon takes it from the clock
+    // Where the numbers of connections begin. It differs with every start, so that a late answer to
+    // a client of the router before doesn't reach another program.
+    std::uint16_t numbering = 0;
     std::uint8_t hop_limit = 32;    // for frames whose sender gave none
     std::size_t errors = 10'000;    // limits.errors: error envelopes per second and terminal
     std::size_t terminals = 4'096;  // limits.terminals: open connections

@@ -1,49 +1,47 @@
-// Returning: services whose router has stopped a moment ago. Most routers start again at once, for
-// example after an upgrade, and then their services come back. So envelopes wait for them instead of
-// being refused.
+// Returning: the destinations that are missing because a router has stopped a moment ago. Most
+// routers start again at once, for example after an upgrade. So envelopes wait for these destinations
+// instead of being refused.
+//
+// They are the machine that stops, the machines that it cuts off, and their services.
+// A name here is `service`, `?capability` or `@machine`.
 #pragma once
 
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/time.h"
+#include "router/route_table.h"
 
 namespace jetway::router {
 
 class Returning {
 public:
     static constexpr base::Duration patience = std::chrono::seconds(5);
-    static constexpr std::size_t most = 10'000;  // services
+    static constexpr std::size_t most = 10'000;  // names
 
-    // The service's router is stopping, or has just stopped.
-    void note(const std::string& service, base::Instant now) {
-        if (services_.size() >= most) {
-            std::erase_if(services_, [now](const auto& one) { return one.second <= now; });
-        }
-        if (services_.size() < most || services_.contains(service)) {
-            services_[service] = now + patience;
-        }
-    }
-    // Until when to wait for the service. If that isn't after now, it isn't expected.
-    base::Instant until(std::string_view service) const {
-        const auto found = services_.find(service);
-        return found != services_.end() ? found->second : base::Instant::min();
-    }
+    // Another router has said that it stops.
+    void on_stop_heard(base::Instant now) { watches_until_ = now + patience; }
+    // True for a while after that. Then call note_changes() before every update of the table.
+    bool watches(base::Instant now) const { return now < watches_until_; }
+    void note_changes(const RouteTable& table, const gossip::Gossip& gossip, base::Instant now);
 
-    std::set<std::string> names(base::Instant now) const {
-        std::set<std::string> names;
-        for (const auto& [name, until] : services_) {
-            if (until > now) {
-                names.insert(name);
-            }
-        }
-        return names;
-    }
+    // Expects every service and every other machine that is known now.
+    void note_all(const RouteTable& table, const gossip::Gossip& gossip, base::Instant now);
+    void note(const std::string& name, base::Instant now);
+
+    // Until when to wait for a destination. If that isn't after now, it isn't expected.
+    base::Instant until(const envelope::Address& destination) const;
+    std::vector<std::string> names(base::Instant now) const;
 
 private:
-    std::map<std::string, base::Instant, std::less<>> services_;
+    void note(const envelope::Catalog& catalog, base::Instant now);
+    base::Instant until(std::string_view name) const;
+
+    std::map<std::string, base::Instant, std::less<>> names_;
+    base::Instant watches_until_ = base::Instant::min();
+    base::Instant next_sweep_ = base::Instant::min();
 };
 
 }  // namespace jetway::router

@@ -15,7 +15,6 @@ namespace {
 Offer offer_of(const CatalogService& entry, std::uint32_t machine, std::string_view name) {
     Offer offer{.machine = machine, .weight = entry.service.weight, .instance = entry.instance};
     offer.health = entry.health;
-    offer.returns = entry.reason == Offer::stops;
     offer.version = services::version_number(entry.service.version);
     if (!entry.service.capabilities.empty()) {
         services::Capabilities numbers;
@@ -218,6 +217,7 @@ void RouteTable::set_machine(std::string_view name,
     machine.awaited = now && now->awaited;
     const std::shared_ptr<const envelope::Catalog> before =
         std::exchange(machine.catalog, now ? now->catalog : nullptr);
+    machine.stopping = machine.catalog != nullptr && machine.catalog->stopping;
     if (before != machine.catalog) {
         for (const ChangedEntry& entry : changed_entries(before.get(), machine.catalog.get())) {
             Pending& service = pending(entry.service);
@@ -294,7 +294,7 @@ void RouteTable::compute(ServiceEntry& service) {
     service.awaited.clear();
     service.here.clear();
     service.listed_here = service.ninep = service.streams = service.envelopes = false;
-    service.mixed = service.http = service.returns = false;
+    service.mixed = service.http = false;
     const Offer* first = nullptr;  // that is an instance
     service.policy = usual_policy(services::Policy::Kind::nearest);
     service.policy_revision = 0;
@@ -308,7 +308,6 @@ void RouteTable::compute(ServiceEntry& service) {
         service.http = service.http ||
                        (offer.reach != nullptr &&
                         offer.reach->address.scheme == envelope::InstanceAddress::Scheme::http);
-        service.returns = service.returns || offer.returns;
         if (offer.takes != Takes::nothing) {
             first = first != nullptr ? first : &offer;
             service.mixed = service.mixed || !same_capabilities(*first, offer);

@@ -40,7 +40,8 @@ struct MachineEntry {
     bool self = false;
     LinkId next = 0;  // the first link of its selected route, or 0 if there is no route
     std::uint16_t cost = envelope::infinity;
-    bool awaited = false;  // no feasible route, but a neighbour announces one: envelopes wait
+    bool awaited = false;   // no feasible route, but a neighbour announces one: envelopes wait
+    bool stopping = false;  // its router has said that it stops
     // Its services, as the table has them; null for this machine.
     std::shared_ptr<const envelope::Catalog> catalog{};
 
@@ -52,9 +53,6 @@ enum class Takes : std::uint8_t { envelopes, streams, ninep, nothing };
 
 // An entry of a service in the catalog of one machine.
 struct Offer {
-    // The `reason` of an instance whose router stops.
-    static constexpr std::string_view stops = "its router stops";
-
     // Where to connect to an instance.
     struct Reach {
         envelope::InstanceAddress address;
@@ -70,8 +68,7 @@ struct Offer {
     std::shared_ptr<const Reach> reach{};  // null for all that have no address
     std::uint64_t policy_revision = 0;
     std::shared_ptr<const services::Policy> policy{};  // null if the entry has none that we know
-    bool returns = false;       // its router stops, and may start again at once
-    std::uint32_t version = 0;  // from version_number()
+    std::uint32_t version = 0;                         // from version_number()
     std::shared_ptr<const services::Capabilities> capabilities{};  // null if it has none
 
     bool up() const { return health == envelope::Health::up; }
@@ -92,7 +89,6 @@ struct ServiceEntry {
     bool streams = false;          // it has an instance that takes byte streams
     bool http = false;             // and one at an http:// address
     bool envelopes = false;        // it has an instance that takes envelopes, or none at all
-    bool returns = false;          // it has an instance whose router stops
     bool mixed = false;            // not all of its instances have the same capabilities
     std::shared_ptr<const services::Policy> policy;  // never null in a finished table
     std::uint64_t policy_revision = 0;               // 0 if the policy is the default one
@@ -151,6 +147,7 @@ public:
     void note_changed(const std::vector<std::string>& machines) {
         changed_.insert(machines.begin(), machines.end());
     }
+    const std::set<std::string>& changed() const { return changed_; }
     // The number of changes that the table doesn't have yet.
     std::uint64_t behind(const gossip::Gossip& gossip,
                          const services::LocalServices& services) const {

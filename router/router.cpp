@@ -28,6 +28,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                std::function<ProcessFigures()> figures)
     : options_(std::move(options)),
       now_(now),
+      connections_(options_.numbering),
       gossip_(options_.gossip, options_.machine, options_.incarnation),
       limits_(options_, connections_, feed_.reports(),
               [this](Connection& connection, const std::string& why) {
@@ -203,6 +204,9 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
     ours.address = connection.address;
     connection.terminal.say_hello(ours, now_);
     connections_.list_for_write(connection);
+    if (is_stopping()) {
+        forwarder_.hold_all(connection.terminal.id(), now_);
+    }
     services_.attach(connection.terminal.id(), hello.services, now_, connection.owner);
     record_services();
     connections_.arm(connection);
@@ -350,12 +354,14 @@ void Router::record(const Cause& cause) {
             watch_(machine);
         }
         streams_.note_changed(machine, now_);
-    }
-    if (options_.history == 0) {
-        return;
-    }
-    for (const std::string& machine : gossip_.changed()) {
         const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+        if (view && view->selected != nullptr && view->catalog != nullptr &&
+            view->catalog->stopping && !peering_.stopped()) {
+            forwarder_.returning().on_stop_heard(now_);
+        }
+        if (options_.history == 0) {
+            continue;
+        }
         std::optional<Way> way;
         if (view && view->selected != nullptr) {
             if (const Neighbour* next = peering_.neighbours().find(view->selected->link)) {
@@ -373,10 +379,10 @@ void Router::refresh() {
     if (table_.behind(gossip_, services_) == 0) {
         return;
     }
+    if (forwarder_.returning().watches(now_)) {
+        forwarder_.returning().note_changes(table_, gossip_, now_);
+    }
     for (const ServiceEntry* service : table_.update(gossip_, services_)) {
-        if (service->returns) {
-            forwarder_.returning().note(service->name, now_);
-        }
         if (service->policy_revision > 0 && service->policy_machine != options_.machine) {
             services_.forget_policy(service->name);
         }
@@ -475,7 +481,7 @@ void Router::end_turn(base::Instant now) {
     }
     peering_.send_acks(now);
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() ||
-        table_.behind(gossip_, services_) > most_changes) {
+        forwarder_.returning().watches(now) || table_.behind(gossip_, services_) > most_changes) {
         refresh();
     }
     forwarder_.flow_turn(now);
@@ -527,7 +533,7 @@ terminal::OutputQueue* Router::output(TerminalId id) {
     return connection != nullptr ? &connection->terminal.output() : nullptr;
 }
 
-// --- A changed deployment, shutdown
+// --- A changed deployment
 
 void Router::reconfigure(Options options, base::Instant now) {
     now_ = now;
@@ -554,61 +560,6 @@ void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
 void Router::redial(const std::string& peer, base::Instant now) {
     now_ = now;
     peering_.redial(peer, now);
-}
-
-void Router::announce_stop(base::Instant now) {
-    now_ = now;
-    stopping_ = true;
-    connections_.for_each([this](const Connection& connection) {
-        if (!connection.terminal.is_router()) {
-            forwarder_.hold_all(connection.terminal.id(), now_);
-        }
-    });
-    announce_services();
-}
-
-std::set<std::string> Router::expected_services(base::Instant now) const {
-    std::set<std::string> names = forwarder_.returning().names(now);
-    for (const auto& [name, instances] : services_.attachments().instances()) {
-        names.insert(name);
-    }
-    return names;
-}
-
-bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
-    bool quiet_now = forwarder_.waiting() == 0;
-    connections_.for_each([&](const Connection& connection) {
-        const terminal::Terminal& terminal = connection.terminal;
-        quiet_now = quiet_now && (terminal.is_router() || terminal.output().size() == 0) &&
-                    connection.forwarding.last_envelope + quiet <= now;
-    });
-    return quiet_now;
-}
-
-void Router::begin_shutdown(base::Instant now) {
-    now_ = now;
-    peering_.stop();
-    gossip_.retract_self(now);
-}
-
-bool Router::drained() const {
-    bool empty = forwarder_.waiting() == 0;
-    connections_.for_each([&](const Connection& connection) {
-        const terminal::Terminal& terminal = connection.terminal;
-        empty = empty && (terminal.for_streams() || terminal.output().size() == 0);
-    });
-    peering_.neighbours().for_each(
-        [&](const Neighbour& neighbour) { empty = empty && neighbour.session.kept_bytes() == 0; });
-    return empty;
-}
-
-void Router::end_shutdown(base::Instant now) {
-    now_ = now;
-    connections_.for_each([&](Connection& connection) {
-        if (connection.terminal.state() != terminal::State::closing) {
-            close(connection, "shutdown", "this router is shutting down");
-        }
-    });
 }
 
 }  // namespace jetway::router

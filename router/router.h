@@ -16,7 +16,6 @@
 
 #include <functional>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -167,12 +166,14 @@ public:
     // Shutdown, before the first step: asks clients to hold what they would send, and other machines
     // to go to other instances, or to wait. The services here go on, so that answers can pass.
     void announce_stop(base::Instant now);
-    // True if no service or client has sent or received an envelope for so long.
+    bool is_stopping() const { return stopping_since_ != base::never; }
+    // True if no client waits for an answer, or has sent or received an envelope for so long.
     bool is_quiet(base::Duration quiet, base::Instant now) const;
-    // The attached services, and those that are expected back.
-    std::set<std::string> expected_services(base::Instant now) const;
-    // The services that this machine had when its router stopped a moment ago.
-    void expect_services(const std::vector<std::string>& names, base::Instant now) {
+    // What the next router of this machine should wait for, as names of Returning: the attached
+    // services, and after announce_stop() all that can be reached.
+    std::vector<std::string> expected_names(base::Instant now) const;
+    // Takes these names from the router before this one.
+    void expect(const std::vector<std::string>& names, base::Instant now) {
         for (const std::string& name : names) {
             forwarder_.returning().note(name, now);
         }
@@ -260,6 +261,7 @@ private:
     services::LocalServices::Activity activity_of(TerminalId client) const;
     void record_services();
     void announce_services();
+    std::vector<envelope::CatalogService> own_catalog() const;
     void services_commanded();
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
     // rights.cpp
@@ -285,8 +287,7 @@ private:
     History history_;
     Requests requests_;
     std::function<void(std::string_view)> watch_;
-    bool stopping_ = false;        // announce_stop() was called
-    bool stop_announced_ = false;  // in the catalog
+    base::Instant stopping_since_ = base::never;
 };
 
 }  // namespace jetway::router

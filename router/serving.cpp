@@ -64,20 +64,20 @@ void Router::record_services() {
 
 // Tells gossip if the services have changed. It asks for the catalog when it needs it.
 void Router::announce_services() {
-    if (services_.take_new_version() || std::exchange(stop_announced_, stopping_) != stopping_) {
-        gossip_.set_services(
-            [this] {
-                std::vector<envelope::CatalogService> services = services_.catalog();
-                for (envelope::CatalogService& one : services) {
-                    if (stopping_ && one.health != envelope::Health::detached) {
-                        one.health = envelope::Health::draining;
-                        one.reason = Offer::stops;
-                    }
-                }
-                return services;
-            },
-            now_);
+    if (services_.take_new_version()) {
+        gossip_.set_services([this] { return own_catalog(); }, now_);
     }
+}
+
+std::vector<envelope::CatalogService> Router::own_catalog() const {
+    std::vector<envelope::CatalogService> services = services_.catalog();
+    for (envelope::CatalogService& one : services) {
+        if (is_stopping() && one.health != envelope::Health::detached) {
+            one.health = envelope::Health::draining;
+            one.reason = "its router stops";
+        }
+    }
+    return services;
 }
 
 // --- Connections
@@ -107,8 +107,9 @@ void Router::probe_services() {
             }
             continue;
         }
-        // A client that reads slowly isn't dead, and some clients never answer PINGs.
-        const bool excused = terminal.counters().pongs == 0 || terminal.output().size() > 0 ||
+        // A client that reads slowly isn't dead, and some clients know nothing of PINGs.
+        const bool knows_pings = terminal.counters().pings + terminal.counters().pongs > 0;
+        const bool excused = !knows_pings || terminal.output().size() > 0 ||
                              forwarder_.flow().paused(connection.terminal.id()) ||
                              forwarder_.flow().congested(due->id);
         services_.end_probe(due->id,
@@ -133,6 +134,9 @@ void Router::check_drains() {
     activity.on_detached = [this](TerminalId client, const std::string& service) {
         Connection& connection = *connections_.find(client);
         connection.note_detached(service);
+        if (is_stopping()) {
+            return;  // GOODBYE follows
+        }
         forwarder_.refuse_to(connection, Refusal::forbidden,
                              "`" + service + "` is drained, and detached here (jetway drain)", now_,
                              service);

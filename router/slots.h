@@ -15,12 +15,16 @@ public:
     static constexpr std::uint32_t index_bits = 16;
     static constexpr std::size_t most = (std::size_t{1} << index_bits) - 1;
 
+    Slots() = default;
+    // Slots with another `start` give other numbers.
+    explicit Slots(std::uint16_t start) : start_(start) {}
+
     // Adds the value that make(id) returns, as a std::unique_ptr<Value>. Needs size() < most.
     template <typename Make>
     Value& add(Make&& make) {
         if (free_.empty()) {
             free_.push_back(slots_.size());
-            slots_.emplace_back();
+            slots_.emplace_back().generation = start_;
         }
         const std::size_t index = free_.back();
         free_.pop_back();
@@ -78,6 +82,7 @@ private:
     std::vector<Slot> slots_;
     std::vector<std::size_t> free_;
     std::size_t size_ = 0;
+    std::uint16_t start_ = 0;
 };
 
 }  // namespace jetway::router

@@ -19,6 +19,9 @@ bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant n
         return false;
     }
     bytes_ += cost;
+    if (next_expiry_) {
+        next_expiry_ = std::min(*next_expiry_, transit.expires);
+    }
     Entry& entry = entries_.emplace_back();
     entry.transit = transit;
     entry.pin = transit.pin;
@@ -34,6 +37,7 @@ bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant n
 
 std::deque<WaitingQueue::Entry> WaitingQueue::take_all() {
     bytes_ = 0;
+    next_expiry_.reset();
     return std::exchange(entries_, {});
 }
 
@@ -47,11 +51,16 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_some(std::size_t bytes) {
         taken.push_back(std::move(entries_.front()));
         entries_.pop_front();
     }
+    next_expiry_.reset();
     return taken;
 }
 
 std::deque<WaitingQueue::Entry> WaitingQueue::take_expired(base::Instant now) {
     std::deque<Entry> expired;
+    if (now < next_expiry()) {
+        return expired;
+    }
+    next_expiry_.reset();
     std::deque<Entry> rest;
     for (Entry& entry : entries_) {
         const bool over = entry.transit.expires <= now;
@@ -63,11 +72,13 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_expired(base::Instant now) {
 }
 
 base::Instant WaitingQueue::next_expiry() const {
-    base::Instant next = base::never;
-    for (const Entry& entry : entries_) {
-        next = std::min(next, entry.transit.expires);
+    if (!next_expiry_) {
+        next_expiry_ = base::never;
+        for (const Entry& entry : entries_) {
+            next_expiry_ = std::min(*next_expiry_, entry.transit.expires);
+        }
     }
-    return next;
+    return *next_expiry_;
 }
 
 }  // namespace jetway::router

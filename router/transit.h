@@ -4,6 +4,7 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/time.h"
@@ -88,6 +89,7 @@ public:
 private:
     std::deque<Entry> entries_;
     std::size_t bytes_ = 0;
+    mutable std::optional<base::Instant> next_expiry_;  // empty: it must be found again
 };
 
 }  // namespace jetway::router

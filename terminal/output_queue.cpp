@@ -10,7 +10,8 @@ namespace {
 constexpr std::size_t most_reserved = std::size_t{320} << 10U;
 }  // namespace
 
-std::shared_ptr<base::Bytes>& OutputQueue::tail() {
+// Inlined, because it runs for every envelope.
+[[gnu::always_inline]] inline std::shared_ptr<base::Bytes>& OutputQueue::tail() {
     if (pieces_.empty() || !pieces_.back().run) {
         pieces_.push_back({std::make_shared<base::Bytes>(), {}});
         pieces_.back().run->reserve(std::min(last_run_, most_reserved));

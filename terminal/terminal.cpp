@@ -75,7 +75,9 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
     }
 }
 
-bool Terminal::on_frame(const Frame& frame, base::Instant now, Receiver& receiver) {
+// Inlined, because it runs for every envelope.
+[[gnu::always_inline]] inline bool Terminal::on_frame(const Frame& frame, base::Instant now,
+                                                      Receiver& receiver) {
     ++counters_.frames_in;
     if (frame.kind == Kind::goodbye) {
         const envelope::Goodbye goodbye = envelope::read_goodbye(frame.body);
@@ -97,6 +99,7 @@ bool Terminal::on_frame(const Frame& frame, base::Instant now, Receiver& receive
         return false;
     }
     if (frame.kind == Kind::ping) {
+        ++counters_.pings;
         send_control(Kind::pong, frame.body, now);
     } else if (wants(frame.kind)) {
         receiver.on_frame(spec_.id, frame);

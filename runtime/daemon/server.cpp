@@ -19,7 +19,7 @@ namespace {
 
 constexpr base::Duration shutdown_step = std::chrono::milliseconds(10);
 constexpr base::Duration between_validity = std::chrono::hours(24);
-constexpr base::Duration answers_quiet = std::chrono::milliseconds(200);
+constexpr base::Duration answers_quiet = std::chrono::milliseconds(100);
 constexpr base::Duration drain_quiet = std::chrono::milliseconds(100);
 constexpr base::Duration goodbye_time = std::chrono::milliseconds(100);
 
@@ -43,6 +43,7 @@ streams::Options options_of(const config::StreamBounds& bounds) {
 
 router::Options with_incarnation(router::Options options, bool insecure) {
     options.incarnation = io::wall_clock_ms();
+    options.numbering = static_cast<std::uint16_t>(std::random_device()());
     options.insecure = insecure;
     return options;
 }
@@ -190,13 +191,17 @@ void Server::keep_services() {
     constexpr base::Duration between_looks = std::chrono::seconds(1);
     const std::uint64_t version = router_.services().version();
     if (std::exchange(kept_version_, version) != version) {
-        std::string names;
-        for (const std::string& name : router_.expected_services(loop_.now())) {
-            names += name + "\n";
-        }
-        static_cast<void>(io::write_file(services_file(), names, 0600, io::Durable::no));
+        write_expected();
     }
     services_timer_.set(loop_.now() + between_looks);
+}
+
+void Server::write_expected() const {
+    std::string names;
+    for (const std::string& name : router_.expected_names(loop_.now())) {
+        names += name + "\n";
+    }
+    static_cast<void>(io::write_file(services_file(), names, 0600, io::Durable::no));
 }
 
 std::string Server::services_file() const {
@@ -205,7 +210,7 @@ std::string Server::services_file() const {
         .string();
 }
 
-// Lets envelopes wait for the services that the router before this one had.
+// Lets envelopes wait for the destinations that the router before this one knew.
 void Server::expect_services() {
     constexpr std::size_t longest = std::size_t{4} << 20U;
     if (const base::Result<std::string> text = io::read_file(services_file(), longest)) {
@@ -214,7 +219,7 @@ void Server::expect_services() {
         for (std::string name; std::getline(lines, name);) {
             names.push_back(name);
         }
-        router_.expect_services(names, loop_.now());
+        router_.expect(names, loop_.now());
     }
     keep_services();
 }
@@ -379,8 +384,10 @@ void Server::shut_down(std::function<void()> done) {
     const base::Duration grace = options_.machine.shutdown_grace;
     services_timer_.cancel();  // the file keeps the present services
     router_.announce_stop(loop_.now());
-    answers_over_ = loop_.now() + grace / 4;
-    drain_over_ = loop_.now() + grace / 2;
+    if (!options_.socket.empty()) {
+        write_expected();
+    }
+    answers_over_ = loop_.now() + grace / 2;
     grace_over_ = loop_.now() + grace;
     shutdown_timer_.set(loop_.now());
 }
@@ -394,7 +401,8 @@ void Server::watch_shutdown() {
             return;
         }
         answers_over_ = base::never;
-        router_.drain_all(std::min<base::Duration>(grace / 4, drain_quiet), true, loop_.now());
+        drain_over_ = loop_.now() + grace / 4;
+        router_.drain_all(std::min<base::Duration>(grace / 8, drain_quiet), true, loop_.now());
     }
     if (drain_over_ != base::never) {
         carriers_.turn();

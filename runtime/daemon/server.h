@@ -78,6 +78,7 @@ private:
     void report_validity();
     std::string services_file() const;
     void keep_services();
+    void write_expected() const;
     void expect_services();
     void watch_shutdown();
     void accept(const WantedListener& at, std::unique_ptr<io::Stream> stream);

@@ -53,6 +53,9 @@ std::map<std::string, std::string> limits() {
         {"such requests that wait", count(RequestQueue::most_of_source) + " " +
                                         count(RequestQueue::most_of_peer) + " " +
                                         count(RequestQueue::most)},
+        {"names for which",
+         count(router::Returning::most) + " " +
+             std::to_string(2 * router::Returning::patience / std::chrono::seconds(1)) + "s"},
         {"trace reports", count(options.errors)},
         {"making files", part(svc::Tree::share)},
         {"at debug terminals", part(DebugServer::share)},

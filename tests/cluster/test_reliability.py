@@ -237,6 +237,7 @@ class Reliability(TestCase):
                 until(lambda: all(self.mesh.complete(each) for each in MACHINES), 20, "all of them whole again", every=0.05)
             fault.healed((time.monotonic(), 0))
         self.judge(fault)
+        self.assertEqual(self.rows[-1]["codes"] + self.rows[-1]["excuses"], {}, "refused and lost requests")
 
     def test_10_a_clock_is_set_back(self):
         if self.mesh.clocked is None:
@@ -294,6 +295,21 @@ The columns:
   or takes longer than {late:g} s. A silent link is given up after 0.9 s (`gossip.dead_after`).
 - **back**: The same for the broken machine or service, counted from the moment when it was started or connected again.
 - **links**: The time from that moment until all links were up again. Routers try to connect at least every 5 s.
+
+## Restarts and upgrades
+
+With the [client libraries](../clients/README.md), no request fails when routers restart one after another. New requests wait until
+the router is back. (The table's client is simpler: it counts these requests as *not taken*.) This also holds when the router is the
+only way between two machines. There are limits:
+
+- The router must be back within 5 s, and within the request's timeout.
+- A router waits 2 s (half of `shutdown_grace`) for the answers that its own clients expect. Slower requests fail with `link-lost`.
+  So do those whose handler, on the same machine, begins a request of its own in that time.
+- Byte streams that begin or end at this router break.
+
+When a router is killed, the requests in it fail with `link-lost` or `timeout`. Services connect again and serve on.
+
+`tests/clients/test_restarts.py` tests both, and `tests/packages` upgrades the Debian package under load.
 
 ## HTTP requests from outside
 

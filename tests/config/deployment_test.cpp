@@ -84,7 +84,7 @@ TEST_SUITE("config.deployment") {
         CHECK(a.router.links[1] ==
               router::ConfiguredLink{"to-machine-c", "machine-c", 1, {}, "10.0.0.3:9001"});
         CHECK(a.router.gossip.interval == seconds(5));
-        CHECK(a.shutdown_grace == seconds(2));
+        CHECK(a.shutdown_grace == seconds(4));
         CHECK_FALSE(a.insecure);
         CHECK_FALSE(a.socket);
         CHECK(deployment.find("machine-d") == nullptr);

@@ -158,7 +158,8 @@ TEST_SUITE("router.draining") {
     TEST_CASE("when a router stops, its clients hold, and its services go on") {
         Two t;
         t.mesh["a"].announce_stop(t.mesh.now);
-        t.mesh.wait(milliseconds(100));
+        CHECK_FALSE(t.mesh["a"].is_quiet(seconds(1), t.mesh.now));
+        t.mesh.wait(seconds(1));
         const std::vector<Got> holds = t.asker->take(Kind::hold);
         REQUIRE(holds.size() == 1);
         CHECK(envelope::read_hold(holds[0].body) == "*");
@@ -194,9 +195,46 @@ TEST_SUITE("router.draining") {
         CHECK(asker.error() == "no-route");
     }
 
+    TEST_CASE("envelopes wait for what a stopped router cuts off, but not after a crash") {
+        for (const bool says_so : {true, false}) {
+            Mesh mesh;
+            mesh.add("a", {"b"});
+            mesh.add("b", {"c"});
+            mesh.add("c", {"d"});
+            mesh.add("d");
+            Peer& web = mesh.service("d", {"web"});
+            Peer& asker = mesh.service("a");
+            mesh.wait(seconds(2));
+            if (says_so) {
+                mesh["c"].announce_stop(mesh.now);
+                mesh.wait(milliseconds(100));
+            }
+            mesh.kill("c");
+            mesh.wait(seconds(2));
+            asker.send("web");
+            asker.send(web.address());
+            CHECK(asker.envelopes().size() == (says_so ? 0 : 2));
+            asker.send("unknown");
+            CHECK(asker.error() == "no-route");
+            mesh.add("e", {"b", "d"});
+            mesh.wait(seconds(2));
+            CHECK(web.envelopes().size() == (says_so ? 2 : 0));
+        }
+    }
+
+    TEST_CASE("a router that stops refuses the envelopes that still wait in it") {
+        Mesh mesh;
+        mesh.add("a").expect({"web"}, mesh.now);
+        Peer& asker = mesh.service("a");
+        asker.send("web");
+        mesh["a"].begin_shutdown(mesh.now);
+        mesh.wait(milliseconds(10));
+        CHECK(asker.error() == "no-route");
+    }
+
     TEST_CASE("a router that has just started waits for the services that it had") {
         Mesh mesh;
-        mesh.add("a").expect_services({"web"}, mesh.now);
+        mesh.add("a").expect({"web"}, mesh.now);
         Peer& asker = mesh.service("a");
         asker.send("web");
         asker.send("other");

@@ -113,7 +113,14 @@ TEST_SUITE("router.probing") {
         CHECK(asker.error() == "no-instance");
     }
 
-    TEST_CASE("one that has never answered a PING is never taken out for it") {
+    TEST_CASE("one that sends a PING after it has attached, and then freezes, is taken out") {
+        Pair pair;
+        pair.service->say(Kind::ping, text("attached?"));
+        pair.pass(seconds(20), false);
+        CHECK(pair.health("b") == "unhealthy");
+    }
+
+    TEST_CASE("one that has never sent or answered a PING is never taken out for it") {
         Pair pair;
         CHECK(pair.pass(seconds(60), false) > 5);
         CHECK(pair.health("b") == "up");

@@ -10,7 +10,8 @@ const say = (what) => console.log(JSON.stringify(what));
 const client = new Client(url, { timeout: 30_000 });
 const ended = client.run();
 await client.serve("from-node", ({ data }) => (data instanceof Uint8Array ? data : data.toUpperCase()));
-await client.serve("silent", () => new Promise(() => {}));
+let release;
+await client.serve("silent", () => new Promise((resolve) => (release = resolve)));
 say({ attached: client.address });
 say({ sum: (await client.request("adder", [1, 2, 39])).data });
 say({ large: (await client.request("adder", [5, ...new Array(1_000_000).fill(1)])).data });
@@ -22,6 +23,6 @@ await Promise.all(Array.from({ length: 3000 }, (_, number) =>
 say({ last: (await client.request("many-2999", 1)).data });
 await many.close();
 say({ ready: true });
-client.request("silent", 1, { timeout: 600_000 }).catch((error) => say({ lost: error.code })); // until the router ends
+await client.request("silent", 1, { timeout: 600_000 }).catch((error) => say({ lost: error.code })); // until the router ends
+release();
 await ended;
-process.exit(0); // the handler of `silent` never ends
