@@ -15,10 +15,19 @@ set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
 
+# If ccache is installed, other branches and other clones reuse what was compiled before.
+find_program(CCACHE ccache)
+if(CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+endif()
+
 option(JETWAY_TESTS "build the tests" ON)
 option(JETWAY_BENCH "build the benchmarks" ON)
 option(JETWAY_FUZZ "build the fuzz targets, which takes clang, and no other tests" OFF)
 set(JETWAY_SANITIZE "" CACHE STRING "sanitizers to build with, as -fsanitize= has them")
+
+enable_testing()
 
 add_library(jetway_flags INTERFACE)
 target_compile_options(jetway_flags INTERFACE
@@ -129,7 +138,13 @@ jetway_room(sim jetway_router jetway_streams)
 jetway_room(ingress jetway_config nlohmann_json::nlohmann_json)
 jetway_room(runtime/io jetway_base OpenSSL::SSL ${LIBUV_ARCHIVE} ${CARES_ARCHIVE} Threads::Threads ${CMAKE_DL_LIBS})
 jetway_room(runtime/transport jetway_http jetway_io)
-jetway_room(runtime/client jetway_transport)
+set(JETWAY_CLIENT_EXAMPLES OFF)
+if(JETWAY_TESTS AND NOT JETWAY_SANITIZE)
+  set(JETWAY_CLIENT_TESTS ON)
+  set(JETWAY_CLIENT_CONFORMANCE ON)
+endif()
+add_subdirectory(clients/cpp)
+jetway_room(runtime/client jetway_transport jetway::client)
 jetway_room(runtime/haproxy jetway_ingress jetway_io)
 jetway_room(runtime/daemon jetway_config jetway_svc jetway_console jetway_names jetway_streams jetway_transport fmt::fmt-header-only)
 target_compile_definitions(jetway_daemon PUBLIC SPDLOG_FMT_EXTERNAL)
@@ -150,12 +165,10 @@ if(NOT JETWAY_SANITIZE)
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
     faces/http/websocket.cpp faces/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
-  add_subdirectory(clients/cpp)  # no test runs this example, so it needs no sanitizers
   add_subdirectory(install)
 endif()
 
 if(JETWAY_TESTS)
-  enable_testing()
   find_package(doctest REQUIRED)
   add_subdirectory(tests)
 endif()

@@ -3,13 +3,14 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/output.h"
+#include "envelope/frame.h"
 
 namespace jetway::cli {
 
 using envelope::Json;
 
-base::Result<std::uint64_t> send_request(client::Client& client, const console::Request& request,
-                                         base::Duration timeout, OnJsonAnswer on_answer) {
+std::uint64_t send_request(client::Client& client, const console::Request& request,
+                           base::Duration timeout, OnJsonAnswer on_answer) {
     const std::string destination = request.destination();
     const base::Bytes data = request.packed();
     envelope::EnvelopeFields fields;
@@ -17,8 +18,8 @@ base::Result<std::uint64_t> send_request(client::Client& client, const console::
     fields.reply_to = request.reply_to;
     fields.data = data;
     if (!on_answer) {
-        const base::Result<void> sent = client.send(fields);
-        return sent ? base::Result<std::uint64_t>(0) : sent.error();
+        client.send(fields);
+        return 0;
     }
     return client.ask(
         fields, client.runtime().loop().now() + timeout,
@@ -41,11 +42,8 @@ ExitCode ClientHost::run(console::Command& command) {
     command.start(*this);
     while (!finished_) {
         told_ = false;
-        client_.runtime().wait_until(
-            [this] { return told_ || !unsent_.empty() || !client_.is_open(); }, command.wake_at());
-        for (const auto& [id, error] : std::exchange(unsent_, {})) {
-            on_answer(id, error, {});
-        }
+        client_.runtime().wait_until([this] { return told_ || !client_.is_open(); },
+                                     command.wake_at());
         if (!finished_ && !client_.is_open()) {
             const base::Error& why = client_.why_closed();
             return complained_ ? exit_code_of(why.code) : cli::fail("the router is gone", why);
@@ -63,7 +61,7 @@ std::uint64_t ClientHost::ask(console::Request request) {
     const auto id = std::make_shared<std::uint64_t>(0);
     const bool many = request.many;
     const bool to_router = request.to.empty();
-    const base::Result<std::uint64_t> sent = send_request(
+    *id = send_request(
         client_, request, timeout,
         [this, host = std::weak_ptr<const bool>(here_), id, many, to_router](
             const base::Result<Json>& answer, std::string_view source) {
@@ -79,18 +77,12 @@ std::uint64_t ClientHost::ask(console::Request request) {
                       source);
             return many && !finished_;
         });
-    if (sent) {
-        *id = *sent;
-    } else {
-        *id = ++last_unsent_;
-        unsent_.emplace_back(*id, sent.error());
-    }
     return *id;
 }
 
 void ClientHost::send(console::Request request) {
     // run() notices a lost connection.
-    static_cast<void>(send_request(client_, request, options_.timeout, {}));
+    send_request(client_, request, options_.timeout, {});
 }
 
 void ClientHost::on_answer(std::uint64_t id, const base::Result<Json>& answer,

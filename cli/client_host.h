@@ -4,7 +4,6 @@
 
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "cli/output.h"
 #include "faces/console/command.h"
@@ -16,8 +15,8 @@ namespace jetway::cli {
 // that it came from, and returns whether more answers are wanted. Without `on_answer` the id is 0.
 using OnJsonAnswer =
     std::function<bool(const base::Result<envelope::Json>& answer, std::string_view source)>;
-base::Result<std::uint64_t> send_request(client::Client& client, const console::Request& request,
-                                         base::Duration timeout, OnJsonAnswer on_answer);
+std::uint64_t send_request(client::Client& client, const console::Request& request,
+                           base::Duration timeout, OnJsonAnswer on_answer);
 
 class ClientHost final : private console::Host {
 public:
@@ -59,8 +58,6 @@ private:
     Options options_;
     console::Command* command_ = nullptr;
     std::string source_;
-    std::vector<std::pair<std::uint64_t, base::Error>> unsent_;  // the command is told in run()
-    std::uint64_t last_unsent_ = 0;
     // Ends with this object. The client may outlive it, and then still has callbacks.
     std::shared_ptr<const bool> here_ = std::make_shared<const bool>(true);
     bool told_ = false;  // the command has got news, and may want to wake at another time

@@ -219,10 +219,7 @@ private:
             };
         }
         // The session has its own, shorter deadlines.
-        const auto done = send_request(client_, sent.request, std::chrono::minutes(10), on_answer);
-        if (!done) {
-            session_.on_answer(id, done.error(), {}, moment());
-        }
+        send_request(client_, sent.request, std::chrono::minutes(10), on_answer);
     }
 
     // The names to complete words with.
@@ -255,7 +252,7 @@ private:
 int run_debug(const DebugOptions& options, const Context& context) {
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, options.router, {}, exit_code);
+    const auto client = reach_router(runtime, options.router, exit_code);
     if (!client) {
         return exit_code;
     }

@@ -9,18 +9,6 @@ ExecPool::ExecPool(io::Loop& loop, ExecOptions options)
 
 ExecPool::~ExecPool() = default;
 
-bool ExecPool::submit(Job job) {
-    if (running_.size() < options_.jobs) {
-        start(std::move(job));
-        return true;
-    }
-    if (waiting_.size() >= options_.waiting) {
-        return false;
-    }
-    waiting_.push_back(std::move(job));
-    return true;
-}
-
 void ExecPool::start(Job job) {
     const std::uint64_t number = next_++;
     io::SpawnOptions spawn;
@@ -50,15 +38,10 @@ void ExecPool::start(Job job) {
 
 void ExecPool::finished(std::uint64_t number, int status, int signal) {
     const auto found = running_.find(number);
-    // Removed first, because on_done may submit the next job.
+    // Removed first, because on_done may start the next job.
     const Running job = std::move(found->second);
     running_.erase(found);
     job.on_done(outcome(job, status, signal));
-    while (!waiting_.empty() && running_.size() < options_.jobs) {
-        Job next = std::move(waiting_.front());
-        waiting_.pop_front();
-        start(std::move(next));
-    }
 }
 
 base::Result<base::Bytes> ExecPool::outcome(const Running& job, int status, int signal) const {
@@ -66,7 +49,7 @@ base::Result<base::Bytes> ExecPool::outcome(const Running& job, int status, int 
         return base::Error{"timeout", "the command ran over its time"};
     }
     if (job.process->output_exceeded()) {
-        return base::Error{"too-large", "the command wrote more than an answer can hold"};
+        return base::Error{"failed", "the command wrote more than an answer can hold"};
     }
     if (signal != 0) {
         return base::Error{"failed", "the command was ended by signal " + std::to_string(signal)};

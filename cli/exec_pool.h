@@ -1,15 +1,10 @@
-// ExecPool: runs a shell command for each request, a limited number at once.
-//
-//     submit --room--> running --exit--> on_done
-//        +--no room--> waiting --room--> running
-//        +--too many waiting--> refused
+// ExecPool: runs a shell command for each job. Its owner limits how many run at once.
 //
 // A command that exceeds its time limit is killed. ~ExecPool kills all commands without calling
 // on_done.
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -26,15 +21,13 @@ namespace jetway::cli {
 
 struct ExecOptions {
     std::string command;  // for /bin/sh -c
-    std::size_t jobs = 4;
-    std::size_t waiting = 1'000;
     base::Duration time_limit = std::chrono::seconds(30);
     std::size_t output_limit = std::size_t{15} << 20U;  // bytes; a frame is 16 MiB
 };
 
 class ExecPool {
 public:
-    // Gets the output, or the error `failed`, `timeout` or `too-large`.
+    // Gets the output, or the error `failed` or `timeout`.
     using OnDone = std::function<void(base::Result<base::Bytes>)>;
 
     struct Job {
@@ -48,11 +41,7 @@ public:
     ExecPool(const ExecPool&) = delete;
     ExecPool& operator=(const ExecPool&) = delete;
 
-    // False if too many jobs wait.
-    bool submit(Job job);
-
-    std::size_t running() const { return running_.size(); }
-    std::size_t waiting() const { return waiting_.size(); }
+    void start(Job job);
 
 private:
     struct Running {
@@ -62,7 +51,6 @@ private:
         std::unique_ptr<io::Timer> limit;
     };
 
-    void start(Job job);
     void finished(std::uint64_t number, int status, int signal);
     base::Result<base::Bytes> outcome(const Running& job, int status, int signal) const;
 
@@ -70,7 +58,6 @@ private:
     ExecOptions options_;
     std::uint64_t next_ = 1;
     std::map<std::uint64_t, Running> running_;
-    std::deque<Job> waiting_;
 };
 
 }  // namespace jetway::cli

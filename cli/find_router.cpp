@@ -16,6 +16,7 @@ namespace jetway::cli {
 namespace {
 
 constexpr std::size_t longest_token = 1024;
+constexpr const char* system_directory = "/run/jetway";
 
 std::string environment(const char* name) {
     const char* value = std::getenv(name);
@@ -34,20 +35,10 @@ std::string no_router_at(const std::string& where) {
     return "no router at " + where + ": start one with `jetway run`, or name another with --socket";
 }
 
-}  // namespace
-
-std::string default_directory() {
-    if (::geteuid() == 0) {
-        return "/run/jetway";
-    }
-    const std::string runtime = environment("XDG_RUNTIME_DIR");
-    return runtime.empty() ? "/tmp/jetway-" + std::to_string(::geteuid()) : runtime + "/jetway";
-}
-
-Environment read_environment() {
+Environment look_into(const std::string& directory) {
     Environment found;
     found.socket_variable = environment("JETWAY_SOCKET");
-    found.directory = default_directory();
+    found.directory = directory;
     found.host = io::host_name();
     if (const base::Result<void> safe = io::check_folder(found.directory); !safe) {
         found.fault = safe.error();
@@ -64,6 +55,22 @@ Environment read_environment() {
     }
     std::sort(found.sockets.begin(), found.sockets.end());
     return found;
+}
+
+}  // namespace
+
+std::string default_directory() {
+    if (::geteuid() == 0) {
+        return system_directory;
+    }
+    const std::string runtime = environment("XDG_RUNTIME_DIR");
+    return runtime.empty() ? "/tmp/jetway-" + std::to_string(::geteuid()) : runtime + "/jetway";
+}
+
+Environment read_environment() {
+    const Environment own = look_into(default_directory());
+    const Environment system = look_into(system_directory);
+    return own.sockets.empty() && !system.sockets.empty() ? system : own;
 }
 
 base::Result<transport::Target> choose_router(const std::string& socket_option,
@@ -127,33 +134,33 @@ std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_
     return access;
 }
 
-std::unique_ptr<client::Client> reach_router(client::Runtime& runtime, const RouterOptions& options,
-                                             std::vector<envelope::ServiceEntry> services,
-                                             int& exit_code) {
-    std::optional<RouterAccess> access = find_router(options, exit_code);
-    if (!access) {
-        return nullptr;
-    }
-    access->options.services = std::move(services);
-    const transport::Target& router = access->router;
-    auto client = client::Client::connect(runtime, router, std::move(access->options));
-    if (client) {
-        return std::move(client.value());
-    }
-    const base::Error& error = client.error();
+int fail_to_connect(const transport::Target& router, const RouterOptions& options,
+                    const base::Error& error) {
     const ExitCode code = exit_code_of(error.code);
     if (code == exit_not_permitted) {
         const bool unknown_ca = error.code == "certificate" && options.ca.empty();
         complain("the router at " + router.text() + " refused: " + error.code + ": " +
                  error.detail + (unknown_ca ? "; name the CA to trust with --ca FILE" : ""));
-        exit_code = code;
-        return nullptr;
+        return code;
     }
     const bool plain = error.code == "ENOENT" || error.code == "ECONNREFUSED";
     const std::string& detail = error.detail.empty() ? error.code : error.detail;
     complain(no_router_at(router.text() + (plain ? "" : " (" + detail + ")")));
-    exit_code = exit_no_router;
-    return nullptr;
+    return exit_no_router;
+}
+
+std::unique_ptr<client::Client> reach_router(client::Runtime& runtime, const RouterOptions& options,
+                                             int& exit_code) {
+    const std::optional<RouterAccess> access = find_router(options, exit_code);
+    if (!access) {
+        return nullptr;
+    }
+    auto client = client::Client::connect(runtime, access->router, access->options);
+    if (!client) {
+        exit_code = fail_to_connect(access->router, options, client.error());
+        return nullptr;
+    }
+    return std::move(*client);
 }
 
 }  // namespace jetway::cli

@@ -1,5 +1,5 @@
 // Finds the router to connect to: --socket, or $JETWAY_SOCKET, or the only *.sock in the default
-// directory, or <host name>.sock there.
+// directory, or <host name>.sock there. A user without a router of their own gets the system's.
 #pragma once
 
 #include <memory>
@@ -40,9 +40,12 @@ struct RouterAccess {
 };
 std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_code);
 
+// Prints why the connection to the router has failed, and returns the exit code.
+int fail_to_connect(const transport::Target& router, const RouterOptions& options,
+                    const base::Error& error);
+
 // Connects to the router. On failure it prints why, sets `exit_code` and returns nullptr.
 std::unique_ptr<client::Client> reach_router(client::Runtime& runtime, const RouterOptions& options,
-                                             std::vector<envelope::ServiceEntry> services,
                                              int& exit_code);
 
 }  // namespace jetway::cli

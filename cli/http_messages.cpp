@@ -23,12 +23,7 @@ public:
           http_(owner.runtime_.loop(), std::move(stream), limits, patience_with_readers,
                 {.on_request = [this](const http::HttpRequest& request) { on_request(request); },
                  .on_end = [this, number](bool) { owner_.remove(number); }}) {}
-    ~Connection() {
-        if (client::Client* router = owner_.router_.open();
-            asked_ != 0 && router != nullptr && owner_.router_.number() == asked_by_) {
-            router->forget(asked_);
-        }
-    }
+    ~Connection() { owner_.router_.forget(asked_); }
     Connection(const Connection&) = delete;
     Connection& operator=(const Connection&) = delete;
 
@@ -40,30 +35,21 @@ private:
         }
         message_ = std::move(std::get<http::MessageRequest>(read));
         list_ = {};
-        client::Client* router = owner_.router_.open();
-        if (router == nullptr) {
-            return http_.answer(http::respond(
-                message_, base::Error{"no-router", "the router of this machine doesn't answer"}));
-        }
         envelope::EnvelopeFields fields;
         fields.destination = message_.destination;
         fields.headers = message_.headers;
         fields.data = message_.data;
-        const auto sent = router->ask(
+        asked_ = owner_.router_.ask(
             fields, owner_.runtime_.loop().now() + message_.timeout,
             [this](const base::Result<envelope::EnvelopeView>& view) { return on_answer(view); });
-        if (!sent) {
-            return http_.answer(http::respond(message_, sent.error()));
-        }
-        asked_ = *sent;
-        asked_by_ = owner_.router_.number();
     }
 
     // Returns true if more answers can follow.
     bool on_answer(const base::Result<envelope::EnvelopeView>& view) {
-        static const std::set<std::string_view> last = {"timeout", "closed", "no-route",
-                                                        "no-instance"};
-        if (message_.everywhere() && (view || !last.contains(view.error().code))) {
+        const bool is_last =
+            !view && (!owner_.router_.waits_for(asked_) || view.error().code == "no-route" ||
+                      view.error().code == "no-instance");
+        if (message_.everywhere() && !is_last) {
             view ? list_.add(*view) : list_.add(view.error());
             return true;
         }
@@ -77,14 +63,13 @@ private:
     daemon::HttpConnection http_;
     http::MessageRequest message_;
     http::MessageList list_;
-    std::uint64_t asked_ = 0;     // the request that the router hasn't answered yet
-    std::uint64_t asked_by_ = 0;  // its connection
+    std::uint64_t asked_ = 0;  // the request that the router hasn't answered yet
 };
 
 HttpMessages::HttpMessages(client::Runtime& runtime, const RouterAccess& access,
                            const std::string& socket)
     : runtime_(runtime),
-      router_(runtime, access, [] {}),
+      router_(runtime, access.router, access.options),
       reaper_(runtime.loop(), [this] { ended_.clear(); }) {
     auto listener = io::Listener::open(runtime.loop(), io::Endpoint::unix_socket(socket),
                                        [this](std::unique_ptr<io::Stream> stream) {

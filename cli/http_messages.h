@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/steady_client.h"
+#include "cli/find_router.h"
 #include "faces/http/message.h"
 #include "runtime/io/listener.h"
 
@@ -17,7 +17,7 @@ namespace jetway::cli {
 
 class HttpMessages {
 public:
-    // Listens at a Unix socket. `access` must outlive this object.
+    // Listens at a Unix socket.
     HttpMessages(client::Runtime& runtime, const RouterAccess& access, const std::string& socket);
     ~HttpMessages();
     HttpMessages(const HttpMessages&) = delete;
@@ -34,7 +34,7 @@ private:
     void remove(std::uint64_t connection);
 
     client::Runtime& runtime_;
-    SteadyClient router_;
+    client::Client router_;
     std::set<std::string> services_;
     std::uint64_t last_ = 0;
     std::map<std::uint64_t, std::unique_ptr<Connection>> connections_;

@@ -28,7 +28,10 @@ MeshServices::MeshServices(client::Runtime& runtime, const RouterAccess& access,
       folder_(std::move(folder)),
       on_change_(std::move(on_change)),
       began_(runtime.now()),
-      router_(runtime, access, [this] { tend(); }) {}
+      router_(runtime, access.router, access.options),
+      tend_(runtime.loop(), [this] { tend(); }) {
+    router_.set_events({.connected = [this] { tend(); }});
+}
 
 void MeshServices::follow(const std::set<std::string>& services) {
     if (!std::includes(services_.begin(), services_.end(), services.begin(), services.end())) {
@@ -38,7 +41,7 @@ void MeshServices::follow(const std::set<std::string>& services) {
     services_ = services;
     std::erase_if(servers_, [&](const auto& one) { return !services_.contains(one.first); });
     std::erase_if(revisions_, [&](const auto& one) { return !services_.contains(one.first); });
-    router_.wake();
+    tend_.set(runtime_.loop().now());
 }
 
 bool MeshServices::is_ready() const {
@@ -47,33 +50,27 @@ bool MeshServices::is_ready() const {
 
 // Asks for the services that the router isn't asked for yet.
 void MeshServices::tend() {
+    tend_.set(runtime_.loop().now() + std::chrono::seconds(1));
     if (is_ready() && !std::exchange(was_ready_, true)) {
         on_change_();
     }
-    if (std::exchange(asked_by_, router_.number()) != router_.number()) {
-        asked_.clear();
-    }
     for (const std::string& service : services_) {
-        if (client::Client* router = router_.open();
-            router != nullptr && !asked_.contains(service)) {
-            ask(*router, service);
+        if (router_.is_open() && asked_.insert(service).second) {
+            ask(service);
         }
     }
 }
 
-void MeshServices::ask(client::Client& router, const std::string& service) {
+void MeshServices::ask(const std::string& service) {
     const auto known = revisions_.find(service);
-    const auto sent = subscribe(
-        router, service, known != revisions_.end() ? std::optional(known->second) : std::nullopt,
-        runtime_.loop().now(), patience, [this, service](const base::Result<Json>& answer) {
-            asked_.erase(service);
-            if (answer) {
-                on_answer(service, *answer);
-            }
-        });
-    if (sent) {
-        asked_.insert(service);
-    }
+    subscribe(router_, service,
+              known != revisions_.end() ? std::optional(known->second) : std::nullopt,
+              runtime_.loop().now(), patience, [this, service](const base::Result<Json>& answer) {
+                  asked_.erase(service);
+                  if (answer) {
+                      on_answer(service, *answer);
+                  }
+              });
 }
 
 void MeshServices::on_answer(const std::string& service, const Json& answer) {
@@ -91,7 +88,7 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
         servers.push_back(server_of(service, instance));
     }
     servers_[service] = std::move(servers);
-    router_.wake();
+    tend_.set(runtime_.loop().now());
     on_change_();
 }
 
@@ -105,12 +102,11 @@ ingress::Server MeshServices::server_of(const std::string& service, const Json& 
                            .weight = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(
                                console::number_at(instance, "weight"), 1, greatest_weight))};
     const auto address = envelope::parse_instance_address(console::text_at(instance, "address"));
-    const client::Client* router = router_.open();
     using Scheme = envelope::InstanceAddress::Scheme;
     server.encrypted = address && address->scheme == Scheme::https;
     const bool is_number =
         address && !io::numeric_addresses(io::Endpoint::tcp(address->host, address->port)).empty();
-    if (is_number && router != nullptr && machine == router->machine_id()) {
+    if (is_number && machine == router_.machine_id()) {
         // Numbers begin again when the router restarts. So the name has the port, too.
         server.name += ":" + std::to_string(address->port);
         server.address = address->host + ":" + std::to_string(address->port);

@@ -15,7 +15,6 @@
 #include <string>
 
 #include "cli/forwards.h"
-#include "cli/steady_client.h"
 #include "envelope/json.h"
 #include "ingress/haproxy.h"
 #include "runtime/io/listener.h"
@@ -44,7 +43,7 @@ private:
     };
 
     void tend();
-    void ask(client::Client& router, const std::string& service);
+    void ask(const std::string& service);
     void on_answer(const std::string& service, const envelope::Json& answer);
     ingress::Server server_of(const std::string& service, const envelope::Json& instance);
 
@@ -59,8 +58,8 @@ private:
     std::map<std::string, std::uint64_t> revisions_;
     std::set<std::string> asked_;      // whose answer hasn't come yet
     std::map<std::string, Way> ways_;  // by `service@machine#number`
-    std::uint64_t asked_by_ = 0;       // the connection
-    SteadyClient router_;
+    client::Client router_;
+    io::Timer tend_;
 };
 
 }  // namespace jetway::cli

@@ -40,6 +40,7 @@ ExitCode exit_code_of(std::string_view error_code) {
         {"EACCES", exit_not_permitted},
         {"EPERM", exit_not_permitted},
         {"no-router", exit_no_router},
+        {"link-lost", exit_no_router},
         {"closed", exit_no_router},
         {"shutdown", exit_no_router},
         {"hello-timeout", exit_no_router},

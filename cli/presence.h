@@ -1,32 +1,24 @@
 // Presence: shows in the mesh which routing file an ingress uses. It attaches the service `ingress`
-// with the file's version. So `jetway lookup ingress` lists the versions of all machines.
+// with the file's version. So `jetway ingress status` lists the versions of all machines.
 #pragma once
 
+#include <optional>
 #include <string>
 
-#include "cli/steady_client.h"
+#include "cli/find_router.h"
 
 namespace jetway::cli {
 
 class Presence {
 public:
-    // `access` must outlive this object.
     Presence(client::Runtime& runtime, const RouterAccess& access)
-        : router_(runtime, access, [this] { tend(); }) {}
+        : router_(runtime, access.router, access.options) {}
 
-    void tell(const std::string& version) {
-        version_ = version;
-        router_.wake();
-    }
+    void tell(const std::string& version);
 
 private:
-    void tend();
-    void answer(client::Client& router, const envelope::EnvelopeView& asked) const;
-
-    std::string version_;
-    std::string told_;           // to the router
-    std::uint64_t told_by_ = 0;  // the connection
-    SteadyClient router_;
+    std::optional<std::string> version_;
+    client::Client router_;
 };
 
 }  // namespace jetway::cli

@@ -202,7 +202,7 @@ void add_machines(Reach& reach, const envelope::Json& answer) {
 
 std::optional<Reach> read_live_reach(const RouterOptions& options, int& exit_code) {
     client::Runtime runtime;
-    const auto client = reach_router(runtime, options, {}, exit_code);
+    const auto client = reach_router(runtime, options, exit_code);
     if (!client) {
         return std::nullopt;
     }

@@ -34,7 +34,7 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, typed.router, {}, exit_code);
+    const auto client = reach_router(runtime, typed.router, exit_code);
     if (!client) {
         return exit_code;
     }

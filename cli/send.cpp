@@ -32,8 +32,7 @@ void add_one_way(CLI::App& app, OutgoingEnvelope& what);
 
 // Sends it and waits until the router has read it. Prints what was refused by then, and returns the
 // exit code.
-int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data,
-                 base::Duration timeout);
+int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data);
 
 namespace {
 
@@ -50,23 +49,20 @@ int run_send(const SendOptions& options) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, options.router, {}, exit_code);
-    return client ? send_one_way(*client, options.envelope, *data, options.router.timeout)
-                  : exit_code;
+    const auto client = reach_router(runtime, options.router, exit_code);
+    return client ? send_one_way(*client, options.envelope, *data) : exit_code;
 }
 
 }  // namespace
 
-int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data,
-                 base::Duration timeout) {
+int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data) {
+    constexpr std::size_t window = std::size_t{64} << 10U;  // bytes
     base::Error refusal;
     std::uint64_t refused = 0;
-    client.on_envelope([&](const envelope::EnvelopeView& view) {
-        if (!view.error.empty()) {
-            refusal = envelope::error_of(view);
-            ++refused;
-        }
-    });
+    client.set_events({.refused = [&](const base::Error& why) {
+        refusal = why;
+        ++refused;
+    }});
     const base::Bytes headers = pack_headers(what.headers);
     envelope::EnvelopeFields fields;
     fields.destination = what.destination;
@@ -74,37 +70,22 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     fields.headers = headers;
     fields.data = data;
     const std::string about = "send to " + what.destination;
-    for (std::uint64_t i = 0; i < what.count; ++i) {
+    std::uint64_t sent = 0;
+    while (sent < what.count && refused == 0) {
         base::Bytes id;
-        envelope::Packer(id).number(i + 1);
+        envelope::Packer(id).number(++sent);
         fields.id = id;
-        base::Result<void> sent = client.send(fields);
-        if (!sent && sent.error().code == "overloaded") {
-            // The queue is full, or the router asked us to wait.
-            client.runtime().wait_until([&] { return client.queued() == 0 || !client.is_open(); },
-                                        client.runtime().now() + timeout);
-            sent = client.send(fields);
-        }
-        if (!sent) {
-            return fail(about, sent.error());
-        }
-        if (client.held(what.destination) &&
-            !client.runtime().wait_until(
-                [&] { return !client.held(what.destination) || !client.is_open(); },
-                client.runtime().now() + timeout)) {
-            return fail(about,
-                        {"timeout", "the router asked us to wait, and did not let us go on"});
-        }
+        client.send(fields);
+        client.runtime().wait_until([&] { return client.unsent() < window; }, base::never);
     }
-    if (const base::Result<void> settled = client.settle(timeout); !settled) {
-        return fail(about, settled.error());
-    }
+    const base::Result<void> settled = client.settle();
+    client.set_events({});
     if (refused == 0) {
-        return exit_yes;
+        return settled ? exit_yes : fail(about, settled.error());
     }
     const std::string which = what.count == 1 ? std::string()
                                               : " (" + console::format_count(refused) + " of " +
-                                                    console::format_count(what.count) + ")";
+                                                    console::format_count(sent) + ")";
     return fail(about + which, refusal);
 }
 
@@ -116,7 +97,7 @@ void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
         ->type_name("ADDRESS")
         ->check(destination_check());
     add_headers(verb, what.headers);
-    verb.add_option("--count", what.count, "how many times to send it")
+    verb.add_option("--count", what.count, "how many times to send it; a failure stops it")
         ->type_name("N")
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1'000'000'000}));
 }
@@ -193,10 +174,10 @@ public:
         const base::Instant start = client_.runtime().now();
         const base::Instant deadline = start + options_.router.timeout;
         bool ended = false;
-        const auto asked =
+        const std::uint64_t asked =
             client_.ask(fields_, deadline, [&](const base::Result<envelope::EnvelopeView>& answer) {
                 if (!answer) {
-                    ended = answer.error().code == "timeout" || !client_.is_open();
+                    ended = !client_.waits_for(asked);
                     if (!ended) {
                         complain(about + ": " + answer.error().code + ": " + answer.error().detail);
                     }
@@ -209,9 +190,6 @@ public:
                 ended = ended || ++came >= expected;
                 return !ended;
             });
-        if (!asked) {
-            return fail(about, asked.error());
-        }
         client_.runtime().wait_until([&] { return ended; }, base::never);
         if (answered >= std::max<std::size_t>(1, expected)) {
             return exit_yes;
@@ -276,13 +254,13 @@ int run_request(const RequestOptions& options, const Context& context) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, options.router, {}, exit_code);
+    const auto client = reach_router(runtime, options.router, exit_code);
     if (!client) {
         return exit_code;
     }
     if (!options.envelope.reply_to.empty()) {
         complain("the answer goes to " + options.envelope.reply_to);
-        return send_one_way(*client, options.envelope, *data, options.router.timeout);
+        return send_one_way(*client, options.envelope, *data);
     }
     Requester requester(*client, options, *data, context.to_terminal);
     const bool everywhere = envelope::split_address(options.envelope.destination).everywhere();

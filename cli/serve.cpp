@@ -3,7 +3,6 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "base/time.h"
@@ -19,103 +18,119 @@
 
 namespace jetway::cli {
 
-// A connection that offers one service until a signal comes. When the router restarts, it connects
-// again.
-class Attached {
+namespace {
+
+// Offers one service until a signal comes. It waits for its router, at the start and after a restart.
+class Service {
 public:
-    Attached();
+    struct Options {
+        const RouterOptions& router;
+        std::string name;
+        std::string doing;  // "serving"
+        int concurrency = 1;
+        base::Duration time_limit{};  // zero: none
+    };
 
-    // On failure it prints why, and sets exit_code(). `on_envelope` is for this connection and all
-    // later ones.
-    bool attach(const RouterOptions& options, const std::string& name,
-                client::Client::OnEnvelope on_envelope);
+    explicit Service(Options options)
+        : options_(std::move(options)),
+          deadline_(options_.time_limit == base::Duration::zero()
+                        ? base::never
+                        : runtime_.now() + options_.time_limit),
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { stop(); }) {}
 
-    client::Runtime& runtime() { return runtime_; }
+    io::Loop& loop() { return runtime_.loop(); }
     client::Client& client() { return *client_; }
-    int exit_code() const { return exit_code_; }
 
-    // Waits for done(), a signal or the deadline. Returns the exit code.
-    int wait(const std::function<bool()>& done, base::Instant deadline);
-
-private:
-    bool connect_again(const std::function<bool()>& done, base::Instant deadline);
-
-    client::Runtime runtime_;
-    bool signalled_ = false;
-    io::Signals signals_;
-    std::optional<RouterAccess> access_;
-    client::Client::OnEnvelope on_envelope_;
-    std::unique_ptr<client::Client> client_;
-    int exit_code_ = 0;
-};
-
-Attached::Attached()
-    : signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { signalled_ = true; }) {}
-
-bool Attached::attach(const RouterOptions& options, const std::string& name,
-                      client::Client::OnEnvelope on_envelope) {
-    envelope::ServiceEntry service;
-    service.name = name;
-    client_ = reach_router(runtime_, options, {service}, exit_code_);
-    if (client_ == nullptr) {
-        return false;
+    // Finishes what has come, and then lets run() return.
+    void stop() {
+        stopping_ = true;
+        if (client_) {
+            client_->stop();
+        }
     }
-    access_ = find_router(options, exit_code_);
-    access_->options.services = {service};
-    on_envelope_ = std::move(on_envelope);
-    client_->on_envelope(on_envelope_);
-    return true;
-}
 
-int Attached::wait(const std::function<bool()>& done, base::Instant deadline) {
-    while (true) {
-        const bool ended = runtime_.wait_until(
-            [&] { return done() || signalled_ || !client_->is_open(); }, deadline);
-        if (!ended) {
+    // Returns the exit code.
+    int run(client::Client::Handler handler) {
+        wait_for_socket();
+        int exit_code = exit_yes;
+        const auto access = stopping_ ? std::nullopt : find_router(options_.router, exit_code);
+        if (!access) {
+            return exit_code;
+        }
+        client_.emplace(runtime_, access->router, access->options);
+        if (const base::Result<void> attached = attach(access->router, std::move(handler));
+            !attached && !stopping_) {
+            return fail_to_connect(access->router, options_.router, attached.error());
+        }
+        if (!runtime_.wait_until([this] { return client_->has_stopped(); }, deadline_)) {
             complain("timeout: not enough envelopes arrived in time");
             return exit_timeout;
         }
-        if (done() || signalled_) {
-            client_->close();
-            return exit_yes;
-        }
-        complain("the router is gone: " + client_->why_closed().detail + "; connecting again");
-        if (!connect_again(done, deadline)) {
-            return fail("the router refuses this service", client_->why_closed());
+        runtime_.wait_until([this] { return loop().lingering() == 0; },
+                            runtime_.now() + std::chrono::milliseconds(500));
+        return exit_yes;
+    }
+
+private:
+    static void say_waiting(const std::string& where) {
+        complain("waiting for a router at " + where +
+                 ": start one with `jetway run`, or name another with --socket");
+    }
+
+    // If no router is named, it can only be found once it has a socket.
+    void wait_for_socket() {
+        for (bool first = true; !stopping_ && runtime_.now() < deadline_; first = false) {
+            const Environment here = read_environment();
+            if (!options_.router.socket.empty() || !here.socket_variable.empty() ||
+                !here.sockets.empty() || (here.fault && here.fault->code != "ENOENT")) {
+                return;
+            }
+            if (first) {
+                say_waiting(here.directory);
+            }
+            runtime_.wait_until([this] { return stopping_; },
+                                runtime_.now() + std::chrono::milliseconds(200));
         }
     }
-}
 
-// Returns false if the router doesn't want this service any more.
-bool Attached::connect_again(const std::function<bool()>& done, base::Instant deadline) {
-    static const std::set<std::string_view> final = {"forbidden", "version", "bad-hello"};
-    constexpr base::Duration longest = std::chrono::seconds(1);
-    for (base::Duration pause = std::chrono::milliseconds(50);;
-         pause = std::min<base::Duration>(2 * pause, longest)) {
-        const auto stops = [&] { return done() || signalled_; };
-        if (runtime_.wait_until(stops, std::min(deadline, runtime_.now() + pause)) ||
-            runtime_.now() >= deadline) {
-            return true;
+    // Waits until the router has the name. Fails if waiting wouldn't help.
+    base::Result<void> attach(const transport::Target& router, client::Client::Handler handler) {
+        envelope::ServiceEntry service;
+        service.name = options_.name;
+        client_->serve(service, options_.concurrency, std::move(handler),
+                       [this](const base::Result<void>& result) { on_attached(result); });
+        const base::Error& failure = client_->why_closed();
+        const auto is_decided = [&] {
+            return attached_ || failure.code == "bad-frame" ||
+                   exit_code_of(failure.code) == exit_not_permitted;
+        };
+        runtime_.wait_until([&] { return attached_ || !failure.code.empty(); }, deadline_);
+        if (!is_decided()) {
+            say_waiting(router.text() + " (" + failure.detail + ")");
+            runtime_.wait_until(is_decided, deadline_);
         }
-        client_ = std::make_unique<client::Client>(runtime_, access_->router, access_->options);
-        client_->on_envelope(on_envelope_);
-        runtime_.wait_until(
-            [&] {
-                return stops() || client_->is_open() ||
-                       client_->state() == client::Client::State::closed;
-            },
-            deadline);
-        if (client_->is_open()) {
-            complain("connected again");
-            return true;
-        }
-        if (final.contains(client_->why_closed().code)) {
-            return false;
+        return attached_.value_or(failure);
+    }
+
+    void on_attached(const base::Result<void>& result) {
+        attached_.emplace(result);
+        if (result) {
+            complain(options_.doing + " as " +
+                     envelope::make_address(options_.name, client_->machine_id()));
+            client_->set_events({.connected = [] { complain("connected again"); },
+                                 .refused = [](const base::Error& why) { fail("refused", why); },
+                                 .warning = complain});
         }
     }
-}
 
-namespace {
+    const Options options_;
+    client::Runtime runtime_;
+    const base::Instant deadline_;
+    io::Signals signals_;
+    bool stopping_ = false;
+    std::optional<base::Result<void>> attached_;
+    std::optional<client::Client> client_;
+};
 
 struct ListenOptions {
     RouterOptions router;
@@ -142,23 +157,22 @@ std::string line_of(const envelope::EnvelopeView& view, bool json) {
 }
 
 int run_listen(const ListenOptions& options) {
-    Attached attached;
+    Service service({.router = options.router,
+                     .name = options.name,
+                     .doing = "listening",
+                     .time_limit = options.time_limit});
     std::uint64_t seen = 0;
-    const auto done = [&] { return options.count != 0 && seen >= options.count; };
-    const auto show = [&](const envelope::EnvelopeView& view) {
-        if (!done()) {
-            ++seen;
-            print(line_of(view, options.json));
+    return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        if (++seen > options.count && options.count != 0) {
+            service.client().answer(job, base::Error{"no-instance", "the service ends"});
+            return;
         }
-    };
-    if (!attached.attach(options.router, options.name, show)) {
-        return attached.exit_code();
-    }
-    complain("listening as " +
-             envelope::make_address(options.name, attached.client().machine_id()));
-    return attached.wait(done, options.time_limit == base::Duration::zero()
-                                   ? base::never
-                                   : attached.runtime().now() + options.time_limit);
+        service.client().skip(job);
+        print(line_of(view, options.json));
+        if (seen == options.count) {
+            service.stop();
+        }
+    });
 }
 
 }  // namespace
@@ -188,114 +202,60 @@ struct ServeOptions {
     std::string name;
     bool echo = false;
     ExecOptions exec;
+    int jobs = 1;
     bool json = false;
     bool raw = false;
 };
 
-// The address for an answer, and its `inReplyTo`.
-struct Asker {
-    std::string answer_to;
-    base::Bytes id;
-};
-
-class Server {
-public:
-    Server(Attached& attached, const ServeOptions& options)
-        : attached_(attached), options_(options), pool_(attached.runtime().loop(), options.exec) {}
-
-    void on_envelope(const envelope::EnvelopeView& view) {
-        if (!view.error.empty()) {
-            const base::Error error = envelope::error_of(view);
-            complain("an answer was refused: " + error.code + ": " + error.detail);
-            return;
-        }
-        if (view.is_answer() || view.answer_to().empty()) {
-            return;
-        }
-        const base::ByteView id = view.answer_id();
-        Asker asker{std::string(view.answer_to()), {id.begin(), id.end()}};
-        if (options_.echo) {
-            answer(asker, view.data);
-            return;
-        }
-        ExecPool::Job job;
-        const std::string input = show_exactly(view.data);
-        job.input.assign(input.begin(), input.end());
-        job.environment = {{"JETWAY_SOURCE", std::string(view.source)},
-                           {"JETWAY_DESTINATION", std::string(view.destination)},
-                           {"JETWAY_REPLY_TO", asker.answer_to}};
-        job.on_done = [this, asker](base::Result<base::Bytes> output) {
-            on_output(asker, std::move(output));
-        };
-        if (!pool_.submit(std::move(job))) {
-            refuse(asker, {"overloaded", "too many requests wait for " + options_.name});
-        }
+base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOptions& options) {
+    const std::string content(base::as_text(output));
+    base::Result<base::Bytes> data =
+        pack_payload(content, options.json, options.raw || !console::is_utf8(content));
+    if (!data) {
+        return base::Error{"failed", "the command's answer can't be sent: " + data.error().detail};
     }
+    return data;
+}
 
-private:
-    void on_output(const Asker& asker, base::Result<base::Bytes> output) {
-        if (!output) {
-            refuse(asker, output.error());
-            return;
-        }
-        const std::string content(base::as_text(*output));
-        const base::Result<base::Bytes> data =
-            pack_payload(content, options_.json, options_.raw || !console::is_utf8(content));
-        if (!data) {
-            refuse(asker, {"failed", "the command's answer can't be sent: " + data.error().detail});
-            return;
-        }
-        answer(asker, *data);
-    }
-
-    void answer(const Asker& asker, base::ByteView data) {
-        envelope::EnvelopeFields fields;
-        const std::string source = own_address();
-        fields.source = source;
-        fields.destination = asker.answer_to;
-        fields.in_reply_to = asker.id;
-        fields.data = data;
-        send(fields);
-    }
-
-    void refuse(const Asker& asker, const base::Error& error) {
-        complain(error.code + ": " + error.detail + " (asked by " + asker.answer_to + ")");
-        const std::string source = own_address();
-        const envelope::ErrorFields what{error.code, error.detail, attached_.client().machine_id(),
-                                         source};
-        envelope::EnvelopeFields fields;
-        fields.source = source;
-        fields.destination = asker.answer_to;
-        fields.in_reply_to = asker.id;
-        fields.error = &what;
-        send(fields);
-    }
-
-    void send(const envelope::EnvelopeFields& fields) {
-        if (const base::Result<void> sent = attached_.client().send(fields); !sent) {
-            complain("an answer to " + std::string(fields.destination) +
-                     " is lost: " + sent.error().code + ": " + sent.error().detail);
-        }
-    }
-
-    std::string own_address() const {
-        return envelope::make_address(options_.name, attached_.client().machine_id());
-    }
-
-    Attached& attached_;
-    const ServeOptions& options_;
-    ExecPool pool_;
-};
+// Runs the command for one envelope, and answers with its output.
+ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
+                          client::Client& client, const ServeOptions& options) {
+    const std::string input = show_exactly(view.data);
+    const std::string asker(view.answer_to());
+    return {.input = {input.begin(), input.end()},
+            .environment = {{"JETWAY_SOURCE", std::string(view.source)},
+                            {"JETWAY_DESTINATION", std::string(view.destination)},
+                            {"JETWAY_REPLY_TO", asker}},
+            .on_done = [&client, &options, job, asker](const base::Result<base::Bytes>& output) {
+                const auto data = output ? pack_output(*output, options) : output;
+                if (data) {
+                    client.answer(job, base::ByteView(*data));
+                    return;
+                }
+                const base::Error& error = data.error();
+                complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
+                client.answer(job, error);
+            }};
+}
 
 int run_serve(const ServeOptions& options) {
-    Attached attached;
-    Server server(attached, options);
-    if (!attached.attach(options.router, options.name,
-                         [&server](const auto& envelope) { server.on_envelope(envelope); })) {
-        return attached.exit_code();
-    }
-    complain("serving as " + envelope::make_address(options.name, attached.client().machine_id()));
-    return attached.wait([] { return false; }, base::never);
+    Service service({.router = options.router,
+                     .name = options.name,
+                     .doing = "serving",
+                     .concurrency = options.jobs});
+    ExecPool pool(service.loop(), options.exec);
+    return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        if (!view.error.empty()) {
+            fail("an error came from " + std::string(view.source), envelope::error_of(view));
+        }
+        if (view.is_answer()) {
+            service.client().skip(job);
+        } else if (options.echo) {
+            service.client().answer(job, view.data);
+        } else {
+            pool.start(command_for(view, job, service.client(), options));
+        }
+    });
 }
 
 }  // namespace
@@ -306,6 +266,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "stdin and writes the answer to stdout. JETWAY_SOURCE, JETWAY_DESTINATION and\n"
         "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
         "the sender gets the error failed.\n\n"
+        "The service waits for its router, and connects again when the router restarts.\n"
+        "After SIGTERM or Ctrl-C, it first answers what has come.\n\n"
         "Examples:\n"
         "  jetway serve pty-server --echo\n"
         "  jetway serve upper --exec 'tr a-z A-Z'\n"
@@ -319,7 +281,7 @@ void add_serve(CLI::App& verb, Context& context) {
     how->add_option("--exec", options->exec.command, "answer with the output of this command")
         ->type_name("CMD");
     how->require_option(1);
-    verb.add_option("--jobs", options->exec.jobs, "how many commands run at once")
+    verb.add_option("--jobs", options->jobs, "how many commands run at once; 1 keeps the order")
         ->type_name("N")
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000));

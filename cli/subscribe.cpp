@@ -7,10 +7,10 @@
 
 namespace jetway::cli {
 
-base::Result<std::uint64_t> subscribe(client::Client& router, const std::string& service,
-                                      std::optional<std::uint64_t> after, base::Instant now,
-                                      base::Duration patience,
-                                      std::function<void(base::Result<envelope::Json>)> on_answer) {
+std::uint64_t subscribe(client::Client& router, const std::string& service,
+                        std::optional<std::uint64_t> after, base::Instant now,
+                        base::Duration patience,
+                        std::function<void(base::Result<envelope::Json>)> on_answer) {
     constexpr base::Duration longest_wait = std::chrono::seconds(25);
     console::Request request{
         .name = "subscribe", .args = {{"service", service}}, .machine = router.machine_id()};

@@ -16,9 +16,9 @@ namespace jetway::cli {
 // `after` is the revision of an earlier answer: the router then waits for a newer one, but answers
 // after 25 s at the latest. If it is `patience` late, `on_answer` gets the error `timeout`. Returns
 // the number of the request, for Client::forget().
-base::Result<std::uint64_t> subscribe(client::Client& router, const std::string& service,
-                                      std::optional<std::uint64_t> after, base::Instant now,
-                                      base::Duration patience,
-                                      std::function<void(base::Result<envelope::Json>)> on_answer);
+std::uint64_t subscribe(client::Client& router, const std::string& service,
+                        std::optional<std::uint64_t> after, base::Instant now,
+                        base::Duration patience,
+                        std::function<void(base::Result<envelope::Json>)> on_answer);
 
 }  // namespace jetway::cli

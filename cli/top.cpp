@@ -196,7 +196,7 @@ private:
 int run_top(const TopOptions& options, const Context& context) {
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, options.router, {}, exit_code);
+    const auto client = reach_router(runtime, options.router, exit_code);
     if (!client) {
         return exit_code;
     }

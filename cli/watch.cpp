@@ -38,9 +38,10 @@ public:
         : options_(options),
           access_(access),
           signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { ended_ = true; }),
-          pool_(runtime_.loop(), options.exec) {}
+          pool_(runtime_.loop(), options.exec),
+          router_(runtime_, access.router, access.options) {}
 
-    // Ends after a signal, or with --once. Until then it connects again, asks again and runs the
+    // Ends after a signal, or with --once. Until then it asks again and runs the
     // command again when something has failed.
     int run() {
         base::Duration pause = first_pause;
@@ -71,12 +72,9 @@ private:
 
     // Waits until the instances are other ones than last time, and tells them.
     base::Result<void> tell_next() {
-        if (router_ == nullptr || !router_->is_open()) {
-            auto connected = client::Client::connect(runtime_, access_.router, access_.options);
-            if (!connected) {
-                return connected.error();
-            }
-            router_ = std::move(*connected);
+        wait_until([this] { return router_.is_open(); }, runtime_.now() + first_pause);
+        if (!router_.is_open() && !router_.why_closed().code.empty()) {
+            return router_.why_closed();
         }
         const base::Instant asked = runtime_.now();
         const auto found = ask();
@@ -99,13 +97,10 @@ private:
     base::Result<Json> ask() {
         std::optional<base::Result<Json>> answer;
         const auto sent =
-            subscribe(*router_, options_.service, told_, runtime_.now(), access_.options.timeout,
+            subscribe(router_, options_.service, told_, runtime_.now(), access_.options.timeout,
                       [&answer](base::Result<Json> result) { answer.emplace(std::move(result)); });
-        if (!sent) {
-            return sent.error();
-        }
         wait_until([&answer] { return answer.has_value(); }, base::never);
-        router_->forget(*sent);
+        router_.forget(sent);
         return answer.value_or(Json());
     }
 
@@ -116,9 +111,9 @@ private:
             return {};
         }
         std::optional<base::Result<base::Bytes>> output;
-        pool_.submit({.input = {line.begin(), line.end()},
-                      .environment = {{"JETWAY_SERVICE", options_.service}},
-                      .on_done = [&output](auto result) { output.emplace(std::move(result)); }});
+        pool_.start({.input = {line.begin(), line.end()},
+                     .environment = {{"JETWAY_SERVICE", options_.service}},
+                     .on_done = [&output](auto result) { output.emplace(std::move(result)); }});
         wait_until([&output] { return output.has_value(); }, base::never);
         if (!output) {
             return {};
@@ -136,7 +131,7 @@ private:
     client::Runtime runtime_;
     io::Signals signals_;
     ExecPool pool_;
-    std::unique_ptr<client::Client> router_;
+    client::Client router_;
     std::optional<std::uint64_t> told_;  // the revision of the instances
 };
 

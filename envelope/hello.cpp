@@ -294,21 +294,6 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
 }
 
-std::vector<ServiceEntry> append_short_hello(base::Bytes& to, Hello hello) {
-    std::vector<ServiceEntry> later;
-    const std::size_t before = to.size();
-    append_hello(to, hello);
-    while (to.size() - before + least_length > max_hello && hello.services.size() > 1) {
-        const auto half =
-            hello.services.begin() + static_cast<std::ptrdiff_t>(hello.services.size() / 2);
-        later.insert(later.begin(), half, hello.services.end());
-        hello.services.erase(half, hello.services.end());
-        to.resize(before);
-        append_hello(to, hello);
-    }
-    return later;
-}
-
 void append_goodbye(base::Bytes& to, const Goodbye& goodbye) {
     Packer(to).map(2).text("code").text(goodbye.code).text("message").text(goodbye.message);
 }

@@ -46,9 +46,6 @@ struct Hello {
 // bytes after the map are errors.
 base::Result<Hello> read_hello(base::ByteView body, std::size_t max_services);
 void append_hello(base::Bytes& to, const Hello& hello);
-// Appends a HELLO that isn't too long, and returns the services that it has no room for. Send them
-// in ATTACH.
-std::vector<ServiceEntry> append_short_hello(base::Bytes& to, Hello hello);
 
 struct Goodbye {
     std::string code;

@@ -25,11 +25,13 @@ function(jetway_client_program name)
     -Wall -Wextra -Wpedantic -Wconversion -Wsign-conversion -Wshadow -Wold-style-cast)
 endfunction()
 
-function(jetway_client_sanitize name)
+function(jetway_client_for_tests name)
   if(JETWAY_CLIENT_SANITIZE)
     target_compile_options(${name} PRIVATE
       -fsanitize=${JETWAY_CLIENT_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer -g -O1)
     target_link_options(${name} PRIVATE -fsanitize=${JETWAY_CLIENT_SANITIZE})
+  else()
+    target_compile_options(${name} PRIVATE -O0)  # builds in a third of the time
   endif()
 endfunction()
 
@@ -47,7 +49,7 @@ endif()
 if(JETWAY_CLIENT_CONFORMANCE)
   find_package(nlohmann_json REQUIRED)
   jetway_client_program(jetway-conformance conformance.cpp)
-  jetway_client_sanitize(jetway-conformance)
+  jetway_client_for_tests(jetway-conformance)
   target_link_libraries(jetway-conformance PRIVATE nlohmann_json::nlohmann_json)
 endif()
 

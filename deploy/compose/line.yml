@@ -9,7 +9,7 @@ x-jetway: &jetway
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  restart: always  # a service ends when its router stops; this starts it again
+  restart: always
 
 x-router: &router
   <<: *jetway
@@ -26,7 +26,7 @@ x-service: &service
   entrypoint: ["/bin/sh", "-c"]
   stop_grace_period: 3s
   healthcheck:
-    disable: true     # a service ends by itself when its router stops
+    disable: true     # the router checks its services
 
 services:
   machine-a:

@@ -1,47 +1,172 @@
 #include "runtime/client/client.h"
 
+#include <jetway/detail/services.h>
+
 #include <algorithm>
 
-#include "envelope/cursor.h"
-#include "envelope/hello.h"
+#include "envelope/address.h"
 #include "envelope/packer.h"
 
 namespace jetway::client {
 
 namespace {
 
-using envelope::Cursor;
+using detail::Call;
 using envelope::EnvelopeView;
-using envelope::Kind;
 
-constexpr std::size_t max_held = 4'096;
-// Space over the queue's limit for frame headers and PONGs, which must not be refused.
-constexpr std::size_t spare = 64U << 10U;
-// Requests get ids far above the small ones that a program gives to its own envelopes.
-constexpr std::uint64_t first_request = std::uint64_t{1} << 40U;
-
-bool read_number(base::ByteView raw, std::uint64_t& value) {
-    Cursor cursor(raw);
-    return cursor.read_unsigned(value) && cursor.at_end();
+detail::Time time_of(base::Instant instant) {
+    return detail::Time(instant.time_since_epoch());
 }
 
-base::Error no_router(const std::string& at) {
-    return {"bad-frame", at + " does not speak Jetway's protocol. Is the port right?"};
+Duration timeout_of(base::Duration duration) {
+    return std::chrono::ceil<Duration>(duration);
+}
+
+base::Error error_from(const JetwayError& error) {
+    return {error.code, error.message + (error.at.empty() ? "" : " (at " + error.at + ")")};
+}
+
+base::Result<EnvelopeView> view_of(const detail::Incoming& incoming) {
+    EnvelopeView view;
+    if (const char* wrong = envelope::read_envelope(incoming.body(), view)) {
+        return base::Error{"failed", wrong};
+    }
+    return view;
+}
+
+void add_field(Call& call, std::string_view key, base::ByteView raw) {
+    if (!raw.empty()) {
+        envelope::Packer(call.rest).text(key).raw(raw);
+        ++call.fields;
+    }
+}
+
+Call call_of(Call::Kind kind, const envelope::EnvelopeFields& fields, base::Duration timeout) {
+    Call call;
+    call.kind = kind;
+    call.destination = fields.destination;
+    call.timeout = timeout_of(timeout);
+    if (!fields.reply_to.empty()) {
+        envelope::Packer(call.rest).text("replyTo").text(fields.reply_to);
+        ++call.fields;
+    }
+    add_field(call, "id", fields.id);
+    add_field(call, "headers", fields.headers);
+    add_field(call, "data", fields.data);
+    return call;
 }
 
 }  // namespace
 
-Client::Client(Runtime& runtime, const transport::Target& router, Options options)
+struct Client::Core {
+    explicit Core(Client& client)
+        : loop(client.runtime_.loop()),
+          protocol({.token = client.options_.token,
+                    .network = client.router_.endpoint.kind == io::Endpoint::Kind::tcp,
+                    .greeting_time = timeout_of(client.options_.timeout)},
+                   events_for(client)) {}
+
+    detail::Protocol::Events events_for(Client& client) {
+        constexpr int warning = 4;
+        return {.connected = [&client](const std::string& address) { client.on_greeted(address); },
+                .envelope = [this](detail::Incoming one) { services.put(std::move(one), now()); },
+                .refused = [&client](const JetwayError& why) { client.refused(error_from(why)); },
+                .log =
+                    [&client](int level, const std::string& text) {
+                        if (level <= warning && client.events_.warning) {
+                            client.events_.warning(text);
+                        }
+                    }};
+    }
+    detail::Time now() const { return time_of(loop.now()); }
+
+    io::Loop& loop;
+    detail::Protocol protocol;
+    detail::Services services{protocol};
+};
+
+Client::Client(Runtime& runtime, transport::Target router, Options options)
     : runtime_(runtime),
+      router_(std::move(router)),
       options_(std::move(options)),
-      router_(router),
-      router_at_(router.text()),
-      reader_(options_.max_frame),
-      gathered_(std::make_shared<base::Bytes>()),
-      requests_(first_request),
-      deadline_(runtime.loop(), [this] { on_deadline(); }),
-      redial_(runtime.loop(), [this] { dial(); }) {
-    deadline_.set(runtime_.loop().now() + options_.timeout);
+      core_(std::make_unique<Core>(*this)),
+      redial_(runtime.loop(), [this] { dial(); }),
+      timer_(runtime.loop(), [this] { wake(); }) {
+    begin_to_connect();
+}
+
+Client::~Client() {
+    events_ = {};
+    if (!has_stopped()) {
+        flush();
+        core_->protocol.end();
+    }
+    say_goodbye();
+    runtime_.cancel(*this);
+}
+
+bool Client::is_open() const {
+    return core_->protocol.is_up();
+}
+
+// --- The turn
+
+void Client::wake() {
+    if (!std::exchange(is_woken_, true)) {
+        runtime_.at_turn_end(*this);
+    }
+}
+
+void Client::later(std::function<void()> callback) {
+    due_.push_back(std::move(callback));
+    wake();
+}
+
+void Client::on_turn_end() {
+    detail::Protocol& protocol = core_->protocol;
+    const detail::Time now = core_->now();
+    try {
+        protocol.tick(now);
+    } catch (const JetwayError& error) {
+        disconnect(error_from(error));
+    }
+    detail::Time next;
+    do {
+        call_what_is_due();
+        next = core_->services.turn(now, [this] { flush(); });
+    } while (!due_.empty() || core_->services.has_job(detail::Runner::any));
+    is_woken_ = false;
+
+    if (has_stopped()) {
+        say_goodbye();
+    } else if (stream_ != nullptr) {
+        const bool reads = core_->services.reads();
+        if (std::exchange(is_reading_, reads) != reads) {
+            reads ? stream_->start_reading() : stream_->stop_reading();
+        }
+    } else if (dialler_ == nullptr && now >= protocol.dial_at()) {
+        begin_to_connect();
+    } else if (dialler_ == nullptr) {
+        next = std::min(next, protocol.dial_at());
+    }
+    timer_.set(base::Instant(std::min(next, protocol.next_tick()).time_since_epoch()));
+}
+
+void Client::call_what_is_due() {
+    for (const auto& callback : std::exchange(due_, {})) {
+        callback();
+    }
+    while (core_->services.has_job(detail::Runner::any)) {
+        const detail::Job job = core_->services.inbox().take(detail::Runner::any);
+        const base::Result<EnvelopeView> view = view_of(job.incoming);
+        view ? handler_(*view, job.number) : answer(job.number, view.error());
+    }
+}
+
+// --- The connection
+
+void Client::begin_to_connect() {
+    dial_until_ = runtime_.loop().now() + options_.timeout;
     dial();
 }
 
@@ -50,424 +175,202 @@ void Client::dial() {
         runtime_.loop(), router_,
         transport::Security{
             .tls = options_.tls, .machine = options_.tls_name, .certificate_required = false},
-        options_.timeout, [this](base::Result<std::unique_ptr<io::Stream>> result) {
-            on_connected(std::move(result));
-        });
+        options_.timeout, [this](auto stream) { on_dialled(std::move(stream)); });
 }
 
-Client::~Client() {
-    on_closed_ = {};
-    close();
-    runtime_.cancel(*this);
-}
-
-void Client::on_connected(base::Result<std::unique_ptr<io::Stream>> result) {
-    if (state_ != State::connecting) {
-        return;
-    }
-    if (!result && result.error().code == "EAGAIN") {
+void Client::on_dialled(base::Result<std::unique_ptr<io::Stream>> stream) {
+    if (!stream && stream.error().code == "EAGAIN" && runtime_.loop().now() < dial_until_) {
         // So many connect to the Unix socket that its queue is full. There will be room soon.
         redial_.set(runtime_.loop().now() + std::chrono::milliseconds(2));
         return;
     }
-    if (!result) {
-        fail(result.error());
+    dialler_.reset();
+    if (!stream) {
+        disconnect(stream.error());
         return;
     }
-    stream_ = std::move(result.value());
+    stream_ = std::move(*stream);
     stream_->set_handler(this);
-    stream_->start_reading();
-    state_ = State::greeting;
-    base::Bytes hello;
-    later_ = envelope::append_short_hello(hello, {.protocol = {envelope::protocol_version},
-                                                  .role = envelope::Role::service,
-                                                  .machine_id = {},
-                                                  .incarnation = 0,
-                                                  .services = options_.services,
-                                                  .token = options_.token,
-                                                  .session = {},
-                                                  .received = 0,
-                                                  .address = {},
-                                                  .max_frame = 0,
-                                                  .connect = {}});
-    gather(Kind::hello, hello);
+    is_reading_ = false;
+    core_->protocol.connected(core_->now());
+    wake();
 }
 
-void Client::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
-    const envelope::FrameFault fault =
-        reader_.feed(bytes, &owner, [this](const envelope::Frame& frame) {
-            on_frame(frame);
-            return state_ != State::closed;
-        });
-    if (state_ == State::closed || fault == envelope::FrameFault::none) {
-        return;
-    }
-    if (state_ == State::open && fault == envelope::FrameFault::too_large) {
-        fail({"bad-frame", "the router sent a frame over this client's limit of " +
-                               std::to_string(options_.max_frame) + " bytes"});
-        return;
-    }
-    fail(no_router(router_at_));
-}
-
-void Client::on_frame(const envelope::Frame& frame) {
-    if (state_ == State::greeting && frame.kind != Kind::hello && frame.kind != Kind::goodbye) {
-        fail(no_router(router_at_));
-        return;
-    }
-    switch (frame.kind) {
-        case Kind::hello:
-            on_hello(frame.body);
-            return;
-        case Kind::envelope:
-            flags_ = frame.flags;
-            on_envelope_frame(frame.body);
-            return;
-        case Kind::ping:
-            gather(Kind::pong, frame.body);
-            return;
-        case Kind::pong:
-            on_pong(frame.body);
-            return;
-        case Kind::hold:
-            on_hold(frame.body, true);
-            return;
-        case Kind::resume:
-            on_hold(frame.body, false);
-            return;
-        case Kind::goodbye: {
-            const envelope::Goodbye goodbye = envelope::read_goodbye(frame.body);
-            fail({goodbye.code.empty() ? "closed" : goodbye.code, goodbye.message});
-            return;
+void Client::on_greeted(const std::string& address) {
+    address_ = address;
+    machine_id_ = envelope::split_address(address).machine;
+    later([this] {
+        if (events_.connected) {
+            events_.connected();
         }
-        default:
-            ++skipped_;
-    }
+    });
 }
 
-void Client::on_hello(base::ByteView body) {
-    if (state_ != State::greeting) {
-        fail({"bad-frame", "the router sent HELLO twice"});
-        return;
+void Client::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>&) {
+    try {
+        core_->protocol.received(bytes.data(), bytes.size(), core_->now());
+    } catch (const JetwayError& error) {
+        disconnect(error_from(error));
     }
-    const base::Result<envelope::Hello> hello = envelope::read_hello(body, 0);
-    if (!hello) {
-        fail(hello.error());
-        return;
-    }
-    if (std::find(hello->protocol.begin(), hello->protocol.end(), envelope::protocol_version) ==
-        hello->protocol.end()) {
-        fail({"version", router_at_ + " speaks another version of Jetway's protocol than 1"});
-        return;
-    }
-    address_ = hello->address;
-    machine_id_ = hello->machine_id;
-    if (hello->max_frame != 0) {
-        peer_max_frame_ = hello->max_frame;
-    }
-    state_ = State::open;
-    deadline_.cancel();
-    if (!later_.empty()) {
-        if (const base::Result<void> sent = attach(std::exchange(later_, {})); !sent) {
-            fail(sent.error());
-        }
-    }
-}
-
-void Client::on_envelope_frame(base::ByteView body) {
-    EnvelopeView view;
-    if (envelope::read_envelope(body, view) != nullptr) {
-        ++skipped_;
-        return;
-    }
-    if (take_answer(view)) {
-        return;
-    }
-    if (on_envelope_) {
-        on_envelope_(view);
-    } else if (!options_.services.empty()) {
-        keep_early(body);
-    }
-}
-
-void Client::keep_early(base::ByteView body) {
-    if (early_bytes_ + body.size() > options_.queue) {
-        ++skipped_;
-        return;
-    }
-    early_bytes_ += body.size();
-    early_.push_back({flags_, {body.begin(), body.end()}});
-}
-
-void Client::on_envelope(OnEnvelope callback) {
-    on_envelope_ = std::move(callback);
-    if (!on_envelope_) {
-        return;
-    }
-    early_bytes_ = 0;
-    for (const Early& one : std::exchange(early_, {})) {
-        flags_ = one.flags;
-        on_envelope_frame(one.body);
-    }
-}
-
-// False if the envelope answers none of our requests.
-bool Client::take_answer(const EnvelopeView& view) {
-    std::uint64_t id = 0;
-    if (!read_number(view.in_reply_to, id) || !requests_.was_used(id)) {
-        return false;
-    }
-    const std::shared_ptr<OnAnswer>* found = requests_.find(id);
-    if (found == nullptr) {
-        ++skipped_;  // it came too late
-        return true;
-    }
-    const std::shared_ptr<OnAnswer> on_answer = *found;
-    const bool more = view.error.empty() ? (*on_answer)(view) : (*on_answer)(error_of(view));
-    if (!more) {
-        requests_.take(id);
-    }
-    return true;
-}
-
-void Client::on_hold(base::ByteView body, bool hold) {
-    const std::optional<std::string_view> destination = envelope::read_hold(body);
-    if (!destination) {
-        ++skipped_;
-        return;
-    }
-    if (hold && held_.size() < max_held) {
-        held_.emplace(*destination);
-        return;
-    }
-    const auto found = held_.find(*destination);
-    if (!hold && found != held_.end()) {
-        held_.erase(found);
-        if (on_room_) {
-            on_room_();
-        }
-    }
-}
-
-void Client::on_pong(base::ByteView body) {
-    std::uint64_t number = 0;
-    if (read_number(body, number) && number <= pings_) {
-        answered_pings_ = std::max(answered_pings_, number);
-    } else {
-        ++skipped_;
-    }
-}
-
-void Client::on_deadline() {
-    if (state_ == State::connecting || state_ == State::greeting) {
-        fail({"timeout",
-              state_ == State::greeting
-                  ? router_at_ + " accepts connections, but sends no HELLO. Is the port right?"
-                  : "could not connect in time"});
-        return;
-    }
-    while (const std::uint64_t id = requests_.due(runtime_.loop().now())) {
-        (**requests_.take(id))(base::Error{"timeout", "no answer in time"});
-    }
-    // An answer doesn't change the timer: one useless call costs less than setting it for every
-    // answer.
-    deadline_.set(requests_.next_deadline());
-}
-
-base::Result<void> Client::send(const envelope::EnvelopeFields& fields) {
-    body_.clear();
-    envelope::append_envelope(body_, fields);
-    return queue_frame(Kind::envelope, body_);
-}
-
-base::Result<std::uint64_t> Client::ask(envelope::EnvelopeFields fields, base::Instant deadline,
-                                        OnAnswer on_answer, std::uint8_t flags) {
-    if (requests_.size() >= options_.requests) {
-        return base::Error{"overloaded",
-                           std::to_string(requests_.size()) + " requests have no answer yet"};
-    }
-    const std::uint64_t id = requests_.next_id();
-    base::Bytes raw_id;
-    envelope::Packer(raw_id).number(id);
-    fields.id = raw_id;
-    if (fields.reply_to.empty()) {
-        fields.reply_to = address_;
-    }
-    const auto left = base::to_microseconds(deadline - runtime_.loop().now()) / 1'000;
-    fields.timeout_ms = static_cast<std::uint32_t>(std::clamp<std::int64_t>(left, 1, UINT32_MAX));
-    body_.clear();
-    envelope::append_envelope(body_, fields);
-    if (const base::Result<void> sent = queue_frame(Kind::envelope, body_, flags); !sent) {
-        return sent.error();
-    }
-    requests_.add(deadline, std::make_shared<OnAnswer>(std::move(on_answer)));
-    deadline_.set(requests_.next_deadline());
-    return id;
-}
-
-base::Result<void> Client::attach(const std::vector<envelope::ServiceEntry>& services) {
-    base::Bytes body;
-    envelope::append_attach(body, services);
-    return queue_frame(Kind::attach, body);
-}
-
-base::Result<void> Client::detach(const std::vector<std::string>& names) {
-    base::Bytes body;
-    envelope::append_detach(body, names);
-    return queue_frame(Kind::detach, body);
-}
-
-base::Result<std::uint64_t> Client::ping() {
-    base::Bytes body;
-    envelope::Packer(body).number(pings_ + 1);
-    if (const base::Result<void> sent = queue_frame(Kind::ping, body); !sent) {
-        return sent.error();
-    }
-    return ++pings_;
-}
-
-std::size_t Client::queued() const {
-    return gathered_->size() + (stream_ ? stream_->unfinished_bytes() : 0);
-}
-
-base::Result<void> Client::queue_frame(Kind kind, base::ByteView body, std::uint8_t flags) {
-    if (state_ != State::open) {
-        return why_closed_.code.empty() ? base::Error{"closed", "the connection is not open"}
-                                        : why_closed_;
-    }
-    if (envelope::least_length + body.size() > peer_max_frame_) {
-        return base::Error{"too-large", std::to_string(body.size()) + " bytes are more than the " +
-                                            std::to_string(peer_max_frame_) +
-                                            " that the router takes in one frame"};
-    }
-    // A frame always fits into an empty queue, whatever its size.
-    const std::size_t waiting = queued();
-    if (waiting > 0 && waiting + envelope::header_size + body.size() > options_.queue) {
-        return base::Error{
-            "overloaded",
-            std::to_string(waiting) + " bytes are queued already; the router reads too slowly"};
-    }
-    gather(kind, body, flags);
-    return {};
-}
-
-void Client::gather(Kind kind, base::ByteView body, std::uint8_t flags) {
-    if (state_ == State::closed) {
-        return;
-    }
-    // PONGs come here without a check of the queue. Without this limit, a router that sends PINGs
-    // and reads nothing could make the queue grow without end.
-    if (kind == Kind::pong && queued() + body.size() > options_.queue + spare) {
-        ++skipped_;
-        return;
-    }
-    envelope::append_frame(*gathered_, {.kind = kind, .flags = flags, .hops = 0, .pin = {}}, body);
-    if (!at_turn_end_) {
-        at_turn_end_ = true;
-        runtime_.at_turn_end(*this);
-    }
-}
-
-void Client::on_turn_end() {
-    at_turn_end_ = false;
-    flush();
-}
-
-void Client::on_writable() {
-    flush();
-    if (queued() == 0 && state_ == State::open && on_room_) {
-        on_room_();
-    }
+    wake();
 }
 
 void Client::flush() {
-    if (!stream_ || !stream_->is_open() || stream_->busy() || gathered_->empty()) {
-        return;
-    }
-    std::vector<io::WriteChunk> chunks(1);
-    chunks.front().shared = {*gathered_, gathered_};
-    stream_->write(std::move(chunks));
-    chunks.clear();
-    if (stream_->busy() || gathered_.use_count() > 1) {
-        gathered_ = std::make_shared<base::Bytes>();  // the stream still needs the old one
-        return;
-    }
-    gathered_->clear();
-    if (state_ == State::open && on_room_) {
-        on_room_();
+    while (stream_ != nullptr && stream_->is_open() && !stream_->busy()) {
+        const auto [bytes, size] = core_->protocol.output(core_->now());
+        if (size == 0) {
+            return;
+        }
+        std::vector<io::WriteChunk> chunks(1);
+        chunks.front().own.assign(bytes, bytes + size);
+        stream_->write(std::move(chunks));
+        core_->protocol.written(size);
     }
 }
 
 void Client::on_closed(const base::Error& why) {
     if (why.code == "certificate") {
-        fail(why);
-        return;
+        disconnect(why);
+    } else if (!is_open()) {
+        disconnect({"closed", why.detail + ", before any HELLO. Are the port and the scheme (such "
+                                           "as tls://) right?"});
+    } else {
+        disconnect({"closed", why.code == "EOF" ? "the router ended the connection" : why.detail});
     }
-    if (state_ == State::greeting) {
-        fail({"closed",
-              why.detail +
-                  ", before any HELLO. Are the port and the scheme (such as tls://) right?"});
-        return;
-    }
-    fail({"closed", why.code == "EOF" ? "the router ended the connection"
-                                      : "the connection broke: " + why.detail});
 }
 
-void Client::fail(base::Error why) {
-    if (state_ == State::closed) {
-        return;
-    }
-    state_ = State::closed;
+void Client::disconnect(base::Error why) {
+    may_have_lost_ = may_have_lost_ || (is_open() && why.code != "shutdown");
+    stream_.reset();
     why_closed_ = std::move(why);
-    deadline_.cancel();
-    redial_.cancel();
-    if (stream_) {
-        stream_->close();
-    }
-    end_requests();
-    if (on_closed_) {
-        on_closed_(why_closed_);
-    }
+    core_->protocol.disconnected(JetwayError(why_closed_.code, why_closed_.detail), core_->now());
+    wake();
 }
 
-void Client::close() {
-    if (state_ == State::closed) {
-        return;
-    }
-    flush();
-    state_ = State::closed;
-    why_closed_ = {"closed", "closed by this program"};
-    deadline_.cancel();
+void Client::say_goodbye() {
     redial_.cancel();
     dialler_.reset();
-    if (stream_) {
-        stream_->shutdown_then_close();
+    if (stream_ != nullptr) {
+        const auto [bytes, size] = core_->protocol.output(core_->now());
+        stream_->end_with({bytes, bytes + size}, std::chrono::seconds(2));
+        stream_.reset();
     }
-    end_requests();
 }
 
-void Client::end_requests() {
-    for (const std::uint64_t id : requests_.ids()) {
-        if (const auto on_answer = requests_.take(id)) {
-            (**on_answer)(why_closed_);
+// --- Calls
+
+void Client::refused(base::Error why) {
+    later([this, why = std::move(why)] {
+        if (events_.refused) {
+            events_.refused(why);
         }
+    });
+}
+
+void Client::send(const envelope::EnvelopeFields& fields) {
+    Call call = call_of(Call::Kind::send, fields, options_.timeout);
+    const std::size_t size = call.destination.size() + call.rest.size();
+    unsent_ += size;
+    call.done = [this, size](const detail::Outcome& outcome) {
+        unsent_ -= size;
+        if (outcome.error) {
+            refused(error_from(*outcome.error));
+        }
+    };
+    core_->protocol.calls().start(std::move(call), core_->now());
+    wake();
+}
+
+std::uint64_t Client::ask(const envelope::EnvelopeFields& fields, base::Instant deadline,
+                          OnAnswer callback, std::uint8_t flags) {
+    const std::uint64_t id = core_->protocol.calls().next_id();
+    requests_[id] = std::make_shared<OnAnswer>(std::move(callback));
+    Call call = call_of(Call::Kind::gather, fields, deadline - runtime_.loop().now());
+    call.flags = flags;
+    call.each = [this, id](detail::Incoming incoming) {
+        later([this, id, incoming = std::move(incoming)] {
+            const std::optional<JetwayError>& error = incoming.envelope.error;
+            on_answer(id, error ? error_from(*error) : view_of(incoming), false);
+        });
+    };
+    call.done = [this, id](const detail::Outcome& outcome) {
+        const JetwayError why = outcome.error.value_or(JetwayError("timeout", "no answer in time"));
+        later([this, id, why] { on_answer(id, error_from(why), true); });
+    };
+    core_->protocol.calls().start(std::move(call), core_->now());
+    wake();
+    return id;
+}
+
+void Client::on_answer(std::uint64_t id, const base::Result<EnvelopeView>& answer, bool last) {
+    const auto found = requests_.find(id);
+    if (found == requests_.end()) {
+        return;
+    }
+    const std::shared_ptr<OnAnswer> callback = found->second;
+    if (last) {
+        requests_.erase(found);
+    }
+    if (!(*callback)(answer)) {
+        forget(id);
     }
 }
 
-// The blocking functions. Each waits for one condition, until its deadline.
+void Client::forget(std::uint64_t id) {
+    requests_.erase(id);
+    core_->protocol.calls().cancel(id);
+}
+
+// --- The service
+
+void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handler handler,
+                   std::function<void(const base::Result<void>&)> done) {
+    handler_ = std::move(handler);
+    core_->services.inbox().add(service.name, {}, concurrency, detail::Runner::main,
+                                service.capabilities);
+    core_->protocol.attach(
+        {service.name, static_cast<int>(service.weight), service.version, service.capabilities},
+        [this, done = std::move(done)](const std::optional<JetwayError>& error) {
+            later([done, error] { done(error ? error_from(*error) : base::Result<void>()); });
+        });
+    wake();
+}
+
+void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data) {
+    Call call;
+    if (data) {
+        add_field(call, "data", *data);
+    } else {
+        const JetwayError error(data.error().code, data.error().detail);
+        detail::pack_fields(call, {}, &error, {});
+    }
+    core_->services.answer(job, std::move(call), core_->now());
+    wake();
+}
+
+void Client::skip(std::uint64_t job) {
+    core_->services.inbox().finish(job);
+    wake();
+}
+
+void Client::stop() {
+    core_->services.on_stop_signal(core_->now());
+    wake();
+}
+
+bool Client::has_stopped() const {
+    return core_->protocol.has_ended();
+}
+
+// --- Blocking. The core and the Dialler have deadlines, so these waits end.
 
 base::Result<std::unique_ptr<Client>> Client::connect(Runtime& runtime,
                                                       const transport::Target& router,
                                                       Options options) {
     runtime.loop().update();
-    // The Client ends a little earlier by its own timer, with an error that says more.
-    const base::Instant deadline = runtime.now() + options.timeout + std::chrono::milliseconds(100);
     auto client = std::make_unique<Client>(runtime, router, std::move(options));
-    const bool settled = runtime.wait_until(
-        [&] { return client->is_open() || client->state() == State::closed; }, deadline);
-    if (!settled) {
-        return base::Error{"timeout", "the router did not answer in time"};
-    }
+    const std::string& failure = client->why_closed().code;
+    runtime.wait_until([&] { return client->is_open() || !failure.empty(); }, base::never);
     if (!client->is_open()) {
         return client->why_closed();
     }
@@ -477,41 +380,34 @@ base::Result<std::unique_ptr<Client>> Client::connect(Runtime& runtime,
 base::Result<Answer> Client::request(const envelope::EnvelopeFields& fields,
                                      base::Duration timeout) {
     std::optional<base::Result<Answer>> result;
-    const base::Instant deadline = runtime_.now() + timeout;
-    const auto asked =
-        ask(fields, deadline, [&result](const base::Result<envelope::EnvelopeView>& answer) {
-            if (answer) {
-                result.emplace(Answer{std::string(answer->source),
-                                      {answer->headers.begin(), answer->headers.end()},
-                                      {answer->data.begin(), answer->data.end()}});
-            } else {
-                result.emplace(answer.error());
-            }
-            return false;
-        });
-    if (!asked) {
-        return asked.error();
-    }
-    if (!runtime_.wait_until([&result] { return result.has_value(); }, deadline)) {
-        forget(*asked);
-        return base::Error{"timeout", "no answer in time"};
-    }
+    ask(fields, runtime_.now() + timeout, [&result](const base::Result<EnvelopeView>& answer) {
+        if (answer) {
+            result.emplace(Answer{std::string(answer->source),
+                                  {answer->headers.begin(), answer->headers.end()},
+                                  {answer->data.begin(), answer->data.end()}});
+        } else {
+            result.emplace(answer.error());
+        }
+        return false;
+    });
+    runtime_.wait_until([&result] { return result.has_value(); }, base::never);
     return std::move(*result);
 }
 
-base::Result<void> Client::settle(base::Duration timeout) {
-    const base::Instant deadline = runtime_.now() + timeout;
-    const base::Result<std::uint64_t> number = ping();
-    if (!number) {
-        return number.error();
+base::Result<void> Client::settle() {
+    runtime_.wait_until([this] { return unsent_ == 0; }, base::never);
+    if (is_open()) {
+        const auto is_read = std::make_shared<bool>(false);
+        core_->protocol.sync([is_read] { *is_read = true; });
+        wake();
+        if (!runtime_.wait_until([&] { return *is_read; }, runtime_.now() + options_.timeout)) {
+            return base::Error{"timeout", "the router did not read everything in time"};
+        }
     }
-    const bool done = runtime_.wait_until(
-        [&] { return answered_pings_ >= *number || state_ == State::closed; }, deadline);
-    if (state_ == State::closed) {
-        return why_closed_;
+    if (std::exchange(may_have_lost_, false)) {
+        return base::Error{"link-lost", "the connection to the router broke"};
     }
-    return done ? base::Result<void>()
-                : base::Error{"timeout", "the router did not read everything in time"};
+    return is_open() ? base::Result<void>() : why_closed_;
 }
 
 }  // namespace jetway::client

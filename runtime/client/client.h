@@ -1,36 +1,21 @@
-// Client: a service's connection to its router.
+// Client: the C++ client library (clients/cpp) on this program's event loop and streams.
 //
-//     connecting --connected--> greeting --the router's HELLO--> open
-//          |                        |                              |
-//          +------------------------+------------------------------+--> closed, see why_closed()
+// The library's core has all the rules: the greeting, PINGs, holds, timeouts, reconnecting, and the
+// drain of a service. This class moves its bytes, also over TLS and WebSocket. Data stays packed.
 //
-// All frames sent in one turn of the loop leave in one write. The client answers PING itself. It
-// calls the OnAnswer of a request with its answers and refusals, and on_envelope with every
-// other envelope.
-//
-// Promises: every wait has a deadline, and everything queued or pending is limited. Over a limit,
-// send() returns an error (`overloaded`, `too-large`, `closed`). Nothing is sent twice: when the
-// connection breaks, envelopes on their way may be lost, and pending requests end with `closed`.
-// The caller must connect again, and must stop sending to a destination that is held().
-//
-// Error codes: those of docs/protocol.md, from the router's error envelopes and GOODBYE; `timeout`;
-// `closed` (not open, or ended without GOODBYE); `bad-frame`; `certificate` (refused by either
-// side); before `open` also those of runtime/transport/dialler.h.
-//
-// A callback may close the Client, but not destroy it. The functions under "Blocking" run the loop,
-// and must not be called from a callback.
+// Calls wait for a connection until their deadline. Their errors are the library's: see
+// clients/README.md. Callbacks come at the end of a turn of the loop. They must not destroy the
+// Client, or call the functions under "Blocking".
 #pragma once
 
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
-#include <set>
 #include <string>
-#include <vector>
 
-#include "base/pending_requests.h"
 #include "base/result.h"
 #include "envelope/envelope.h"
-#include "envelope/frame.h"
 #include "envelope/hello.h"
 #include "runtime/client/endpoint.h"
 #include "runtime/client/runtime.h"
@@ -38,17 +23,11 @@
 
 namespace jetway::client {
 
-using envelope::error_of;
-
 struct Options {
-    std::vector<envelope::ServiceEntry> services;        // empty for a client that only asks
-    std::string token;                                   // if the terminal needs one
-    base::Duration timeout = std::chrono::seconds(5);    // to connect and be greeted
-    std::size_t queue = std::size_t{8} << 20U;           // bytes that the socket has not taken yet
-    std::uint32_t max_frame = std::uint32_t{16} << 20U;  // of received frames
-    std::shared_ptr<const io::TlsContext> tls;           // for tls:// and wss://
-    std::string tls_name;           // name in the router's certificate; empty: the host
-    std::size_t requests = 65'536;  // pending at once
+    std::string token;                                 // if the terminal needs one
+    base::Duration timeout = std::chrono::seconds(5);  // to connect, to be greeted, and to send
+    std::shared_ptr<const io::TlsContext> tls;         // for tls:// and wss://
+    std::string tls_name;  // name in the router's certificate; empty: the host
 };
 
 // An answer that outlives its frame. `headers` and `data` are raw msgpack; empty if not there.
@@ -60,145 +39,115 @@ struct Answer {
 
 class Client final : private io::StreamHandler, private TurnEnd {
 public:
-    enum class State { connecting, greeting, open, closed };
-
-    using OnEnvelope = std::function<void(const envelope::EnvelopeView&)>;
     // Called with an answer, or with the error that came instead. Return true to wait for more
-    // answers until the deadline (`@*`, traces). After `timeout` and `closed` no more calls follow.
+    // answers (`@*`, traces). The last call then has the error `timeout`.
     using OnAnswer = std::function<bool(const base::Result<envelope::EnvelopeView>&)>;
+    // Handles an envelope. answer() or skip() must follow with `job`, now or later.
+    using Handler = std::function<void(const envelope::EnvelopeView&, std::uint64_t job)>;
+
+    struct Events {
+        std::function<void()> connected{};                  // each time
+        std::function<void(const base::Error&)> refused{};  // what no request waits for
+        std::function<void(const std::string&)> warning{};  // for the log
+    };
 
     // Starts to connect.
-    Client(Runtime& runtime, const transport::Target& router, Options options);
+    Client(Runtime& runtime, transport::Target router, Options options);
+    // Says GOODBYE, without a drain. No callback follows.
     ~Client() override;
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
 
-    State state() const { return state_; }
-    bool is_open() const { return state_ == State::open; }
+    void set_events(Events events) { events_ = std::move(events); }
+
+    bool is_open() const;
+    // Why the last connection has ended or failed: the code of GOODBYE, `closed`, `no-router`,
+    // `bad-frame`, or one of runtime/transport/dialler.h. Empty if none has.
     const base::Error& why_closed() const { return why_closed_; }
-    // Once open: this connection's address (`client-…@machine`), and the router's machine.
+    // The last connection's address (`client-…@machine`), and its router's machine.
     const std::string& address() const { return address_; }
     const std::string& machine_id() const { return machine_id_; }
     Runtime& runtime() { return runtime_; }
 
-    // Envelopes can arrive together with the router's HELLO. If this client offers services, they
-    // are kept until there is a callback, and are given to it at once.
-    void on_envelope(OnEnvelope callback);
-    // Called when the connection ends, except by close().
-    void on_closed(std::function<void(const base::Error&)> callback) {
-        on_closed_ = std::move(callback);
-    }
-    // Called when there is room to send more: the queue is empty, or a hold has ended.
-    void on_room(std::function<void()> callback) { on_room_ = std::move(callback); }
-
-    // The flags (envelope::flag) of the frame that on_envelope or an OnAnswer is being called for,
-    // such as `possible_duplicate`.
-    std::uint8_t flags() const { return flags_; }
-
-    base::Result<void> send(const envelope::EnvelopeFields& fields);
-    // Sends a request with a new `id`, which it returns. Answers come to this connection unless
-    // `replyTo` is set. `on_answer` is called with `timeout` at the deadline. The only flag that a
-    // router accepts from a service is TRACE.
-    base::Result<std::uint64_t> ask(envelope::EnvelopeFields fields, base::Instant deadline,
-                                    OnAnswer on_answer, std::uint8_t flags = 0);
+    // Sends one way. Failures go to Events::refused.
+    void send(const envelope::EnvelopeFields& fields);
+    // The bytes that send() has taken and not written yet.
+    std::size_t unsent() const { return unsent_; }
+    // Sends a request with a new `id`, which it returns. The only flag that a router accepts from a
+    // client is TRACE.
+    std::uint64_t ask(const envelope::EnvelopeFields& fields, base::Instant deadline,
+                      OnAnswer on_answer, std::uint8_t flags = 0);
+    // False once the request's OnAnswer has got, or is getting, its last call.
+    bool waits_for(std::uint64_t id) const { return requests_.contains(id); }
     // Drops a request: late answers are ignored.
-    void forget(std::uint64_t id) { requests_.take(id); }
+    void forget(std::uint64_t id);
 
-    // If the router refuses, an error envelope without `inReplyTo` comes.
-    base::Result<void> attach(const std::vector<envelope::ServiceEntry>& services);
-    base::Result<void> detach(const std::vector<std::string>& names);
-
-    // Sends a PING and returns its number. The router answers it after it has read everything that
-    // was sent before.
-    base::Result<std::uint64_t> ping();
-
-    // True while the router asks to send nothing more to that destination.
-    // Before it stops, it asks this for all destinations: `*`.
-    bool held(std::string_view destination) const {
-        return held_.find(destination) != held_.end() || held_.contains("*");
-    }
-
-    std::size_t queued() const;  // bytes that the socket has not taken yet
-    std::size_t unanswered() const { return requests_.size(); }
-    std::uint64_t skipped() const { return skipped_; }  // frames that made no sense or came late
-
-    // Sends what is queued and ends the connection. Pending requests end with `closed`.
-    void close();
+    // Attaches this client's one service, now and after each reconnect. Call it again to change its
+    // version. `done` hears when the router has taken or refused the name.
+    void serve(const envelope::ServiceEntry& service, int concurrency, Handler handler,
+               std::function<void(const base::Result<void>&)> done);
+    // Ends a job. The answer is sent if the envelope asked for one. Data is raw msgpack.
+    void answer(std::uint64_t job, const base::Result<base::ByteView>& data);
+    // Ends a job without an answer.
+    void skip(std::uint64_t job);
+    // The first call finishes all jobs and then ends the client. The second one ends it at once.
+    void stop();
+    bool has_stopped() const;
 
     // Blocking.
 
-    // Returns an open client, or the reason why there is none.
+    // Returns an open client, or the reason why the first try has failed.
     static base::Result<std::unique_ptr<Client>> connect(Runtime& runtime,
                                                          const transport::Target& router,
                                                          Options options);
     base::Result<Answer> request(const envelope::EnvelopeFields& fields, base::Duration timeout);
     // Returns when the router has read everything that was sent. Refusals that it gave at once have
-    // arrived by then.
-    base::Result<void> settle(base::Duration timeout);
+    // arrived by then. Fails if a connection broke meanwhile, because envelopes may be lost.
+    base::Result<void> settle();
 
 private:
+    struct Core;
+
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
-    void on_writable() override;
+    void on_writable() override { wake(); }
     void on_closed(const base::Error& why) override;
     void on_turn_end() override;
 
+    void wake();
+    void later(std::function<void()> callback);
+    void call_what_is_due();
+    void begin_to_connect();
     void dial();
-    void on_connected(base::Result<std::unique_ptr<io::Stream>> result);
-    void on_frame(const envelope::Frame& frame);
-    void on_hello(base::ByteView body);
-    void on_envelope_frame(base::ByteView body);
-    void keep_early(base::ByteView body);
-    bool take_answer(const envelope::EnvelopeView& view);
-    void on_hold(base::ByteView body, bool hold);
-    void on_pong(base::ByteView body);
-    void on_deadline();
-
-    base::Result<void> queue_frame(envelope::Kind kind, base::ByteView body,
-                                   std::uint8_t flags = 0);
-    void gather(envelope::Kind kind, base::ByteView body, std::uint8_t flags = 0);
+    void on_dialled(base::Result<std::unique_ptr<io::Stream>> stream);
+    void on_greeted(const std::string& address);
+    void on_answer(std::uint64_t id, const base::Result<envelope::EnvelopeView>& answer, bool last);
+    void refused(base::Error why);
     void flush();
-    void fail(base::Error why);
-    void end_requests();
+    void disconnect(base::Error why);
+    void say_goodbye();
 
     Runtime& runtime_;
-    Options options_;
-    State state_ = State::connecting;
-    std::vector<envelope::ServiceEntry> later_;  // services to attach after the router's HELLO
-    base::Error why_closed_;
     const transport::Target router_;
-    const std::string router_at_;  // where it connects to, for errors
+    const Options options_;
+    const std::unique_ptr<Core> core_;
+    Events events_;
+    Handler handler_;
+    // Shared, because an OnAnswer may forget its own request while it runs.
+    std::map<std::uint64_t, std::shared_ptr<OnAnswer>> requests_;
+    std::deque<std::function<void()>> due_;  // callbacks; the core must not call them itself
+    std::size_t unsent_ = 0;
+    bool may_have_lost_ = false;  // a connection broke since the last settle()
+
+    base::Error why_closed_;
     std::string address_;
     std::string machine_id_;
-    std::uint32_t peer_max_frame_ = std::uint32_t{16} << 20U;
-
-    struct Early {
-        std::uint8_t flags = 0;
-        base::Bytes body;
-    };
-
-    OnEnvelope on_envelope_;
-    std::vector<Early> early_;  // came before there was a callback; at most options_.queue bytes
-    std::size_t early_bytes_ = 0;
-    std::function<void(const base::Error&)> on_closed_;
-    std::function<void()> on_room_;
-
-    envelope::FrameReader reader_;
-    std::shared_ptr<base::Bytes> gathered_;
-    base::Bytes body_;  // of the envelope being written; kept to reuse its memory
-    bool at_turn_end_ = false;
-
-    // Shared, because an OnAnswer may forget its own request while it runs.
-    base::PendingRequests<std::shared_ptr<OnAnswer>> requests_;
-    std::uint64_t pings_ = 0;
-    std::uint64_t answered_pings_ = 0;
-    std::set<std::string, std::less<>> held_;
-    std::uint64_t skipped_ = 0;
-    std::uint8_t flags_ = 0;
-
-    io::Timer deadline_;
+    bool is_woken_ = false;
+    bool is_reading_ = false;
+    base::Instant dial_until_{};
     io::Timer redial_;
+    io::Timer timer_;
     std::unique_ptr<io::Stream> stream_;
-    std::unique_ptr<transport::Dialler> dialler_;  // last, because its callback uses the others
+    std::unique_ptr<transport::Dialler> dialler_;
 };
 
 }  // namespace jetway::client

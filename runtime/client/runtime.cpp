@@ -24,13 +24,17 @@ base::Instant Runtime::now() {
 }
 
 bool Runtime::wait_until(const std::function<bool()>& condition, base::Instant deadline) {
-    while (!condition()) {
+    bool was_true = false;
+    const std::function<bool()> is_done = [&] { return was_true = was_true || condition(); };
+    while (!is_done()) {
         const base::Instant moment = now();
         if (moment >= deadline) {
             return false;
         }
+        condition_ = &is_done;
         loop_.run_once(deadline == base::never ? longest_turn
                                                : std::min(longest_turn, deadline - moment));
+        condition_ = nullptr;
     }
     return true;
 }
@@ -53,8 +57,9 @@ void Runtime::end_turn() {
         }
     }
     ending_.clear();
-    if (!waiting_.empty()) {
-        next_turn_.set(loop_.now());
+    // A turn also ends just before the loop sleeps. It must not sleep if there is more to do.
+    if (!waiting_.empty() || (condition_ != nullptr && (*condition_)())) {
+        next_turn_.set(base::Instant());
     }
 }
 

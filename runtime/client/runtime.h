@@ -45,6 +45,7 @@ private:
 
     io::Loop loop_;
     io::Timer next_turn_;  // wakes the loop for what is queued at the end of a turn
+    const std::function<bool()>* condition_ = nullptr;  // while wait_until() runs the loop
     std::vector<TurnEnd*> waiting_;
     std::vector<TurnEnd*> ending_;
 };

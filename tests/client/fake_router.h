@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "envelope/frame.h"
 #include "envelope/packer.h"
 #include "runtime/client/client.h"
 #include "runtime/io/listener.h"
@@ -56,7 +57,7 @@ public:
     // Answers HELLO and PING by itself, unless a test changes that.
     bool greets = true;
     bool answers_pings = true;
-    std::uint32_t max_frame = 0;
+    std::uint32_t max_frame = std::uint32_t{16} << 20U;
 
     void send(envelope::Kind kind, const base::Bytes& body) {
         base::Bytes frame;

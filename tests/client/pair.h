@@ -18,8 +18,7 @@ inline base::Bytes text(std::string_view content) {
 
 // A router that answers HELLO, and a client with an open connection to it.
 struct Pair {
-    explicit Pair(Options options = {}, std::uint32_t max_frame = 0) {
-        router.max_frame = max_frame;
+    explicit Pair(Options options = {}) {
         auto connected = Client::connect(runtime, router.at(), std::move(options));
         REQUIRE_MESSAGE(connected, (connected ? "" : connected.error().detail));
         client = std::move(connected.value());
@@ -39,7 +38,7 @@ struct Pair {
             }
             EnvelopeFields fields;
             fields.source = asked.destination;
-            fields.destination = asked.reply_to;
+            fields.destination = client->address();
             fields.in_reply_to = asked.id;
             fill(fields);
             router.send_envelope(fields);

@@ -13,7 +13,7 @@ using envelope::write_json;
 using namespace std::chrono_literals;
 
 TEST_SUITE("client.requests") {
-    TEST_CASE("a request has a fresh id and this connection as replyTo, and gets its answer") {
+    TEST_CASE("a request has a fresh id, and gets its answer") {
         Pair pair;
         const base::Bytes data = text("pong");
         pair.answers([&](EnvelopeFields& fields) { fields.data = data; });
@@ -22,14 +22,12 @@ TEST_SUITE("client.requests") {
             REQUIRE(answer);
             CHECK(answer->source == "gpu-server");
             CHECK(answer->data == data);
-            CHECK(pair.router.await_envelope(i).reply_to == "client-1@machine-a");
         }
         const base::Bytes first(pair.router.await_envelope(1).id.begin(),
                                 pair.router.await_envelope(1).id.end());
         const base::Bytes second(pair.router.await_envelope(2).id.begin(),
                                  pair.router.await_envelope(2).id.end());
         CHECK(first != second);
-        CHECK(pair.client->unanswered() == 0);
     }
 
     TEST_CASE("an error envelope is the request's error, with the machine that refused") {
@@ -44,19 +42,17 @@ TEST_SUITE("client.requests") {
 
     TEST_CASE("a request that nobody answers ends at its deadline, and a late answer is dropped") {
         Pair pair;
-        std::size_t others = 0;
-        pair.client->on_envelope([&](const EnvelopeView&) { ++others; });
         const auto answer = pair.client->request(to("x"), 30ms);
         REQUIRE_FALSE(answer);
         CHECK(answer.error().code == "timeout");
         EnvelopeFields late = to("client-1@machine-a");
         late.in_reply_to = pair.router.await_envelope().id;
         pair.router.send_envelope(late);
-        CHECK(pair.wait([&] { return pair.client->skipped() == 1; }));
-        CHECK(others == 0);
+        CHECK(pair.client->settle());
     }
 
-    TEST_CASE("when a connection ends, its requests get GOODBYE's code, or `closed`") {
+    TEST_CASE(
+        "when a connection ends, its requests get `link-lost`, and the client connects again") {
         for (const bool polite : {true, false}) {
             Pair pair;
             pair.router.on_frame = [&](const FakeRouter::Received&) {
@@ -68,13 +64,12 @@ TEST_SUITE("client.requests") {
                     pair.router.close();
                 }
             };
-            std::string why;
-            pair.client->on_closed([&](const base::Error& error) { why = error.code; });
             const auto answer = pair.client->request(to("x"), 5s);
             REQUIRE_FALSE(answer);
-            CHECK(answer.error().code == (polite ? "shutdown" : "closed"));
-            CHECK(why == answer.error().code);
-            CHECK_FALSE(pair.client->send(to("x")));
+            CHECK(answer.error().code == "link-lost");
+            CHECK(pair.client->why_closed().code == (polite ? "shutdown" : "closed"));
+            pair.answers([](EnvelopeFields&) {});
+            CHECK(pair.client->request(to("x"), 5s));
         }
     }
 

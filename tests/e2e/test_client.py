@@ -1,5 +1,6 @@
 """The Python client and the commands of `jetway`, with one machine and with two."""
 
+import fcntl
 import json
 import signal
 import socket
@@ -234,6 +235,26 @@ class Verbs(OneMachine):
         served.signal(signal.SIGTERM)
         self.assertEqual(served.wait(), 0)
 
+    def test_serve_waits_for_its_router(self):
+        served = self.world.process("served", BINARY, "serve", "early", "--echo", "--socket", self.world.folder / "beta.sock")
+        until(lambda: "waiting for a router at" in served.text(), 10, "a word about the missing router")
+        self.up("early", *self.world.routers(self.file, ["beta"]))
+
+    def test_serve_answers_in_order_what_has_come_before_it_ends(self):
+        gate = self.world.folder / "gate"
+        with open(gate, "w", encoding="ascii") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            served = self.verb("serve", "slow", "--exec", f"flock {gate} cat")
+            client = self.router.client()
+            for number in range(5):
+                client.send("slow", str(number), id=number)
+            client.ping()
+            served.signal(signal.SIGTERM)
+            until(lambda: not self.router.ways("slow"), 10, "the detached service")
+        answers = [client.receive() for _ in range(5)]
+        self.assertEqual([(one.source, one.data) for one in answers], [("slow@alpha", str(n)) for n in range(5)])
+        self.assertEqual(served.wait(), 0)
+
     def test_usage_errors(self):
         for arguments in (["nonsense"], ["request"], ["send"], ["check"], ["ping"], ["routes", "--nonsense"],
                           ["serve", "name"], ["serve", "name", "--echo", "--exec", "cat"]):
@@ -249,7 +270,7 @@ class Verbs(OneMachine):
     def test_no_router(self):
         nowhere = self.world.folder / "nowhere.sock"
         for arguments in (["status"], ["routes"], ["services"], ["terminals"], ["neighbours"], ["send", "a", "b"],
-                          ["request", "a", "b"], ["ping", "a"], ["listen", "a"], ["serve", "a", "--echo"]):
+                          ["request", "a", "b"], ["ping", "a"]):
             with self.subTest(arguments):
                 done = run_jetway(*arguments, "--socket", nowhere)
                 self.assertEqual(done.returncode, UNREACHED, done.stderr)

@@ -156,7 +156,7 @@ class Document(TestCase):
             began = time.monotonic()
             done = run_jetway("request", "gpu-server", "frame", "--timeout", "5s", socket=router.socket)
             took = time.monotonic() - began
-            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertEqual(done.returncode, 4 if "link-lost" in done.stderr else 1, done.stderr)
             # An envelope sent before the router noticed the dead link may have arrived. The error link-lost says so.
             self.assertRegex(done.stderr, "no-route|link-lost: the link it was sent on died")
             self.assertLess(took, 1.0 * SLOW)

@@ -224,24 +224,6 @@ TEST_SUITE("envelope.hello") {
         CHECK(code_of(hello_with("services", value), 3) == "bad-hello");
     }
 
-    TEST_CASE("services that don't fit into a HELLO are left for ATTACH, in their order") {
-        Hello hello;
-        hello.protocol = {1};
-        for (int i = 0; i < 64; ++i) {
-            ServiceEntry& service = hello.services.emplace_back();
-            service.name = "s" + std::to_string(i);
-            service.capabilities = {std::string(50'000, 'c')};
-        }
-        base::Bytes body;
-        const std::vector<ServiceEntry> later = append_short_hello(body, hello);
-        CHECK(body.size() < max_hello);
-        CHECK(later.size() == 48);
-        CHECK(later.front().name == "s16");
-        CHECK(later.back().name == "s63");
-        hello.services.resize(2);
-        CHECK(append_short_hello(body, hello).empty());
-    }
-
     TEST_CASE("a service's own keys are checked, and unknown ones stepped over") {
         const auto service = [](std::string_view key, base::ByteView value) {
             base::Bytes bytes;

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "runtime/client/client.h"
+#include "base/time.h"
 #include "runtime/transport/target.h"
 
 namespace jetway::faults {

@@ -12,6 +12,7 @@
 #include "runtime/io/signals.h"
 #include "tests/faults/numbered.h"
 #include "tests/faults/numbers.h"
+#include "tests/faults/plain_client.h"
 
 namespace jetway::faults {
 
@@ -30,16 +31,10 @@ public:
         : runtime_(runtime), service_(std::move(service)), options_(options) {}
 
     base::Result<void> attach() {
-        client::Options options;
-        options.services.push_back(
-            {.name = service_, .capabilities = {}, .version = {}, .weight = 1});
-        auto client = client::Client::connect(runtime_, options_.router, options);
-        if (!client) {
-            return client.error();
-        }
-        client_ = std::move(*client);
-        client_->on_envelope([this](const envelope::EnvelopeView& view) { take(view); });
-        return {};
+        client_ = std::make_unique<PlainClient>(
+            runtime_, [this](const auto& view, std::uint8_t flags) { take(view, flags); });
+        return client_->connect(
+            options_.router, {{.name = service_, .capabilities = {}, .version = {}, .weight = 1}});
     }
 
     bool is_open() const { return client_->is_open(); }
@@ -77,7 +72,7 @@ public:
     }
 
 private:
-    void take(const envelope::EnvelopeView& view) {
+    void take(const envelope::EnvelopeView& view, std::uint8_t flags) {
         envelope::Cursor cursor(view.data);
         base::ByteView payload;
         if (!view.error.empty() && options_.again) {
@@ -93,7 +88,7 @@ private:
         if (stream == streams_.end()) {
             stream = streams_.try_emplace(std::string(view.source)).first;
         }
-        const bool marked = (client_->flags() & envelope::flag::possible_duplicate) != 0;
+        const bool marked = (flags & envelope::flag::possible_duplicate) != 0;
         if (!stream->second.take(base::read_be<std::uint64_t>(payload.data()), marked)) {
             ++unexpected_;
             return;
@@ -136,7 +131,7 @@ private:
     client::Runtime& runtime_;
     std::string service_;
     const ReceiveOptions& options_;
-    std::unique_ptr<client::Client> client_;
+    std::unique_ptr<PlainClient> client_;
     std::map<std::string, Numbers, std::less<>> streams_;  // by source
     Latencies latencies_;                                  // since the last report
     std::uint64_t arrived_ = 0;

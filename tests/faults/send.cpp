@@ -11,6 +11,7 @@
 #include "runtime/io/signals.h"
 #include "tests/faults/numbered.h"
 #include "tests/faults/numbers.h"
+#include "tests/faults/plain_client.h"
 
 namespace jetway::faults {
 
@@ -39,9 +40,9 @@ struct Flow {
 
 class Sender {
 public:
-    Sender(client::Runtime& runtime, client::Client& client, const SendOptions& options)
+    Sender(client::Runtime& runtime, const SendOptions& options)
         : runtime_(runtime),
-          client_(client),
+          client_(runtime, [this](const auto& view, std::uint8_t) { take(view); }),
           options_(options),
           payload_(std::max(options.size, payload_head)),
           started_(runtime.now()),
@@ -49,8 +50,9 @@ public:
         for (const std::string& destination : options.destinations) {
             flows_.emplace_back().destination = destination;
         }
-        client_.on_envelope([this](const envelope::EnvelopeView& view) { take(view); });
     }
+
+    PlainClient& client() { return client_; }
 
     bool all_sent() const {
         for (const Flow& flow : flows_) {
@@ -94,6 +96,7 @@ public:
                 flow.tokens -= 1;
             }
         }
+        client_.flush();
         last_ = now;
     }
 
@@ -192,7 +195,7 @@ private:
     }
 
     client::Runtime& runtime_;
-    client::Client& client_;
+    PlainClient client_;
     const SendOptions& options_;
     base::Bytes payload_;
     base::Bytes id_;
@@ -209,13 +212,12 @@ private:
 
 int send_numbered(const SendOptions& options) {
     client::Runtime runtime;
-    auto client = client::Client::connect(runtime, options.router, {});
-    if (!client) {
-        std::fprintf(stderr, "jetway-numbered: %s\n", client.error().detail.c_str());
+    Sender sender(runtime, options);
+    PlainClient& connection = sender.client();
+    if (const auto connected = connection.connect(options.router, {}); !connected) {
+        std::fprintf(stderr, "jetway-numbered: %s\n", connected.error().detail.c_str());
         return 4;
     }
-    client::Client& connection = **client;
-    Sender sender(runtime, connection, options);
     bool ending = false;
     const io::Signals signals(runtime.loop(), {SIGTERM, SIGINT, SIGUSR1}, [&](int number) {
         if (number == SIGUSR1) {
@@ -235,7 +237,7 @@ int send_numbered(const SendOptions& options) {
                        base::never);
     timer.cancel();
     if (connection.is_open()) {
-        static_cast<void>(connection.settle(std::chrono::seconds(30)));
+        connection.settle(std::chrono::seconds(30));
         runtime.wait_until(
             [&] { return !connection.is_open() || (options.answers && sender.all_known()); },
             runtime.now() + options.linger);

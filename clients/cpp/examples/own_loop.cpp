@@ -25,11 +25,10 @@ int main() {
             if (size <= 0) {
                 break;
             }
-            const std::string name(
-                line, static_cast<std::size_t>(size) - 1);  // without the end of the line
+            const std::string name(line, line + size - 1);  // without the end of the line
             client.request("greeter", name, [](const jetway::Envelope& answer) {
                 std::cout << (answer.error ? answer.error->what() : answer.data.as<std::string>())
-                          << '\n';
+                          << std::endl;
             });
         }
     }

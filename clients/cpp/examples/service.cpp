@@ -1,4 +1,4 @@
-// A service that adds numbers. Ask it with `jetway request adder '[1, 2, 39]'`.
+// A service that adds numbers. Ask it with `jetway request adder '[1, 2, 39]' --json-data`.
 #include <jetway/client.h>
 
 #include <vector>

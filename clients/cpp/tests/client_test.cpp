@@ -5,6 +5,7 @@
 
 #include <future>
 
+#include "code_of.h"
 #include "router.h"
 
 using jetway::Answer;
@@ -17,16 +18,6 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr auto patience = 30s;
-
-template <class Code>
-std::string code_of(const Code& code) {
-    try {
-        code();
-    } catch (const JetwayError& error) {
-        return error.code;
-    }
-    return "";
-}
 
 // A loop as a program could have it. Returns when `done` says so.
 template <class Done>
@@ -188,7 +179,7 @@ TEST_CASE("SIGTERM ends run(), which then leaves the signal as it was") {
     client.run();
     struct sigaction now {};
     ::sigaction(SIGTERM, nullptr, &now);
-    CHECK(now.sa_handler == SIG_DFL);
+    CHECK((now.sa_handler == SIG_DFL));
 }
 
 TEST_CASE("after fork(), the child's copy of a client says `closed`, and a new one works") {

@@ -147,6 +147,19 @@ TEST_CASE_FIXTURE(Harness, "calls to a held destination wait in order, and no ot
     CHECK(frames[1].second["data"].as<int>() == 2);
 }
 
+TEST_CASE_FIXTURE(Harness, "a hold keeps the order while the socket is full") {
+    greet();
+    call("a", "full", 1);
+    for (int i = 0; i < 30; ++i) {
+        call("others", "adder", std::string(900, 'x'));
+    }
+    call("b", "full", 2);
+    receive(FrameKind::hold, Value::Map{{"destination", "full"}});
+    protocol.output(now);
+    receive(FrameKind::resume, Value::Map{{"destination", "full"}});
+    CHECK(written().back().second["data"].as<int>() == 2);
+}
+
 TEST_CASE_FIXTURE(Harness, "what waits for a router has a limit") {
     const std::string large(std::size_t{20} << 20U, 'x');
     call("a", "adder", large);

@@ -4,22 +4,14 @@
 
 #include <random>
 
+#include "code_of.h"
+
 using jetway::Bytes;
 using jetway::JetwayError;
 using jetway::Value;
 using namespace jetway::detail;
 
 namespace {
-
-template <class Code>
-std::string code_of(const Code& code) {
-    try {
-        code();
-    } catch (const JetwayError& error) {
-        return error.code;
-    }
-    return "";
-}
 
 const Value order = Value::Map{
     {"item", "tea"}, {"count", 3}, {"price", 1.5}, {"tags", Value::Array{"hot", nullptr}}};

@@ -35,6 +35,10 @@ public:
         if (router_.empty() && variable != nullptr) {
             router_ = variable;
         }
+        const char* token = std::getenv("JETWAY_TOKEN");
+        if (options_.token.empty() && token != nullptr) {
+            options_.token = token;
+        }
         is_network_ = !router_.empty() && detail::parse_endpoint(router_).is_network();
     }
     Client(const Client&) = delete;
@@ -145,7 +149,7 @@ public:
 
     // Detaches all services, finishes what has come for them, and says goodbye to the router. After `timeout` it
     // refuses what is left. Calls handlers itself, unless another thread is in run().
-    void close(Duration timeout = std::chrono::seconds(8)) { engine().close(timeout); }
+    void close(Duration timeout = detail::Services::usual_drain) { engine().close(timeout); }
 
     // The connection's own address, or nothing while there is no connection. Usable as a health check.
     std::string address() const {
@@ -221,7 +225,7 @@ private:
     }
 
     std::string router_;
-    const Options options_;
+    Options options_;
     bool is_network_ = false;
     mutable std::mutex start_;
     std::shared_ptr<detail::Engine> engine_;

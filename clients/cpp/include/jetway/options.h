@@ -11,7 +11,7 @@
 namespace jetway {
 
 struct Options {
-    std::string token;       // for routers that ask for one
+    std::string token;       // for routers that ask for one. Empty: $JETWAY_TOKEN
     Duration timeout{5000};  // of calls that name no other
 
     // The client has a connection, at first and after each reconnect. What happened meanwhile is unknown, so

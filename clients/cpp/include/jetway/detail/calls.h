@@ -42,7 +42,11 @@ struct Call {
     std::size_t fields = 0;
     Bytes rest;  // the other `fields` of the envelope, packed
     Duration timeout{};
-    std::function<void(Outcome)> done;  // must not call Calls
+    std::uint8_t flags = 0;  // of its frame
+
+    // These two must not call Calls. With `each`, a gather hands over every answer at once.
+    std::function<void(Outcome)> done;
+    std::function<void(Incoming)> each;
 
     bool asks() const { return kind == Kind::request || kind == Kind::gather; }
 };
@@ -94,15 +98,19 @@ public:
         next_id_ = first_id_ = (std::uint64_t{1} << 32U) + (std::uint64_t{random()} << 16U);
     }
 
+    // The id of the next call that starts.
+    std::uint64_t next_id() const { return next_id_; }
+
     void start(Call call, Time now) {
         const std::uint64_t id = next_id_++;
         Entry& entry = calls_[id];
         entry.call = std::move(call);
-        entry.size = entry.call.rest.size();
+        entry.size = sizeof entry + entry.call.rest.size() +
+                     (entry.is_answer() ? pack(entry.call.in_reply_to).size() : 0);
         entry.deadline = now + entry.call.timeout;
         deadlines_.emplace(entry.deadline, id);
         ++count(entry);
-        const bool ready = open_ && held_.count(entry.call.destination) == 0;
+        const bool ready = open_ && !is_held(entry);
         const std::size_t others = entry.is_answer() ? bytes_[1][0] : bytes_[0][0] + bytes_[0][1];
         const std::size_t most = entry.is_answer() ? most_answers_aside : most_waiting;
         bytes(entry) += entry.size;
@@ -116,13 +124,21 @@ public:
         }
     }
 
+    // Ends a call without its `done`. If it isn't written yet, it never will be.
+    void cancel(std::uint64_t id) {
+        if (const auto found = calls_.find(id); found != calls_.end()) {
+            found->second.call.done = nullptr;
+            finish(id, {});
+        }
+    }
+
     // The connection is ready for envelopes.
     void opened(std::string machine, std::size_t max_frame) {
         open_ = true;
         refusal_.reset();
         machine_ = std::move(machine);
         max_frame_ = max_frame;
-        queue_waiting([](const Entry&) { return true; });
+        queue_waiting();
     }
 
     // There is no connection, and `why`. If the router refused this client, nothing waits for the next try. `sent`
@@ -130,6 +146,7 @@ public:
     void closed(const JetwayError& why, bool refused, std::size_t sent) {
         open_ = false;
         held_.clear();
+        attached_.clear();
         queue_.clear();
         for (const std::uint64_t id : std::exchange(writing_, {})) {
             const auto found = calls_.find(id);
@@ -167,15 +184,20 @@ public:
     void hold(const std::string& destination) {
         held_.insert(destination);
         for (auto& [id, entry] : calls_) {
-            if (entry.step == Step::queued && entry.call.destination == destination) {
-                move(entry, Step::waiting);  // write_to() skips it
+            if (entry.step == Step::queued && is_held(entry)) {
+                move(entry, Step::waiting);
             }
         }
+        const auto has_left = [this](std::uint64_t id) {
+            const auto found = calls_.find(id);
+            return found == calls_.end() || found->second.step != Step::queued;
+        };
+        queue_.erase(std::remove_if(queue_.begin(), queue_.end(), has_left), queue_.end());
     }
 
     void resume(const std::string& destination) {
         held_.erase(destination);
-        queue_waiting([&](const Entry& entry) { return entry.call.destination == destination; });
+        queue_waiting();
     }
 
     // Appends the next frames. They count as written, since no frame is ever cut. written() must follow
@@ -196,7 +218,7 @@ public:
         for (const std::uint64_t id : std::exchange(writing_, {})) {
             const auto found = calls_.find(id);
             if (found != calls_.end() && found->second.call.asks()) {
-                found->second.call.rest = {};
+                found->second.call.rest = Bytes();
             } else if (found != calls_.end()) {
                 finish(id, {});
             }
@@ -213,6 +235,10 @@ public:
         const auto found = calls_.find(id);
         if (found == calls_.end() || !found->second.call.asks()) {
             return true;  // too late: nobody waits for it any more
+        }
+        if (found->second.call.each) {
+            found->second.call.each(std::move(answer));
+            return true;
         }
         if (found->second.call.kind == Call::Kind::gather) {
             found->second.answers.push_back(std::move(answer));
@@ -243,7 +269,7 @@ public:
         return deadlines_.empty() ? Time::max() : deadlines_.begin()->first;
     }
 
-    // Says whether the router knows a service of this client. Only then can answers have its name.
+    // Says whether this connection has, or had, a service. Only then can answers have its name.
     void set_attached(const std::string& service, bool attached) {
         if (attached) {
             attached_.insert(service);
@@ -288,11 +314,15 @@ private:
         queue_.push_back(id);
     }
 
-    template <class Which>
-    void queue_waiting(Which which) {
+    // A router that stops holds `*`. It still takes answers.
+    bool is_held(const Entry& entry) const {
+        return !held_.empty() && (held_.count(entry.call.destination) != 0 ||
+                                  (!entry.is_answer() && held_.count("*") != 0));
+    }
+
+    void queue_waiting() {
         for (auto& [id, entry] : calls_) {
-            if (entry.step == Step::waiting && held_.count(entry.call.destination) == 0 &&
-                which(entry)) {
+            if (entry.step == Step::waiting && !is_held(entry)) {
                 queue(id, entry);
             }
         }
@@ -326,14 +356,16 @@ private:
                 fail(id, error);
                 return;
             }
-            call.rest.clear();  // the asker must hear of it
+            // The asker must hear of it. `too-large` would say that nothing was done.
+            const JetwayError failure("failed", error.message);
+            call.rest.clear();
             call.fields = 0;
-            pack_fields(call, {}, &error, {});
+            pack_fields(call, {}, &failure, {});
             write(output, id, entry, now);
             return;
         }
         entry.begins = output.size();
-        write_header(output, FrameKind::envelope, size);
+        write_header(output, FrameKind::envelope, size, call.flags);
         output.insert(output.end(), head.begin(), head.end());
         output.insert(output.end(), call.rest.begin(), call.rest.end());
         move(entry, Step::written);
@@ -348,6 +380,9 @@ private:
         }
         if (!open_) {
             return JetwayError("no-router", why_closed_);
+        }
+        if (held_.count("*") != 0) {
+            return JetwayError("no-router", "the router stops, and wasn't back within " + time);
         }
         return JetwayError("overloaded",
                            held_.count(entry.call.destination) != 0

@@ -100,10 +100,12 @@ inline Endpoint parse_endpoint(const std::string& text) {
     return endpoint;
 }
 
+constexpr const char* system_folder = "/run/jetway";
+
 // The folder where a router of this user, or of root, puts its socket.
 inline std::string socket_folder() {
     if (::geteuid() == 0) {
-        return "/run/jetway";
+        return system_folder;
     }
     const char* runtime = std::getenv("XDG_RUNTIME_DIR");
     return runtime != nullptr && *runtime != '\0' ? std::string(runtime) + "/jetway"
@@ -129,23 +131,13 @@ inline bool is_safe(const std::string& folder) {
            is_ours(found) && (found.st_mode & others) == 0;
 }
 
-// The router that the command-line tools would find, too: $JETWAY_SOCKET, or the only socket in the folder
-// above, or the one with this machine's name.
-inline Endpoint find_router() {
-    const char* variable = std::getenv("JETWAY_SOCKET");
-    if (variable != nullptr && *variable != '\0') {
-        return parse_endpoint(variable);
-    }
-    const std::string folder = socket_folder();
-    char host[256] = "localhost";
-    static_cast<void>(::gethostname(host, sizeof host - 1));
-    Endpoint ours;
-    ours.path = folder + "/" + host + ".sock";
-    DIR* directory = ::opendir(folder.c_str());
-    if (directory == nullptr) {
-        return ours;
-    }
+// The paths of the sockets in a folder. An unsafe folder counts as empty.
+inline std::vector<std::string> sockets_in(const std::string& folder) {
     std::vector<std::string> sockets;
+    DIR* directory = is_safe(folder) ? ::opendir(folder.c_str()) : nullptr;
+    if (directory == nullptr) {
+        return sockets;
+    }
     while (const dirent* entry = ::readdir(directory)) {
         const std::string path = folder + "/" + entry->d_name;
         struct stat found {};
@@ -155,15 +147,34 @@ inline Endpoint find_router() {
         }
     }
     ::closedir(directory);
-    if (!is_safe(folder)) {
-        throw JetwayError("no-router",
-                          "others can write to the folder " + folder +
-                              ". Remove it, or name the router's socket in JETWAY_SOCKET");
+    return sockets;
+}
+
+// The router that the command-line tools would find, too: $JETWAY_SOCKET, or this user's router, or
+// the system's. Of several sockets in a folder, it takes the one with this machine's name.
+inline Endpoint find_router() {
+    const char* variable = std::getenv("JETWAY_SOCKET");
+    if (variable != nullptr && *variable != '\0') {
+        return parse_endpoint(variable);
     }
+    const std::string own = socket_folder();
+    const std::string folder = sockets_in(own).empty() ? system_folder : own;
+    std::vector<std::string> sockets = sockets_in(folder);
+    if (sockets.empty()) {
+        const bool is_unsafe = ::access(own.c_str(), F_OK) == 0 && !is_safe(own);
+        throw JetwayError(
+            "no-router",
+            (is_unsafe ? "others can write to the folder " + own + ". Remove it"
+                       : "no router has a socket in " + own + ". Start one with `jetway run`") +
+                ", or name the router's socket in JETWAY_SOCKET");
+    }
+    char host[256] = "localhost";
+    static_cast<void>(::gethostname(host, sizeof host - 1));
+    Endpoint ours;
+    ours.path = folder + "/" + host + ".sock";
     if (sockets.size() == 1) {
         ours.path = sockets.front();
-    } else if (!sockets.empty() &&
-               std::find(sockets.begin(), sockets.end(), ours.path) == sockets.end()) {
+    } else if (std::find(sockets.begin(), sockets.end(), ours.path) == sockets.end()) {
         std::string names;
         std::sort(sockets.begin(), sockets.end());
         for (const std::string& socket : sockets) {

@@ -13,20 +13,16 @@
 #include <utility>
 #include <vector>
 
-#include "jetway/detail/inbox.h"
 #include "jetway/detail/log.h"
+#include "jetway/detail/services.h"
 #include "jetway/detail/signals.h"
 #include "jetway/detail/wire.h"
 #include "jetway/options.h"
 
 namespace jetway::detail {
 
-// Keeps what is due for the program, and does it on the threads that the program gives it: those in run(),
-// process() and close(). close() goes through these steps, which the wire's thread takes:
-//
-//     open ──► draining ──► refusing ──► ended
-//
-// While it drains, everything that has come is handled. Then it refuses what is left, and says GOODBYE.
+// Keeps what is due for the program, and does it on the threads that the program gives it: those in
+// run(), process() and close().
 class Engine : public std::enable_shared_from_this<Engine> {
 public:
     Engine(std::string router, bool network, const Options& options)
@@ -38,7 +34,7 @@ public:
                      [this](const JetwayError& error) { refused(error); },
                      [this](int level, const std::string& text) { log(level, text); }}),
           wire_(mutex_, protocol_, std::move(router),
-                {[this](Time now) { return turn(now); }, [this] { return reads(); },
+                {[this](Time now) { return turn(now); }, [this] { return services_.reads(); },
                  [this] { end(); }}) {
         wire_.start();
     }
@@ -88,7 +84,7 @@ public:
     // Returns when the router has the name.
     void serve(const ServiceEntry& service, Handler handler, int concurrency, Runner runner) {
         std::unique_lock<std::mutex> lock(mutex_);
-        if (step_ != Step::open) {
+        if (!services_.is_open()) {
             throw JetwayError("closed", "the client has been closed");
         }
         if (inbox_.has(service.name)) {
@@ -130,7 +126,7 @@ public:
             return false;
         }
         const Job job = inbox_.take(runner);
-        if (is_paused_ && reads()) {
+        if (is_paused_ && services_.reads()) {
             wire_.wake();
         }
         lock.unlock();
@@ -150,7 +146,7 @@ public:
                 lock.unlock();
                 work(Runner::main);
                 lock.lock();
-            } else if (step_ == Step::ended) {
+            } else if (has_ended_) {
                 break;
             } else if (has_job(Runner::threads) && inbox_.jobs(Runner::threads) > idle_threads_) {
                 ++idle_threads_;
@@ -194,12 +190,12 @@ public:
     void close(Duration timeout) {
         {
             std::unique_lock<std::mutex> lock(mutex_);
-            drain(Clock::now() + timeout);
+            services_.drain(Clock::now() + timeout);
             wire_.wake();
             if (current() == this) {
                 return;  // a handler can't wait for itself. run() does the rest
             }
-            while (step_ != Step::ended) {
+            while (!has_ended_) {
                 if (runners_ == 0 && (!due_.empty() || has_job(Runner::any))) {
                     lock.unlock();
                     work(Runner::any);
@@ -219,13 +215,7 @@ public:
     }
 
 private:
-    enum class Step { open, draining, refusing, ended };
-
-    static constexpr std::size_t enough_waits = std::size_t{8}
-                                                << 20U;  // bytes. Then the router keeps the rest
     static constexpr std::size_t most_notices = 1000;
-    static constexpr Duration refusing_time = std::chrono::milliseconds(500);
-    static constexpr Duration usual_drain = std::chrono::seconds(8);
 
     // The client whose handler or callback this thread runs.
     static const Engine*& current() {
@@ -244,9 +234,7 @@ private:
         }
     }
 
-    bool has_job(Runner runner) const {
-        return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();
-    }
+    bool has_job(Runner runner) const { return services_.has_job(runner); }
 
     void add_due(std::function<void()> task) {
         due_.push_back(std::move(task));
@@ -269,7 +257,7 @@ private:
 
     void work_on_thread() {
         std::unique_lock<std::mutex> lock(mutex_);
-        while (step_ != Step::ended || has_job(Runner::threads)) {
+        while (!has_ended_ || has_job(Runner::threads)) {
             if (has_job(Runner::threads)) {
                 --idle_threads_;
                 lock.unlock();
@@ -324,32 +312,12 @@ private:
         Call call;
         pack_fields(call, {}, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);
-        if (const std::optional<Asked> asked = inbox_.finish(job)) {
-            answer(*asked, std::move(call));
-            wire_.flush();
-            show_due();
-            if (step_ != Step::open) {
-                wire_.wake();
-            }
+        services_.answer(job, std::move(call), Clock::now());
+        wire_.flush();
+        show_due();
+        if (!services_.is_open()) {
+            wire_.wake();
         }
-    }
-
-    void answer(const Asked& asked, Call call) {
-        if (asked.asker.empty()) {
-            return;
-        }
-        call.kind = Call::Kind::answer;
-        call.destination = asked.asker;
-        call.service = asked.service;
-        call.in_reply_to = asked.id;
-        call.timeout = Calls::answers_wait;
-        protocol_.calls().start(std::move(call), Clock::now());
-    }
-
-    void refuse(const Asked& asked, const JetwayError& error) {
-        Call call;
-        pack_fields(call, {}, &error, {});
-        answer(asked, std::move(call));
     }
 
     // --- What the wire's thread does, with the mutex locked
@@ -375,11 +343,7 @@ private:
     }
 
     void put(Incoming incoming) {
-        const Time now = Clock::now();
-        if (const std::optional<JetwayError> refusal = inbox_.put(incoming, now)) {
-            refuse(Inbox::asked({}, incoming.envelope, now), *refusal);
-            return;
-        }
+        services_.put(std::move(incoming), Clock::now());
         show_due();
     }
 
@@ -390,7 +354,6 @@ private:
         }
     }
 
-    // Without lines, this takes no time worth speaking of.
     void write_log() {
         if (options_.log == nullptr) {
             return;
@@ -403,76 +366,22 @@ private:
         }
     }
 
-    // While a call waits for the router, everything is read. Otherwise a handler that asks another service would
-    // wait for an answer that nobody reads.
-    bool reads() const {
-        return inbox_.bytes() < enough_waits || protocol_.calls().has_calls() ||
-               step_ != Step::open;
-    }
-
     Time turn(Time now) {
-        if (runners_ > 0 &&
-            StopSignals::count() != std::exchange(signals_seen_, StopSignals::count())) {
-            if (step_ == Step::open) {
-                drain(now + usual_drain);
-            } else {
-                step_ = Step::refusing;
-                inbox_.give_up();
-                protocol_.end();
-            }
+        const int signals = StopSignals::count();
+        if (runners_ > 0 && signals != std::exchange(signals_seen_, signals)) {
+            services_.on_stop_signal(now);
         }
-        const Calls& calls = protocol_.calls();
-        if (step_ == Step::draining &&
-            ((is_detached_ && inbox_.is_idle() && !calls.has_answers()) || now >= step_ends_)) {
-            give_up(now);
-        }
-        wire_.flush();
-        if (step_ == Step::refusing && !protocol_.has_ended() &&
-            (!calls.has_answers() || now >= step_ends_)) {
-            protocol_.end();
-        }
-        if (is_full_ && calls.has_room_for_answers()) {
+        const Time next = services_.turn(now, [this] { wire_.flush(); });
+        const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
+        if (was_full && !is_full_) {
             show_due();
         }
-        is_full_ = !calls.has_room_for_answers();
-        is_paused_ = !reads();
-        Time next = step_ == Step::open ? Time::max() : step_ends_;
-        if (is_paused_ && protocol_.is_up()) {
-            if (now >= next_sign_) {
-                next_sign_ = now + std::chrono::seconds(1);
-                protocol_.show_life();
-                wire_.flush();
-            }
-            next = std::min(next, next_sign_);
-        }
+        is_paused_ = !services_.reads();
         return next;
     }
 
-    void drain(Time until) {
-        if (step_ == Step::open) {
-            step_ = Step::draining;
-            step_ends_ = until;
-            protocol_.detach_all([this] { is_detached_ = true; });
-        }
-    }
-
-    void give_up(Time now) {
-        if (step_ == Step::refusing) {
-            return;
-        }
-        step_ = Step::refusing;
-        step_ends_ = now + refusing_time;
-        const auto [waiting, begun] = inbox_.give_up();
-        for (const Asked& asked : waiting) {
-            refuse(asked, JetwayError("no-instance", "the service ends"));
-        }
-        for (const Asked& asked : begun) {
-            refuse(asked, JetwayError("failed", "the service ended before it had an answer"));
-        }
-    }
-
     void end() {
-        step_ = Step::ended;
+        has_ended_ = true;
         changed_.notify_all();
         thread_changed_.notify_all();
         show_due();
@@ -486,7 +395,6 @@ private:
     std::condition_variable thread_changed_;  // for the other threads of run()
 
     Log log_;
-    Inbox inbox_;
     std::deque<std::function<void()>> due_;  // callbacks of the program
     Signal due_signal_;
     bool is_due_shown_ = false;
@@ -496,14 +404,13 @@ private:
     std::size_t idle_threads_ = 0;
     int signals_seen_ = 0;
 
-    Step step_ = Step::open;
-    Time step_ends_ = Time::max();
-    bool is_detached_ = false;
+    bool has_ended_ = false;
     bool is_paused_ = false;  // the wire doesn't read
     bool is_full_ = false;    // handlers wait until the router has read more answers
-    Time next_sign_{};
 
     Protocol protocol_;
+    Services services_{protocol_};
+    Inbox& inbox_ = services_.inbox();
     Wire wire_;
 };
 

@@ -120,11 +120,12 @@ public:
                 reader.skip();
                 end_ = position(reader);
             } else {
-                set(key, reader.value());
+                read_field(key, reader);
             }
         }
     }
 
+    const Bytes& body() const { return body_; }
     std::size_t size() const { return body_.size(); }
 
     // The whole envelope. Throws JetwayError `bad-data` if its data can't be unpacked.
@@ -148,28 +149,50 @@ private:
         return static_cast<std::size_t>(reader.at() - body_.data());
     }
 
-    void set(const std::string& key, Value value) {
+    // Unknown keys are skipped: unpacked, they could take forty times their size.
+    void read_field(const std::string& key, Unpacker& reader) {
         if (key == "source") {
-            envelope.source = value.as<std::string>();
+            envelope.source = reader.value().as<std::string>();
         } else if (key == "destination") {
-            envelope.destination = value.as<std::string>();
+            envelope.destination = reader.value().as<std::string>();
         } else if (key == "replyTo") {
-            envelope.reply_to = value.as<std::string>();
+            envelope.reply_to = reader.value().as<std::string>();
         } else if (key == "id") {
-            envelope.id = std::move(value);
+            envelope.id = reader.value();
         } else if (key == "inReplyTo") {
-            envelope.in_reply_to = std::move(value);
+            envelope.in_reply_to = reader.value();
         } else if (key == "headers") {
-            envelope.headers = value.as<Headers>();
+            envelope.headers = reader.value().as<Headers>();
         } else if (key == "error") {
-            envelope.error.emplace(text_of(value["code"]), text_of(value["message"]));
-            envelope.error->at = text_of(value["at"]);
-            error_destination = text_of(value["destination"]);
+            read_error(reader);
+        } else {
+            reader.skip();
         }
     }
 
-    static std::string text_of(const Value& value) {
-        return value.is_nil() ? std::string() : value.as<std::string>();
+    void read_error(Unpacker& reader) {
+        std::map<std::string, std::string> texts{
+            {"code", ""}, {"message", ""}, {"at", ""}, {"destination", ""}};
+        for (std::uint64_t left = reader.map(); left > 0; --left) {
+            const auto known = texts.find(text_of(reader));
+            if (known != texts.end()) {
+                known->second = text_of(reader);
+            } else {
+                reader.skip();
+            }
+        }
+        envelope.error.emplace(texts["code"], texts["message"]);
+        envelope.error->at = texts["at"];
+        error_destination = texts["destination"];
+    }
+
+    // The next value. Empty if it is no text.
+    static std::string text_of(Unpacker& reader) {
+        const std::uint8_t* begin = reader.at();
+        reader.skip();
+        const bool is_text = (*begin & 0xe0U) == 0xa0 || (*begin >= 0xd9 && *begin <= 0xdb);
+        const auto size = static_cast<std::size_t>(reader.at() - begin);
+        return is_text ? Unpacker(begin, size).value().as<std::string>() : std::string();
     }
 
     Bytes body_;

@@ -38,6 +38,7 @@ public:
     struct Options {
         std::string token;
         bool network = false;  // not a Unix socket, so the other side can vanish without a word
+        Duration greeting_time = std::chrono::seconds(5);
     };
 
     Protocol(Options options, Events events)
@@ -74,9 +75,8 @@ public:
     // Detaches all services for good. `done` is called when nothing more can come for them.
     void detach_all(std::function<void()> done) {
         Value::Array names;
-        for (const auto& [name, service] : services_) {
-            calls_.set_attached(name, false);
-            names.emplace_back(name);
+        for (const auto& service : services_) {
+            names.emplace_back(service.first);
         }
         fail_services(JetwayError("closed", "the client has been closed"));
         services_.clear();
@@ -85,9 +85,12 @@ public:
             return;
         }
         write(FrameKind::detach, Value::Map{{"services", std::move(names)}});
-        detached_ = std::move(done);
-        ping({{}, true, {}});
+        sync(std::move(done));
     }
+
+    // Calls `done` when the router has read what is written by now, or when the connection ends.
+    // Call it only while is_up().
+    void sync(std::function<void()> done) { ping({{}, std::move(done), {}}); }
 
     // Says GOODBYE. Everything that isn't written yet is given up.
     void end() {
@@ -124,16 +127,14 @@ public:
         }
         state_ = State::away;
         address_.clear();
-        pings_.clear();
-        if (detached_) {
-            std::exchange(detached_, nullptr)();
+        for (const Ping& ping : std::exchange(pings_, {})) {
+            if (ping.done) {
+                ping.done();
+            }
         }
         const bool refused =
             why.code == "forbidden" || why.code == "version" || why.code == "bad-hello";
         refusal_ = refused ? std::optional<JetwayError>(why) : std::nullopt;
-        for (const auto& service : services_) {
-            calls_.set_attached(service.first, false);
-        }
         calls_.closed(why, refused, written_);
         if (refused) {
             fail_services(why);
@@ -152,7 +153,7 @@ public:
         heard_ = now;
         reader_.add(bytes, size);
         Frame frame;
-        while (state_ != State::ended && reader_.next(frame)) {
+        while (state_ != State::ended && next_frame(frame)) {
             handle(std::move(frame), now);
         }
     }
@@ -174,7 +175,7 @@ public:
         written_ += count;
         if (written_ == output_.size()) {
             if (output_.capacity() > largest_kept) {
-                output_ = {};
+                output_ = Bytes();
                 written_ = 0;
             }
             calls_.written();
@@ -183,8 +184,10 @@ public:
 
     void tick(Time now) {
         calls_.expire(now);
-        if (state_ == State::greeting && now >= connected_ + greeting_time) {
-            throw JetwayError("no-router", "the router has not answered for 5 s");
+        if (state_ == State::greeting && now >= connected_ + options_.greeting_time) {
+            throw JetwayError(
+                "no-router",
+                "the peer accepts connections, but sends no HELLO. Is the port right?");
         }
         if (state_ == State::up && options_.network) {
             if (now >= heard_ + longest_silence) {
@@ -200,7 +203,7 @@ public:
     Time next_tick() const {
         const Time calls = calls_.next_deadline();
         if (state_ == State::greeting) {
-            return std::min(calls, connected_ + greeting_time);
+            return std::min(calls, connected_ + options_.greeting_time);
         }
         if (state_ == State::up && options_.network) {
             return std::min(
@@ -209,8 +212,12 @@ public:
         return calls;
     }
 
-    // Any frame shows the router that this client lives. For times when it doesn't read, and so sees no PING.
-    void show_life() { write(FrameKind::pong, {}); }
+    // Call it while the owner doesn't read, and so sees no PING. Any frame shows the router that
+    // this client lives. The router's silence doesn't count meanwhile.
+    void show_life(Time now) {
+        heard_ = now;
+        write(FrameKind::pong, {});
+    }
 
 private:
     enum class State { away, greeting, up, ended };
@@ -220,12 +227,11 @@ private:
         std::function<void(std::optional<JetwayError>)> done;  // until the router has answered
     };
     struct Ping {
-        std::string attaches;   // the service whose ATTACH was sent before it
-        bool detaches = false;  // DETACH was sent before it
+        std::string attaches;        // the service whose ATTACH was sent before it
+        std::function<void()> done;  // see sync()
         std::optional<JetwayError> refused;
     };
 
-    static constexpr Duration greeting_time = std::chrono::seconds(5);
     static constexpr Duration ping_after = std::chrono::seconds(5);
     static constexpr Duration longest_silence = std::chrono::seconds(15);
     static constexpr std::size_t largest_kept = std::size_t{1} << 20U;
@@ -240,17 +246,26 @@ private:
 
     void attach(const std::string& name) {
         write(FrameKind::attach, Value::Map{{"services", Value::Array{services_[name].entry}}});
-        calls_.set_attached(name,
-                            true);  // the router reads ATTACH before any answer of the service
-        ping({name, false, {}});
+        calls_.set_attached(name, true);  // the router reads ATTACH before any answer
+        ping({name, {}, {}});
+    }
+
+    bool next_frame(Frame& frame) {
+        if (state_ != State::greeting) {
+            return reader_.next(frame);
+        }
+        try {
+            const bool is_whole = reader_.next(frame);
+            if (!is_whole || frame.kind == FrameKind::hello || frame.kind == FrameKind::goodbye) {
+                return is_whole;
+            }
+        } catch (const JetwayError&) {  // the error below is more helpful
+        }
+        throw JetwayError("bad-frame",
+                          "the peer does not speak Jetway's protocol. Is the port right?");
     }
 
     void handle(Frame frame, Time now) {
-        if (state_ == State::greeting && frame.kind != FrameKind::hello &&
-            frame.kind != FrameKind::goodbye) {
-            throw JetwayError("bad-frame",
-                              "the router's first frame is no HELLO. Is this address a router's?");
-        }
         switch (frame.kind) {
             case FrameKind::hello:
                 greeted(Unpacker(frame.body).value(), now);
@@ -283,18 +298,18 @@ private:
         if (state_ != State::greeting) {
             throw JetwayError("bad-frame", "the router sent a second HELLO");
         }
+        const auto max_frame = hello["limits"]["maxFrame"].as<std::size_t>();
+        address_ = hello["address"].as<std::string>();
         state_ = State::up;
         refusal_.reset();
         last_failure_.clear();
         connected_ = now;
-        address_ = hello["address"].as<std::string>();
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
         for (const auto& service : services_) {
             attach(service.first);
         }
-        calls_.opened(address_.substr(address_.find('@') + 1),
-                      hello["limits"]["maxFrame"].as<std::size_t>());
+        calls_.opened(address_.substr(address_.find('@') + 1), max_frame);
     }
 
     void envelope(Frame frame) {
@@ -338,8 +353,8 @@ private:
         }
         const Ping ping = std::move(pings_.front());
         pings_.pop_front();
-        if (ping.detaches) {
-            std::exchange(detached_, nullptr)();
+        if (ping.done) {
+            ping.done();
             return;
         }
         const auto found = services_.find(ping.attaches);
@@ -355,8 +370,7 @@ private:
             }
             done(ping.refused);
         } else if (ping.refused) {
-            events_.refused(
-                *ping.refused);  // it was allowed before, and may be so after the next reconnect
+            events_.refused(*ping.refused);  // the next connection tries again
         }
     }
 
@@ -388,7 +402,6 @@ private:
     const Events events_;
     Calls calls_;
     std::map<std::string, Service> services_;
-    std::function<void()> detached_;
 
     State state_ = State::away;
     std::string address_;

@@ -1,0 +1,142 @@
+// What a client does for its services, without any input, output or threads.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "jetway/detail/inbox.h"
+#include "jetway/detail/protocol.h"
+
+namespace jetway::detail {
+
+// Keeps envelopes until a handler is free, sends the answers, and ends the client in these steps:
+//
+//     open ──drain()──► draining ──► refusing ──► Protocol::end()
+//
+// While it drains, everything that has come is handled. Then it refuses what is left. The owner
+// calls the handlers, and moves the bytes of the Protocol.
+class Services {
+public:
+    static constexpr Duration usual_drain = std::chrono::seconds(8);
+
+    explicit Services(Protocol& protocol) : protocol_(protocol) {}
+
+    Inbox& inbox() { return inbox_; }
+    bool is_open() const { return step_ == Step::open; }
+
+    // Takes an envelope for one of the services, or refuses it.
+    void put(Incoming incoming, Time now) {
+        if (const std::optional<JetwayError> refusal = inbox_.put(incoming, now)) {
+            refuse(Inbox::asked({}, incoming.envelope, now), *refusal, now);
+        }
+    }
+
+    // Handlers wait while the router reads their answers too slowly.
+    bool has_job(Runner runner) const {
+        return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();
+    }
+
+    // Ends a job. `call` has the packed fields of its answer.
+    void answer(std::uint64_t job, Call call, Time now) {
+        if (const std::optional<Asked> asked = inbox_.finish(job)) {
+            answer(*asked, std::move(call), now);
+        }
+    }
+
+    // False if the owner should stop reading, so that the router holds the senders. While a call
+    // waits, everything is read. Otherwise a handler that asks another service would get no answer.
+    bool reads() const {
+        return inbox_.bytes() < enough_bytes || protocol_.calls().has_calls() || !is_open();
+    }
+
+    void drain(Time until) {
+        if (is_open()) {
+            step_ = Step::draining;
+            step_ends_ = until;
+            protocol_.detach_all([this] { is_detached_ = true; });
+        }
+    }
+
+    // For SIGTERM and SIGINT. The first one begins to drain, and the second one ends at once.
+    void on_stop_signal(Time now) {
+        if (is_open()) {
+            drain(now + usual_drain);
+        } else {
+            step_ = Step::refusing;
+            inbox_.give_up();
+            protocol_.end();
+        }
+    }
+
+    // Takes the steps that are due. `flush` writes the Protocol's output. Call this after every
+    // change, and at the returned time at the latest.
+    Time turn(Time now, const std::function<void()>& flush) {
+        const Calls& calls = protocol_.calls();
+        flush();
+        if (step_ == Step::draining &&
+            ((is_detached_ && inbox_.is_idle() && !calls.has_answers()) || now >= step_ends_)) {
+            give_up(now);
+            flush();
+        }
+        if (step_ == Step::refusing && !protocol_.has_ended() &&
+            (!calls.has_answers() || now >= step_ends_)) {
+            protocol_.end();
+        }
+        if (reads() || !protocol_.is_up()) {
+            return protocol_.has_ended() ? Time::max() : step_ends_;
+        }
+        if (now >= next_sign_) {
+            next_sign_ = now + std::chrono::seconds(1);
+            protocol_.show_life(now);
+            flush();
+        }
+        return next_sign_;
+    }
+
+private:
+    enum class Step { open, draining, refusing };
+
+    static constexpr std::size_t enough_bytes = std::size_t{8} << 20U;
+    static constexpr Duration refusing_time = std::chrono::milliseconds(500);
+
+    void answer(const Asked& asked, Call call, Time now) {
+        if (asked.asker.empty()) {
+            return;
+        }
+        call.kind = Call::Kind::answer;
+        call.destination = asked.asker;
+        call.service = asked.service;
+        call.in_reply_to = asked.id;
+        call.timeout = Calls::answers_wait;
+        protocol_.calls().start(std::move(call), now);
+    }
+
+    void refuse(const Asked& asked, const JetwayError& error, Time now) {
+        Call call;
+        pack_fields(call, {}, &error, {});
+        answer(asked, std::move(call), now);
+    }
+
+    void give_up(Time now) {
+        step_ = Step::refusing;
+        step_ends_ = now + refusing_time;
+        const auto [waiting, begun] = inbox_.give_up();
+        for (const Asked& asked : waiting) {
+            refuse(asked, JetwayError("no-instance", "the service ends"), now);
+        }
+        for (const Asked& asked : begun) {
+            refuse(asked, JetwayError("failed", "the service ended before it had an answer"), now);
+        }
+    }
+
+    Protocol& protocol_;
+    Inbox inbox_;
+    Step step_ = Step::open;
+    Time step_ends_ = Time::max();
+    bool is_detached_ = false;
+    Time next_sign_{};  // of life, while the owner doesn't read
+};
+
+}  // namespace jetway::detail

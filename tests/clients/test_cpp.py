@@ -1,0 +1,51 @@
+"""Installs the C++ client, and builds and runs its examples in another project."""
+
+import pathlib
+import subprocess
+import sys
+import unittest
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from harness import ROOT, TestCase, until  # noqa: E402
+
+PROJECT = f"""\
+cmake_minimum_required(VERSION 3.14)
+project(mine CXX)
+find_package(jetway 0.1 REQUIRED)
+foreach(name service request own_loop)
+  add_executable(${{name}} {ROOT}/clients/cpp/examples/${{name}}.cpp)
+  target_link_libraries(${{name}} jetway::client)
+endforeach()
+"""
+
+
+class Installed(TestCase):
+    def call(self, *command):
+        done = subprocess.run(command, cwd=self.world.folder, capture_output=True, text=True, timeout=300, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout
+
+    def test_find_package_and_the_examples(self):
+        folder = self.world.folder
+        self.call("cmake", "-S", ROOT / "clients/cpp", "-B", "client")
+        self.call("cmake", "--install", "client", "--prefix", folder / "usr")
+        self.assertIn("-pthread", self.call("pkg-config", "--cflags", "usr/share/pkgconfig/jetway.pc"))
+        self.world.write("CMakeLists.txt", PROJECT)
+        self.call("cmake", "-B", "mine", "-DCMAKE_CXX_STANDARD=17", f"-DCMAKE_PREFIX_PATH={folder}/usr")
+        self.call("cmake", "--build", "mine")
+
+        router, = self.world.routers(self.world.write("one.yml", "machines: {alpha: {}}\n"), ["alpha"])
+        there = ("env", f"JETWAY_SOCKET={router.socket}")
+        self.world.process("service", *there, folder / "mine/service")
+        until(lambda: router.ways("adder"), 10, "the service")
+        self.assertEqual(self.call(*there, "mine/request"), "42\n")
+        with subprocess.Popen(["timeout", "30", *there, folder / "mine/own_loop"], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, text=True) as loop:
+            print("Ada", file=loop.stdin, flush=True)
+            self.assertIn("hello, Ada\n", loop.stdout)
+        self.assertEqual(loop.returncode, 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
