@@ -13,6 +13,7 @@
 #include "cli/find_router.h"
 #include "cli/http_messages.h"
 #include "cli/ingress_options.h"
+#include "cli/ingress_questions.h"
 #include "cli/mesh_services.h"
 #include "cli/options.h"
 #include "cli/output.h"
@@ -22,7 +23,6 @@
 #include "config/yaml.h"
 #include "faces/console/moment.h"
 #include "faces/console/text.h"
-#include "ingress/changes.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
@@ -83,8 +83,10 @@ public:
 private:
     // --- Where rules come from
 
-    // The rules that were used last. They hold until there are better ones.
-    std::string last_rules() const { return folder_ + "/last-rules"; }
+    // The folder is gone after a reboot, so the copy in `state` comes first.
+    std::string last_rules() const {
+        return options_.kept_rules.empty() ? last_rules_file(folder_) : options_.kept_rules;
+    }
 
     void look() {
         constexpr base::Duration between_looks = std::chrono::seconds(1);
@@ -255,8 +257,11 @@ private:
         if (rules.text.empty()) {
             return print("no rules yet" + how);
         }
-        if (const auto kept = io::write_file(last_rules(), rules.text, 0600); !kept) {
-            complain(kept.error().detail);
+        for (const std::string& file : std::set{last_rules(), last_rules_file(folder_)}) {
+            const base::Result<void> made = io::make_folders(io::folder_of(file));
+            if (const auto kept = made ? io::write_file(file, rules.text, 0600) : made; !kept) {
+                complain(kept.error().detail);
+            }
         }
         const ingress::Routing& routing = rules.routing;
         print("table " + (routing.version.empty() ? "without a version" : routing.version) + ": " +
@@ -319,6 +324,11 @@ int run_ingress(const IngressOptions& options) {
     }
     // Whoever reaches its sockets reaches the mesh with our rights.
     std::filesystem::permissions(site.folder, std::filesystem::perms::owner_all);
+    // https:// sorts last. If it is there, http:// only redirects.
+    const std::string& address = *std::max_element(options.listen.begin(), options.listen.end());
+    if (const auto kept = io::write_file(ingress_address_file(site.folder), address, 0600); !kept) {
+        return fail("the folder for HAProxy", kept.error());
+    }
     Ingress ingress(options, std::move(site));
     if (!options.plane.empty()) {
         const base::Result<base::Address> plane = base::parse_address(options.plane);
@@ -341,38 +351,6 @@ int run_ingress(const IngressOptions& options) {
         ingress.follow(*plane, std::move(security));
     }
     return ingress.run();
-}
-
-// Shows what the file would change.
-int show_changes(const IngressOptions& options) {
-    const auto read = [](const std::string& file, ingress::Routing& routing) {
-        const base::Result<std::string> text = io::read_file(file, config::max_yaml_bytes);
-        config::Problems problems;
-        std::optional<ingress::Routing> found;
-        if (text) {
-            found = ingress::parse_routing(*text, problems);
-        } else {
-            complain("can't read the rules: " + text.error().detail);
-        }
-        for (const config::Problem& problem : problems.take()) {
-            complain(config::format(problem, file));
-        }
-        routing = found.value_or(ingress::Routing());
-        return found.has_value();
-    };
-    ingress::Routing now;
-    ingress::Routing then;
-    if (!read(options.folder + "/last-rules", now) || !read(options.file, then)) {
-        return exit_invalid;
-    }
-    const std::vector<std::string> lines = ingress::changes(now, then);
-    for (const std::string& line : lines) {
-        print(console::printable(line) + "\n");
-    }
-    if (lines.empty()) {
-        print("no key goes to another endpoint\n");
-    }
-    return exit_yes;
 }
 
 // Ends the HAProxy that `jetway ingress` has started.
@@ -408,6 +386,7 @@ void add_ingress(CLI::App& verb, Context& context) {
         "  jetway ingress config/routing.json --listen http://0.0.0.0:80\n"
         "  jetway ingress config/routing.json --listen https://0.0.0.0:443 --certificate site.pem\n"
         "  jetway ingress deployment.yml --machine machine-a\n"
+        "  jetway ingress status      # the version of the routing file at each machine\n"
         "  jetway ingress --stop");
     const auto options = std::make_shared<IngressOptions>();
     CLI::Option* file = verb.add_option("FILE", options->file, "the routing file, JSON or YAML");
@@ -425,7 +404,6 @@ void add_ingress(CLI::App& verb, Context& context) {
                                          "take the rules from there, not from FILE")
                              ->type_name("URL");
     verb.add_flag("--no-start", options->no_start, "don't start HAProxy: something else does");
-    verb.add_flag("--changes", options->changes, "only show what FILE would change")->needs(file);
     CLI::Option* stop = verb.add_flag("--stop", options->stop, "stop HAProxy");
     add_router_options(verb, options->router);
     verb.add_option("--machine", options->machine,
@@ -442,15 +420,17 @@ void add_ingress(CLI::App& verb, Context& context) {
             context.exit_code = exit_usage;
             return;
         }
+        if (options->file == "status") {
+            context.exit_code = show_ingress_status(options->router);
+            return;
+        }
         if (!options->machine.empty() && !read_ingress(*options, context.exit_code)) {
             return;
         }
         if (options->parent != 0 && !io::end_with_parent(options->parent)) {
             return;
         }
-        context.exit_code = options->stop      ? stop_haproxy(*options)
-                            : options->changes ? show_changes(*options)
-                                               : run_ingress(*options);
+        context.exit_code = options->stop ? stop_haproxy(*options) : run_ingress(*options);
         if (options->parent != 0) {
             stop_haproxy(*options);
         }

@@ -36,6 +36,9 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.file = in_folder(ingress.routes);
     options.certificate = in_folder(ingress.certificate);
     options.plane = ingress.control_plane;
+    if (!machine->state.empty()) {
+        options.kept_rules = in_folder(machine->state) + "/" + machine->name + ".ingress";
+    }
     if (options.router.socket.empty()) {
         options.router.socket = machine->socket
                                     ? machine->socket->path

@@ -10,15 +10,27 @@
 
 namespace jetway::cli {
 
+inline std::string default_ingress_folder() {
+    return default_directory() + "/ingress";
+}
+// The rules that were used last. They hold until there are better ones.
+inline std::string last_rules_file(const std::string& folder) {
+    return folder + "/last-rules";
+}
+// Where HAProxy takes requests, for `jetway explain --http`.
+inline std::string ingress_address_file(const std::string& folder) {
+    return folder + "/address";
+}
+
 struct IngressOptions {
     std::string file;  // the routing file, or the deployment file if there is a `machine`
     std::string machine;
     std::vector<std::string> listen{"http://127.0.0.1:8080"};
-    std::string folder = default_directory() + "/ingress";
+    std::string folder = default_ingress_folder();
+    std::string kept_rules;  // a copy of the last good rules, in `state`; may be empty
     std::string certificate;
     std::string plane;
     bool no_start = false;
-    bool changes = false;
     bool stop = false;
     RouterOptions router;
     // For `jetway up`:

@@ -3,6 +3,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/deployment_file.h"
+#include "cli/ingress_options.h"
+#include "cli/ingress_questions.h"
 #include "cli/options.h"
 #include "cli/output.h"
 #include "cli/plan_output.h"
@@ -50,6 +52,14 @@ std::optional<Reach> reach_of_old(const PlanOptions& options, int& exit_code) {
 }
 
 int run_plan(const PlanOptions& options, const Context& context) {
+    if (is_routing_file(options.file)) {
+        if (options.json || options.mermaid || !options.fail.empty()) {
+            complain("plan: a routing file takes no --json, --mermaid or --fail");
+            return exit_usage;
+        }
+        const bool is_live = options.against.empty() || options.against == running;
+        return plan_routing(options.file, is_live ? default_ingress_folder() : options.against);
+    }
     int exit_code = exit_yes;
     const auto deployment = read_deployment(options.file, exit_code);
     if (!deployment) {
@@ -98,9 +108,10 @@ void add_plan(CLI::App& verb, Context& context) {
         "  jetway plan deployment.yml --fail link:machine-a-machine-b --fail machine:machine-c\n"
         "  jetway plan new.yml --against deployment.yml\n"
         "  jetway plan new.yml --against live    # the mesh that runs now\n"
-        "  jetway plan deployment.yml --mermaid");
+        "  jetway plan deployment.yml --mermaid\n"
+        "  jetway plan routing.yml               # what it would change at the ingress");
     const auto options = std::make_shared<PlanOptions>();
-    verb.add_option("FILE", options->file, "the deployment file")->required();
+    verb.add_option("FILE", options->file, "a deployment file, or a routing file")->required();
     verb.add_option("--against", options->against,
                     "compare with another file, or with the mesh that runs now (`live`)")
         ->type_name("FILE|live");

@@ -5,6 +5,8 @@
 
 #include "cli/client_host.h"
 #include "cli/find_router.h"
+#include "cli/ingress_options.h"
+#include "cli/ingress_questions.h"
 #include "cli/output.h"
 #include "cli/usage.h"
 #include "cli/verbs.h"
@@ -25,6 +27,8 @@ struct Typed {
     std::string machine;
     console::Words words;
     std::string ledger;  // --check of `ledger`
+    std::string http;    // --http of `explain`
+    std::string folder = default_ingress_folder();
 };
 
 int run(const Verb& verb, const Typed& typed, const Context& context) {
@@ -72,6 +76,20 @@ std::string footer(const Verb& verb) {
     return text;
 }
 
+// `explain --http` asks the ingress, and no router.
+void add_http(CLI::App& explain, Typed& typed) {
+    CLI::Option* http =
+        explain.add_option("--http", typed.http, "explain an HTTP request to the ingress instead")
+            ->type_name("REQUEST")
+            ->excludes("--json");
+    explain.add_option("--folder", typed.folder, "the folder of that ingress")
+        ->type_name("DIR")
+        ->needs(http);
+    explain.get_option("--header")->take_last();
+    explain.footer(explain.get_footer() +
+                   "\n  jetway explain --http 'GET /api/v2/x' --header 'X-Routing-Key: acme'");
+}
+
 void add(CLI::App& app, Context& context, const Verb& verb) {
     const auto typed = std::make_shared<Typed>();
     typed->words.verb = verb.name;
@@ -103,8 +121,20 @@ void add(CLI::App& app, Context& context, const Verb& verb) {
         sub->add_option("--check", typed->ledger, "check what --json printed, and ask no router")
             ->type_name("FILE");
     }
+    if (verb.name == "explain") {
+        add_http(*sub, *typed);
+    }
     add_router_options(*sub, typed->router);
-    sub->callback([typed, &context, &verb] {
+    sub->callback([typed, sub, &context, &verb] {
+        if (!typed->http.empty()) {
+            context.exit_code =
+                explain_http(typed->folder, typed->http, sub->get_option("--header")->results());
+            return;
+        }
+        if (verb.name == "explain" && sub->count("--header") > 1) {
+            context.exit_code = complain_usage(verb.name, "only --http takes several --header");
+            return;
+        }
         context.exit_code = typed->ledger.empty() ? run(verb, *typed, context)
                                                   : check_ledger(typed->ledger, context);
     });

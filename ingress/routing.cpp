@@ -272,6 +272,12 @@ private:
 
 }  // namespace
 
+bool has_placements(std::string_view text) {
+    config::Problems ignored;
+    const std::optional<YamlNode> root = config::parse_yaml(text, ignored);
+    return root && root->find("placements") != nullptr;
+}
+
 std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems) {
     const std::optional<YamlNode> root = config::parse_yaml(text, problems);
     if (!root) {

@@ -80,6 +80,9 @@ struct Routing {
     std::set<std::string> services;  // that can be asked by POST /svc/SERVICE, without a key
 };
 
+// True if the text is meant as a routing file, even if it has mistakes.
+bool has_placements(std::string_view text);
+
 // The text is JSON or YAML.
 std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems);
 

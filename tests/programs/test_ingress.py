@@ -15,7 +15,7 @@ import time
 import unittest
 
 from square import BINARY, LONG, WHY_NOT, Netns, TestCase, until
-from harness import free_addresses
+from harness import Client, free_addresses, run_jetway
 
 CELL = """\
 import http.server, json, sys, time
@@ -73,12 +73,8 @@ class Ingress(TestCase):
         self.write()
         self.ingress = self.world.process("ingress", BINARY, "ingress", *(source or [self.file]), "--folder", self.folder,
                                           "--listen", f"http://{self.host}:{self.port}", *more)
-        self.addCleanup(self.run_jetway, "--stop", "--folder", self.folder)
+        self.addCleanup(run_jetway, "ingress", "--stop", "--folder", self.folder)
         until(lambda: "HAProxy started" in self.ingress.text(), 10, "HAProxy")
-
-    @staticmethod
-    def run_jetway(*arguments):
-        return subprocess.run([BINARY, "ingress", *arguments], capture_output=True, text=True, timeout=20, check=False)
 
     def write(self):
         """Writes the rules under a new version."""
@@ -148,9 +144,17 @@ class Ingress(TestCase):
         self.assertEqual(self.where("acme", "/apix"), ("tier1", "tier"))
         explained = self.ask("acme", "/debug/explain/api/x")[2]
         self.assertEqual((explained["routedTo"], explained["reason"], explained["rule"]), ("tier2", "rule", "rule-tier1-1"))
+        explain = ("explain", "--folder", self.folder, "--http", "GET /api/../x")
+        done = run_jetway(*explain, "--header", "X-Routing-Key: acme", "--header", "X-Beta: yes")
+        self.assertRegex(done.stdout, r"^/x goes to visa: http://.*\n"
+                                      r"  the key acme leads to tier1\n"
+                                      r"  rule 1 \(path /api, to tier2\) does not match\n"
+                                      r"  rule 2 \(header x-beta=yes, to visa\) matches\n"
+                                      r"  rule 3 .* is not tried\n$")
+        self.assertIn("status 400: the header X-Routing-Key is missing", run_jetway(*explain).stdout)
         self.rules["keys"]["acme"] = "visa"
         other = self.world.write("other.json", json.dumps(self.rules))
-        done = self.run_jetway(other, "--changes", "--folder", self.folder)
+        done = run_jetway("plan", other, "--against", self.folder)
         self.assertEqual(done.stdout, "acme moves from tier1 to visa\n")
         self.assertEqual(self.where("acme", X_Beta="yes"), ("visa", "rule"))
         self.assertEqual(self.where("acme", Host="shop.example"), ("tier3", "rule"))
@@ -411,7 +415,7 @@ machines:
         self.ingress.signal(15)
         until(lambda: not self.ingress.alive(), 5, "the end of the ingress")
         self.assertEqual(self.where("visa"), ("tier1", "tier"))
-        self.run_jetway("--stop", "--folder", self.folder)
+        run_jetway("ingress", "--stop", "--folder", self.folder)
         self.start(source=source)
         self.assertEqual(self.where("visa"), ("tier1", "tier"))
 
@@ -486,7 +490,7 @@ machines:
     def test_what_is_wrong_is_told_with_its_line(self):
         del self.rules["default"]
         self.write()
-        done = self.run_jetway(self.file, "--folder", self.folder)
+        done = run_jetway("ingress", self.file, "--folder", self.folder)
         self.assertEqual(done.returncode, 3)
         self.assertRegex(done.stderr, r"routing.json:1:1: expected `default`")
         self.assertFalse((self.folder / "haproxy.cfg").exists())
@@ -508,7 +512,7 @@ ingress: {{routes: routing.json}}
 machines:
   a:
     ingress: {{listen: ["http://10.0.0.1:{a}"]}}
-    services: [{{name: web, address: "http://{host}:{cell}"}}]
+    services: [{{name: web, address: "http://{host}:{cell}", check: "tcp interval=200ms"}}]
   b:
     ingress: {{listen: ["http://10.0.0.2:{b}"]}}
     terminals: [{{name: to-a, type: network, address: "10.0.0.1:{between}"}}]
@@ -517,17 +521,18 @@ machines:
         until(lambda: up.text().count("HAProxy started") == 2, 20, "both ingresses")
         for machine, port in ((1, a), (2, b)):
             here = re.search(rf"^10\.0\.0\.{machine} +(\S+)", up.text(), re.M)[1]
-            done = subprocess.run(["curl", "-s", "-H", "X-Routing-Key: any", f"http://{here}:{port}/"], capture_output=True,
-                                  text=True, check=False)
-            self.assertEqual(json.loads(done.stdout)["cell"], "web")
+            ask = ["curl", "-s", "-H", "X-Routing-Key: any", f"http://{here}:{port}/"]
+            until(lambda: json.loads(subprocess.check_output(ask))["cell"] == "web", 40, "the checked service", every=0.1)
 
-        def versions():
-            done = subprocess.run([BINARY, "lookup", "ingress", "--json", "--socket", self.world.folder / "b.sock"],
-                                  capture_output=True, text=True, check=False)
-            return re.findall(r'"version":"(\d)"', done.stdout)
-        until(lambda: versions() == ["1", "1"], 10, "what the mesh says")
-        routing.write_text(json.dumps({**rules, "version": "2"}))
-        until(lambda: versions() == ["2", "2"], 10, "the new version")
+        def status():
+            done = run_jetway("ingress", "status", socket=self.world.folder / "b.sock")
+            return done.returncode, sorted(done.stdout.splitlines())
+        until(lambda: status() == (0, ["a: version 1", "b: version 1"]), 10, "what the mesh says")
+        routing.write_text(json.dumps({**rules, "version": "10"}))
+        until(lambda: status() == (0, ["a: version 10", "b: version 10"]), 10, "the new version")
+        with Client(self.world.folder / "a.sock", [{"name": "ingress", "version": "9"}]):
+            until(lambda: "a: version 9, behind version 10" in status()[1], 10, "the one that is behind")
+            self.assertEqual(status()[0], 1)
         up.signal(15)
         self.assertEqual(up.wait(20), 0)
         self.assertEqual(subprocess.run(["pgrep", "-f", str(self.world.folder / "a/ingress")], check=False).returncode, 1)
