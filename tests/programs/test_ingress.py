@@ -512,7 +512,7 @@ ingress: {{routes: routing.json}}
 machines:
   a:
     ingress: {{listen: ["http://10.0.0.1:{a}"]}}
-    services: [{{name: web, address: "http://{host}:{cell}", check: "tcp interval=200ms"}}]
+    services: [{{name: web, address: "http://{host}:{cell}", check: {{interval: 1s, timeout: 1s}}}}]
   b:
     ingress: {{listen: ["http://10.0.0.2:{b}"]}}
     terminals: [{{name: to-a, type: network, address: "10.0.0.1:{between}"}}]

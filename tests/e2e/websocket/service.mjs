@@ -8,10 +8,9 @@ const { Client } = await import(pathToFileURL(module));
 
 const say = (what) => console.log(JSON.stringify(what));
 const client = new Client(url, { timeout: 30_000 });
-const ended = client.run();
+process.on("SIGTERM", () => process.exit(0)); // without a drain: the handler of `silent` never ends
 await client.serve("from-node", ({ data }) => (data instanceof Uint8Array ? data : data.toUpperCase()));
-let release;
-await client.serve("silent", () => new Promise((resolve) => (release = resolve)));
+await client.serve("silent", () => new Promise(() => {}));
 say({ attached: client.address });
 say({ sum: (await client.request("adder", [1, 2, 39])).data });
 say({ large: (await client.request("adder", [5, ...new Array(1_000_000).fill(1)])).data });
@@ -24,5 +23,3 @@ say({ last: (await client.request("many-2999", 1)).data });
 await many.close();
 say({ ready: true });
 await client.request("silent", 1, { timeout: 600_000 }).catch((error) => say({ lost: error.code })); // until the router ends
-release();
-await ended;

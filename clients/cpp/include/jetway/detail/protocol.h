@@ -96,6 +96,7 @@ public:
     void end() {
         const bool greeted = state_ == State::up;
         state_ = State::ended;
+        address_.clear();
         calls_.end();
         if (greeted) {
             write(FrameKind::goodbye,
