@@ -95,10 +95,11 @@ find_library(LIBUV_ARCHIVE libuv_a.a REQUIRED)
 find_library(CARES_ARCHIVE libcares.a REQUIRED)
 find_library(HTTP_PARSER_ARCHIVE libhttp_parser.a REQUIRED)
 find_path(EDIT_HEADERS histedit.h REQUIRED)
-foreach(archive edit bsd md tinfo)  # libedit, and the libraries that it needs
+foreach(archive edit bsd md)  # libedit, and the libraries that it needs
   find_library(EDIT_${archive}_ARCHIVE lib${archive}.a REQUIRED)
   list(APPEND EDIT_ARCHIVES ${EDIT_${archive}_ARCHIVE})
 endforeach()
+list(APPEND EDIT_ARCHIVES tinfo)  # shared: every Debian has it, and packages may not contain a copy
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(CLI11 REQUIRED)

@@ -160,8 +160,8 @@ int set_up(const NamesOptions& options) {
         return exit_code;
     }
     const std::string name = options.machine.empty() ? io::host_name() : options.machine;
-    const config::MachineConfig* machine = deployment->find(name);
-    if (machine == nullptr) {
+    const std::optional<config::MachineConfig> machine = deployment->machine(name);
+    if (!machine) {
         complain(options.file + " has no machine `" + name + "`: expected --machine NAME");
         return exit_usage;
     }

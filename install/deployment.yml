@@ -15,5 +15,5 @@ machines:
 # machines:
 #   "*": {listen: "0.0.0.0:9001"}
 
-# The addresses that services get on this machine (`names`) stay the same after a restart.
+# What Jetway remembers: the addresses of services (`names`), and the last good rules (`ingress`).
 state: /var/lib/jetway

@@ -17,13 +17,12 @@ ended = threading.Event()
 
 
 def ask():
-    with Client(SOCKET) as client:
+    with Client() as client:
         while not ended.is_set():
             try:
                 assert client.request("adder", [1, 2]).data == 3
                 counts["answered"] += 1
             except JetwayError as error:
-                counts["failed"] += 1
                 counts[error.code] += 1
 
 

@@ -1,7 +1,6 @@
 """Makes Jetway's packages, and Debian systems that can install them. A system is a folder in which systemd-nspawn
 starts processes of their own, without a network. Needs root on Debian 12."""
 
-import functools
 import os
 import pathlib
 import shutil
@@ -36,14 +35,10 @@ def check_tools():
         raise Unusable(f"scripts/setup has not installed {', '.join(missing)}")
 
 
-@functools.cache
 def jetway_packages(folder):
     """Makes Jetway's packages from the build that is tested. Returns their paths."""
-    shutil.copytree(ROOT, folder / "jetway", symlinks=True,
-                    ignore=shutil.ignore_patterns("build", ".git", "__pycache__", ".cache"))
-    run(["env", "-C", folder / "jetway", f"JETWAY_BUILD={BINARY.parents[1]}",
-         "dpkg-buildpackage", "--build=binary", "--no-sign", "--no-pre-clean"], timeout=900)
-    return sorted(path for path in folder.glob("*.deb") if "dbgsym" not in path.name)
+    run(["env", f"JETWAY_BUILD={BINARY.parents[1]}", ROOT / "scripts/package", folder], timeout=900)
+    return sorted(folder.glob("*.deb"))
 
 
 class System:
@@ -79,8 +74,9 @@ class System:
             # The kernel ends the system when the test program ends, even after a crash.
             self._process = subprocess.Popen(
                 ["sh", "-c", OWN_GROUP, self.folder.name, "setpriv", "--pdeathsig", "KILL", "--",
-                 "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--kill-signal=SIGKILL",
-                 "--private-network", "--capability=all", "--hostname=machine-a", "--console=pipe",
+                 "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+                 "systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--kill-signal=SIGKILL",
+                 "--private-network", "--capability=all", "--system-call-filter=bpf", "--hostname=machine-a", "--console=pipe",
                  f"--directory={self.root}", *command],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
         until(lambda: self._is_ready(systemd), 60, "a system that has started", every=0.1)

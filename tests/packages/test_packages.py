@@ -3,14 +3,33 @@
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
+import time
 import unittest
 
-from system import PREFIX, System, Unusable, check_tools, jetway_packages, run, until
+from system import PREFIX, ROOT, System, Unusable, check_tools, jetway_packages, run, until
 
 HERE = pathlib.Path(__file__).parent
 OF_APT = ("var/lib/dpkg", "var/lib/apt", "var/cache", "var/log", "run", "tmp", "proc", "sys", "dev", "root")
+
+EVERYTHING = """\
+state: /var/lib/jetway
+machines:
+  "*":
+    names: {listen: ["127.0.0.1:53"], upstream: ["127.0.0.2:53"]}
+    ingress: {routes: routing.yml, listen: ["http://127.0.0.1:80"]}
+    services: [{name: web, address: "http://127.0.0.1:3000"}]
+"""
+ROUTING = '{version: "1", default: all, placements: {all: {endpoints: ["http://127.0.0.1:3000"]}}}\n'
+
+
+def from_readme(words):
+    """The README's block of commands that has these words."""
+    blocks = re.findall(r"^```\w*\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
+    block, = (block for block in blocks if words in block)
+    return block
 
 
 class Packages(unittest.TestCase):
@@ -47,8 +66,8 @@ class Packages(unittest.TestCase):
         names = [path.name.split("_")[0] for path in self.packages]
         system.run("apt-get", "remove", "--yes", *names)
         self.assertTrue((system.root / "etc/jetway/deployment.yml").exists(), "`remove` keeps the configuration")
-        system.run("apt-get", "purge", "--yes", *names)
-        self.assertEqual(self.files(system) - before, set())
+        system.run("apt-get", "purge", "--yes", "jetway")
+        self.assertEqual(self.files(system) - before - {"etc/shadow-", "etc/gshadow-"}, set())  # userdel's own backups
 
     def test_lintian_finds_no_error(self):
         said = run(["lintian", "--allow-root", "--fail-on", "error", *self.packages], check=False)
@@ -58,33 +77,41 @@ class Packages(unittest.TestCase):
         system = self.system("systemd-standalone-sysusers", "python3-msgpack")
         before = self.files(system)
         self.install(system)
-        router = subprocess.Popen([*system.inside, "jetway", "run"], stderr=subprocess.DEVNULL)
-        self.addCleanup(router.wait, 10)
-        self.addCleanup(router.terminate)
-        until(lambda: system.run("jetway", "status", check=False).returncode == 0, 20, "a router")
-        service = subprocess.Popen([*system.inside, "jetway", "serve", "hello", "--echo"], stdout=subprocess.DEVNULL)
-        self.addCleanup(service.wait, 10)
-        self.addCleanup(service.terminate)
-        until(lambda: system.run("jetway", "request", "hello", '"x"', check=False).returncode == 0, 20, "an answer")
+        system.run("sh", "-c", "jetway run >/tmp/router.log 2>&1 &")
+        self.first_service(system, "root")
         self.remove(system, before)
 
     def test_a_system_with_systemd(self):
-        system = self.system("systemd", "python3-msgpack")
+        system = self.system("systemd", "python3-msgpack", "sudo", "haproxy")
+        system.run("useradd", "--create-home", "--home-dir", "/tmp/ada", "ada")
+        (system.root / "etc/sudoers.d/ada").write_text("ada ALL=NOPASSWD: ALL\n")
+        system.run("install", "-D", "--target-directory", "/tmp/ada/build/packages", *system.copy(*self.packages))
         before = self.files(system)
-        self.install(system)
-        self.assertEqual(system.run("systemctl", "is-active", "jetway.service").stdout.strip(), "active")
-        adder, load = system.copy(HERE / "adder.py", HERE / "load.py")
-        system.run("systemd-run", "--unit", "adder", "python3", adder)
-        with self.subTest("an upgrade"):
-            self.upgrade(system, load)
-        with self.subTest("a reload"):
-            self.reload(system)
-        with self.subTest("a router that hangs is restarted"):
-            self.hang(system)
-        system.run("systemctl", "stop", "adder")
+        began = time.monotonic()
+        self.paste(system, "ada", from_readme("apt-get install"))
+        self.first_service(system, "ada")
+        print(f"\n  from the package to the first answer: {time.monotonic() - began:.0f} s", flush=True)
+        for step in (self.upgrade, self.reload, self.hang, self.names_and_ingress):
+            with self.subTest(step.__name__):
+                try:
+                    step(system)
+                except Exception:
+                    print(system.run("journalctl", "--lines", "30", "--unit", "jetway*").stdout)
+                    raise
         self.remove(system, before)
 
-    def upgrade(self, system, load):
+    def paste(self, system, user, commands):
+        """Runs the commands in the user's home. Returns their output, also if one goes on in the background."""
+        system.run("timeout", "120", "runuser", "--user", user, "--", "bash", "-ec", f"cd; exec >out 2>&1\n{commands}",
+                   check=False)
+        return system.run("sh", "-c", f"cat ~{user}/out").stdout
+
+    def first_service(self, system, user):
+        said = self.paste(system, user, from_readme("adder.py"))
+        self.assertIn("42", said.splitlines(), said)
+
+    def upgrade(self, system):
+        load, = system.copy(HERE / "load.py")
         with subprocess.Popen([*system.inside, "python3", load], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                               text=True) as running:
             def counts():
@@ -101,7 +128,7 @@ class Packages(unittest.TestCase):
             result = counts()
             running.stdin.close()
         print(f"\n  upgrade: {result}", flush=True)
-        self.assertNotIn("refused", result, "new connections wait")
+        self.assertEqual(set(result), {"answered", "connected"}, "nothing is lost or refused")
 
     def reload(self, system):
         first = self.router(system)
@@ -119,10 +146,37 @@ class Packages(unittest.TestCase):
         system.run("systemctl", "daemon-reload")
         system.run("systemctl", "restart", "jetway")
         first = self.router(system)
-        system.run("kill", "-STOP", first)
+        system.run("sh", "-c", f"kill -STOP {first}")
         until(lambda: self.router(system) not in (first, "0"), 60, "another router", every=0.1)
-        until(lambda: system.run("jetway", "request", "adder", "[1, 2]", check=False).stdout.strip() == "3", 30,
+        until(lambda: system.run("jetway", "request", "adder", "[1, 2]", "--json-data", check=False).stdout == "3\n", 30,
               "an answer")
+
+    def names_and_ingress(self, system):
+        """The hardened units have the rights for both, and HAProxy goes on without Jetway."""
+        def answers(url):
+            ask = f"from urllib.request import *; urlopen(Request({url!r}, headers={{'X-Routing-Key': 'any'}}), timeout=5)"
+            return system.run("python3", "-c", ask, check=False).returncode == 0
+
+        routing = system.root / "etc/jetway/routing.yml"
+        routing.write_text(ROUTING)
+        (system.root / "etc/jetway/deployment.yml").write_text(EVERYTHING)
+        system.run("systemd-run", "python3", "-m", "http.server", "--bind", "127.0.0.1", "3000")
+        until(lambda: answers("http://127.0.0.1:3000/"), 30, "the web server", every=0.1)
+        system.run("systemctl", "reload", "jetway")
+        system.run("jetway", "names", "/etc/jetway/deployment.yml", "--apply")
+        until(lambda: answers("http://web:3000/"), 30, "an answer by name", every=0.1)
+        system.run("systemctl", "enable", "--now", "jetway-ingress")
+        until(lambda: system.run("jetway", "ingress", "status", check=False).stdout == "machine-a: version 1\n", 30,
+              "the ingress", every=0.1)
+        system.run("systemctl", "stop", "jetway-ingress")
+        self.assertTrue(answers("http://127.0.0.1/"))
+
+        # As after a reboot, and the routing file is gone: the last good rules are used.
+        system.run("systemctl", "stop", "jetway-haproxy")
+        system.run("rm", "-r", "/run/jetway/ingress")
+        routing.unlink()
+        system.run("systemctl", "start", "jetway-ingress")
+        until(lambda: answers("http://127.0.0.1/"), 30, "an answer by the last good rules", every=0.1)
 
     def router(self, system):
         """The router's process id."""
