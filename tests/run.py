@@ -55,8 +55,8 @@ def count_units(text):
 
 
 def count_python(text):
-    """Reads the counts that run_python() prints at the end."""
-    passed, failed = map(int, (re.findall(r"^(\d+) passed, (\d+) failed$", text, re.MULTILINE) or [(0, 0)])[-1])
+    """Reads the counts that run_python() and the conformance tests print at the end."""
+    passed, failed = map(int, (re.findall(r"^(\d+) passed, (\d+) failed\b", text, re.MULTILINE) or [(0, 0)])[-1])
     return passed, failed, re.findall(r"^skipped: (.*)$", text, re.MULTILINE)
 
 
@@ -78,6 +78,11 @@ def count_runs(text):
     return max(runs - violations, 0), violations, []
 
 
+def count_node(text):
+    passed, failed = (sum(map(int, re.findall(rf"^\S {what} (\d+)$", text, re.MULTILINE))) for what in ("pass", "fail"))
+    return passed, failed, []
+
+
 def count_one(_text):
     return 1, 0, []
 
@@ -93,8 +98,25 @@ def units(preset):
 
 def python_tests(folder, program=RELEASE, only="test*.py"):
     return Suite(f"{folder} ({pathlib.Path(program).name})",
-                 [sys.executable, __file__, "python", f"tests/{folder}", only],
+                 [sys.executable, __file__, "python", folder if "/" in folder else f"tests/{folder}", only],
                  count_python, JETWAY=str(ROOT / program / "cli/jetway"))
+
+
+def conformance():
+    """Yields the results of each client library, with the made-up router and with a real one."""
+    drivers = {"Python": ["clients/python/conformance.py"],
+               "JavaScript": ["--without", "compute", "node", "clients/js/conformance.js"],
+               "C++": ["--without", "cancel", f"{RELEASE}/clients/cpp/jetway-conformance"]}
+    for name, driver in drivers.items():
+        suites = [Suite(f"conformance of {name}, {router} router", ["clients/conformance/run", *options, *driver], count_python)
+                  for router, options in (("made-up", []), ("real", ["--real", f"{RELEASE}/cli/jetway"]))]
+        yield from map(Suite.join, suites)
+
+
+def clients():
+    yield Suite("clients/js", ["sh", "-c", "npm ci --no-audit --no-fund && npm test"], count_node, folder="clients/js").join()
+    yield python_tests("clients/python/tests").join()
+    yield from conformance()
 
 
 def simulation(*arguments, nice=0):
@@ -119,8 +141,12 @@ def run(mode):
     yield units("release").join()
     soak = Suite("soak, 30 minutes", ["scripts/soak", "30"], count_one) if mode == "--all" else None  # mostly waits
     ninep = python_tests("ninep")
-    yield python_tests("e2e").join()
+    yield from clients()
     yield ninep.join()
+    e2e = python_tests("e2e")
+    yield python_tests("clients").join()
+    yield python_tests("packages").join()
+    yield e2e.join()
     yield python_tests("attacks").join()
     yield python_tests("faults").join()
     yield python_tests("programs").join()

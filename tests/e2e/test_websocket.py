@@ -19,7 +19,7 @@ import unittest
 
 import msgpack
 
-from harness import BINARY as JETWAY, ROOT, SANITIZED, SLOW, TestCase, free_addresses, plain, run_jetway, until
+from harness import ROOT, SANITIZED, SLOW, TestCase, free_addresses, plain, run_jetway, until
 from peers import frames_in
 from websocket_peer import BINARY, CLOSE, PING, PONG, TEXT, WebSocketPeer, message, request
 
@@ -46,7 +46,7 @@ def built_client():
 
 
 def npm(*arguments):
-    return subprocess.run(["npm", *arguments], cwd=CLIENT, env={**os.environ, "JETWAY": str(JETWAY)}, capture_output=True,
+    return subprocess.run(["npm", *arguments], cwd=CLIENT, capture_output=True,
                           text=True, timeout=300 * SLOW, check=False)
 
 
@@ -78,13 +78,6 @@ class PagesHandler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
-
-
-class Alone(unittest.TestCase):
-    def test_the_clients_own_tests(self):
-        built_client()
-        done = npm("test")
-        self.assertEqual(done.returncode, 0, done.stdout[-20000:] + done.stderr)
 
 
 class OverWebSocket(TestCase):
