@@ -20,6 +20,7 @@ logger = logging.getLogger("jetway")
 DIALLING = 5.0          # seconds for a connection over a network
 BEAT = 0.5              # seconds between two looks whether the loop still turns
 BLOCKED = 1.0           # seconds without a turn that are logged
+MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
 MOST_CALLBACKS = 1000   # that wait for on_connect or on_error
 
 
@@ -49,6 +50,7 @@ class Engine:
         self._where = ""                # the router's address
         self._pause: asyncio.Future[float] = self.loop.create_future()  # seconds until the next attempt to connect
         self._corked = False            # something was written in this turn of the loop: the rest goes together
+        self._writes = 0
         self._timer: Optional[asyncio.TimerHandle] = None
         self._connecting = self.loop.create_task(self._keep_connected())
 
@@ -174,7 +176,8 @@ class Engine:
         data = self.core.take(now)
         if not data:
             return
-        if self.core.crowded:
+        self._writes += 1
+        if self.core.crowded or self._writes % MOST_WRITES == 0:
             self._corked = True
             self.loop.call_soon(self._uncork)
         stream.transport.write(data)

@@ -83,6 +83,18 @@ class Asyncio(TestCase):
         self.assertEqual(service.address, "")
 
     @on_a_loop
+    async def test_a_task_that_only_sends_lets_the_loop_turn(self):
+        """Otherwise, the client would never read a HOLD."""
+        self.router.client("sink")
+        async with self.client() as client:
+            await client.request("echo")
+            turned = []
+            asyncio.get_running_loop().call_soon(turned.append, True)
+            for _ in range(100):
+                await client.send("sink")
+            self.assertTrue(turned)
+
+    @on_a_loop
     async def test_many_requests_at_once(self):
         async with self.client() as client:
             async def double(envelope):
@@ -357,6 +369,13 @@ class Programs(TestCase):
         self.assertEqual(asker.text().count("primes@alpha"), 20)
         for worker in workers:
             self.assertIn(f"worker {worker.pid} ", asker.text())
+
+    def test_the_service_that_asks_others(self):
+        example = self.example("asks_others")
+        until(lambda: "ready" in example.text(), 20, "the service")
+        with self.client(blocking.Client) as client:
+            self.assertEqual(client.request("invoice", ["apple", "pear"]).data, {"total": 5})
+            self.fails("not-sold", client.request, "invoice", ["plum"])
 
     def test_the_hairpin(self):
         hairpin = self.example("hairpin")
