@@ -12,6 +12,7 @@ import type { Listener, Platform, Transport } from "./transport.js";
 const TIMEOUT = 5000;
 const TO_CLOSE = 8000;
 const BLOCKED = 1000; // a handler that computes so long without a pause is named in the log
+const SLICE = 1; // ms
 const LONGEST_TIMER = 2 ** 31 - 1;
 
 export interface Options {
@@ -101,7 +102,7 @@ export class BaseClient {
         entry: details ? { name, weight, version, capabilities } : name,
         attached: resolve,
         failed: reject,
-        handle: (job) => this.#platform.soon(() => void this.#handle(handler, job)),
+        handle: this.#starter(handler, concurrency),
       };
       this.#protocol.serve(service, performance.now());
       return () => this.#protocol.withdraw(service);
@@ -199,10 +200,27 @@ export class BaseClient {
   #call(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, fields: Fields = {}): Promise<Arrived[]> {
     const { headers, signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     return this.#until(signal, (done, failed) => {
-      const packed = { ...fields, headers: headers && new Packed(encode(headers)), data: new Packed(encode(data)) };
+      const { replyTo, id } = fields;
+      const packed = { replyTo, id, headers: headers && new Packed(encode(headers)), data: new Packed(encode(data)) };
       const message = this.#protocol.call({ kind, destination, fields: packed, timeout, done, failed }, performance.now());
       return () => message && this.#protocol.cancel(message);
     });
+  }
+
+  // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
+  // in one write. Then the event loop gets a turn.
+  #starter(handler: Handler, concurrency: number): (job: Job) => void {
+    let sliceEnds = 0;
+    return (job) => {
+      if (concurrency === 1 && job.since < sliceEnds) {
+        void Promise.resolve().then(() => this.#handle(handler, job));
+      } else {
+        this.#platform.soon(() => {
+          sliceEnds = performance.now() + SLICE;
+          void this.#handle(handler, job);
+        });
+      }
+    };
   }
 
   async #handle(handler: Handler, job: Job): Promise<void> {

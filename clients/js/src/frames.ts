@@ -28,7 +28,7 @@ export interface Frame {
 /** The bytes of one frame. Programs send no flags, no hops and no pin. */
 export function frame(kind: number, body: unknown): Uint8Array {
   const bytes = encode(body, HEADER);
-  new DataView(bytes.buffer).setUint32(0, bytes.length - LENGTH);
+  new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length - LENGTH);
   bytes[4] = kind;
   return bytes;
 }

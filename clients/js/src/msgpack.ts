@@ -13,6 +13,8 @@
 import { JetwayError } from "./error.js";
 
 const SPARE = 16 << 10; // bytes of the buffer for values that are not longer
+const SHORT_ASCII = /^[ -~]{0,31}$/;
+const POOL = 4 << 10;
 const MOST_NESTED = 512; // values in values; Python's msgpack writes no more either
 
 /** One value that is in msgpack already. It is written as it is. */
@@ -34,6 +36,30 @@ export function encode(value: unknown, reserved = 0): Uint8Array {
 
 let spare: Writer | undefined; // to be used again, since a new buffer for each value would cost more than the rest
 
+// Keys and values in turn. This is much faster than Object.entries().
+function definedPairs(object: Record<string, unknown>): unknown[] {
+  const pairs = [];
+  for (const key of Object.keys(object)) {
+    const value = object[key];
+    if (value !== undefined) {
+      pairs.push(key, value);
+    }
+  }
+  return pairs;
+}
+
+let pool = new Uint8Array(0); // the unused rest of a buffer that small values share, as Node's Buffers do
+
+function copy(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > POOL / 4) {
+    return bytes.slice();
+  }
+  const room = bytes.length <= pool.length ? pool : new Uint8Array(POOL);
+  room.set(bytes);
+  pool = room.subarray(bytes.length);
+  return room.subarray(0, bytes.length);
+}
+
 class Writer {
   #bytes = new Uint8Array(SPARE);
   #view = new DataView(this.#bytes.buffer);
@@ -45,7 +71,7 @@ class Writer {
     this.#value(value, 0);
     const written = this.#bytes.subarray(0, this.#at);
     if (this.#bytes.length === SPARE) {
-      return written.slice();
+      return copy(written);
     }
     this.#bytes = new Uint8Array(SPARE); // the large one goes with the value
     this.#view = new DataView(this.#bytes.buffer);
@@ -89,10 +115,9 @@ class Writer {
     } else if ("toJSON" in value && typeof value.toJSON === "function") {
       this.#value(value.toJSON(), depth + 1);
     } else {
-      const entries = value instanceof Map ? [...value] : Object.entries(value).filter(([, item]) => item !== undefined);
-      this.#items(entries.length, 0x80, 0xde);
-      for (const [key, item] of entries) {
-        this.#value(key, depth + 1);
+      const pairs = value instanceof Map ? [...value].flat() : definedPairs(value as Record<string, unknown>);
+      this.#items(pairs.length / 2, 0x80, 0xde);
+      for (const item of pairs) {
         this.#value(item, depth + 1);
       }
     }
@@ -145,6 +170,14 @@ class Writer {
   }
 
   #text(value: string): void {
+    if (SHORT_ASCII.test(value)) { // as most keys and names are. TextEncoder is slow for them
+      this.#byte(0xa0 + value.length);
+      const at = this.#grow(value.length);
+      for (let i = 0; i < value.length; i++) {
+        this.#bytes[at + i] = value.charCodeAt(i);
+      }
+      return;
+    }
     const bytes = toBytes.encode(value);
     if (bytes.length < 32) {
       this.#byte(0xa0 + bytes.length);
@@ -357,6 +390,15 @@ export class Reader {
 
   #text(): string {
     const at = this.#take();
+    if (this.#size < 16) { // as most keys are. TextDecoder is slow for them
+      let ascii = "";
+      for (let i = at; i < this.#at && this.#bytes[i]! < 0x80; i++) {
+        ascii += String.fromCharCode(this.#bytes[i]!);
+      }
+      if (ascii.length === this.#size) {
+        return ascii;
+      }
+    }
     try {
       return toText.decode(this.#bytes.subarray(at, this.#at));
     } catch {

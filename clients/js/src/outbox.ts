@@ -16,11 +16,13 @@ export interface Outgoing {
   readonly size: number;
 }
 
+const size = (value: unknown) => (value instanceof Packed ? value.bytes.length : 0);
+
 /** At least as many bytes as an envelope with these fields has. */
 export function mostBytes(destination: string, fields: Fields): number {
-  const { replyTo = "", error } = fields;
+  const { replyTo = "", id, inReplyTo, headers, error, data } = fields;
   const texts = destination.length + replyTo.length + (error === undefined ? 0 : error.code.length + error.message.length);
-  return Object.values(fields).reduce((sum, value) => sum + (value instanceof Packed ? value.bytes.length : 0), 512 + 3 * texts);
+  return 512 + 3 * texts + size(id) + size(inReplyTo) + size(headers) + size(data);
 }
 
 /**

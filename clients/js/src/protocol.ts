@@ -641,13 +641,13 @@ export class Protocol {
 
   // Makes the frame. Returns nothing if the router wouldn't take it.
   #pack(message: Message, now: number): Uint8Array | undefined {
-    const { call, deadline, destination, fields: { data, ...fields }, from, number } = message;
+    const { call, deadline, destination, fields: { replyTo, id, inReplyTo, headers, error, data }, from, number } = message;
     const asks = call !== undefined && call.kind !== "send";
     const bytes = frame(ENVELOPE, {
       source: from?.live ? `${from.service.name}${this.address.slice(this.address.indexOf("@"))}` : undefined,
-      destination,
-      ...fields,
-      ...(asks && { id: number, timeoutMs: Math.max(1, Math.ceil(deadline - now)) }),
+      destination, replyTo, inReplyTo, headers, error,
+      id: asks ? number : id,
+      timeoutMs: asks ? Math.max(1, Math.ceil(deadline - now)) : undefined,
       data, // the last one: routers stop reading there
     });
     this.#outbox.remove(message);

@@ -168,6 +168,20 @@ test("the system's router is used if the user has none", async (test) => {
   assert.throws(() => findRouter(routerFolder(own, join(above, "missing"))), /not safe/);
 });
 
+test("the event loop turns between handlers that compute", async (test) => {
+  const client = (await Router.start(test)).client();
+  let turned = true;
+  await client.serve("busy", () => {
+    const answer = turned;
+    turned = false;
+    setImmediate(() => (turned = true));
+    for (const end = performance.now() + 2; performance.now() < end;);
+    return answer;
+  });
+  const answers = await Promise.all(Array.from({ length: 10 }, () => client.request("busy")));
+  assert.deepEqual(answers.map(({ data }) => data), Array(10).fill(true));
+});
+
 test("an address must be one", () => {
   for (const address of ["nonsense", "http://127.0.0.1:80", "tcp://127.0.0.1", "tcp://"]) {
     assert.throws(() => new Client(address), /no address of a router/, address);
