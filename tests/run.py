@@ -105,6 +105,7 @@ def python_tests(folder, program=RELEASE, only="test*.py"):
 def conformance():
     """Yields the results of each client library, with the made-up router and with a real one."""
     drivers = {"Python": ["clients/python/conformance.py"],
+               "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
                "JavaScript": ["--without", "compute", "node", "clients/js/conformance.js"],
                "C++": ["--without", "cancel", f"{RELEASE}/clients/cpp/jetway-conformance"]}
     for name, driver in drivers.items():
