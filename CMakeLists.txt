@@ -15,13 +15,6 @@ set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
 
-# If ccache is installed, other branches and other clones reuse what was compiled before.
-find_program(CCACHE ccache)
-if(CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
-      CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
-endif()
-
 option(JETWAY_TESTS "build the tests" ON)
 option(JETWAY_BENCH "build the benchmarks" ON)
 option(JETWAY_FUZZ "build the fuzz targets, which takes clang, and no other tests" OFF)
