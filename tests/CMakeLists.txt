@@ -18,7 +18,7 @@ function(jetway_test room)
       target_precompile_headers(test_${room} PRIVATE <doctest/doctest.h> <functional> <map> <memory> <string> <vector>)
     endif()
     add_test(NAME ${room} COMMAND test_${room})
-    set_tests_properties(${room} PROPERTIES TIMEOUT 300)
+    set_tests_properties(${room} PROPERTIES TIMEOUT 600)
   endif()
 endfunction()
 

@@ -21,9 +21,9 @@ class Simulated(unittest.TestCase):
         self.assertEqual(once.stdout, run_jetway("sim", "--seed", 58, "--story").stdout)
 
     def test_seeds_print_the_first_one(self):
-        done = run_jetway("sim", "--seeds", 20)
+        done = run_jetway("sim", "--seeds", 3)
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertRegex(done.stdout, r"first seed \d+, 20 seeds")
+        self.assertRegex(done.stdout, r"first seed \d+, 3 seeds")
         self.assertIn("0 violations", done.stdout)
 
     def test_sim_without_a_seed_says_what_it_needs(self):

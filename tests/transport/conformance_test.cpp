@@ -359,14 +359,18 @@ TEST_CASE("a connection that sends nothing is closed in time") {
         CAPTURE(carrier.name);
         TestRouter tested(carrier, [](config::MachineConfig& machine) {
             machine.router.terminal.hello_timeout = std::chrono::milliseconds(50);
-            machine.handshakes.timeout = std::chrono::milliseconds(50);
         });
         Speaker silent(tested, tested.services());
         CHECK(goodbye_of(silent).code == "hello-timeout");
         CHECK(wait_for(tested.loop, [&] { return silent.closed(); }));
-        // The same on the plain socket, before the carrier's handshakes.
-        const BareSocket plain(tested);
-        CHECK(wait_for(tested.loop, [&] { return plain.recorder.closed == 1; }));
+        // The same on the plain socket, before the carrier's handshakes. It needs a router of its
+        // own, because the handshake above can take longer than this limit.
+        TestRouter hasty(carrier, [](config::MachineConfig& machine) {
+            machine.router.terminal.hello_timeout = std::chrono::milliseconds(50);
+            machine.handshakes.timeout = std::chrono::milliseconds(50);
+        });
+        const BareSocket plain(hasty);
+        CHECK(wait_for(hasty.loop, [&] { return plain.recorder.closed == 1; }));
     }
 }
 
