@@ -134,9 +134,6 @@ void Router::check_drains() {
     activity.on_detached = [this](TerminalId client, const std::string& service) {
         Connection& connection = *connections_.find(client);
         connection.note_detached(service);
-        if (is_stopping()) {
-            return;  // GOODBYE follows
-        }
         forwarder_.refuse_to(connection, Refusal::forbidden,
                              "`" + service + "` is drained, and detached here (jetway drain)", now_,
                              service);
