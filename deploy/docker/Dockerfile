@@ -22,11 +22,10 @@ CMD ["run"]
 
 FROM debian:bookworm-slim AS build
 WORKDIR /src/jetway
-RUN apt-get update && apt-get install -y --no-install-recommends build-essential
-COPY debian/control debian/control
-RUN apt-get build-dep -y --no-install-recommends .
+COPY scripts/setup scripts/setup
+RUN scripts/setup --package
 COPY . .
-RUN dpkg-buildpackage --build=binary --no-sign
+RUN scripts/package /src
 
 FROM runtime
 USER root
