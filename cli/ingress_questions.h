@@ -18,7 +18,7 @@ int explain_http(const std::string& folder, const std::string& request,
                  const std::vector<std::string>& headers);
 
 bool is_routing_file(const std::string& file);
-// What a routing file would change. `against` is another one, or the folder of an ingress.
+// Shows what a routing file would change. `against` is another one, or the folder of an ingress.
 int plan_routing(const std::string& file, const std::string& against);
 
 }  // namespace jetway::cli

@@ -169,7 +169,7 @@ public:
     bool is_stopping() const { return stopping_since_ != base::never; }
     // True if no client waits for an answer, or has sent or received an envelope for so long.
     bool is_quiet(base::Duration quiet, base::Instant now) const;
-    // What the next router of this machine should wait for, as names of Returning: the attached
+    // The names that the next router of this machine should wait for (see Returning): the attached
     // services, and after announce_stop() all that can be reached.
     std::vector<std::string> expected_names(base::Instant now) const;
     // Takes these names from the router before this one.

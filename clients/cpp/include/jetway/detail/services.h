@@ -1,4 +1,4 @@
-// What a client does for its services, without any input, output or threads.
+// The rules for the services of a client, without any input, output or threads.
 #pragma once
 
 #include <algorithm>
