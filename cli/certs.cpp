@@ -19,6 +19,7 @@ namespace {
 
 constexpr std::int64_t day = 24 * 60 * 60;
 constexpr std::int64_t soon = 30 * day;
+constexpr const char* ca_name_prefix = "Jetway CA ";
 constexpr std::int64_t ca_days = 3650;
 constexpr std::int64_t clocks_differ =
     60 * 60;  // seconds; certificates are valid that much earlier
@@ -149,20 +150,27 @@ private:
                                        "new CA and new certificates"};
             }
             auto ca = io::Issuer::load({*pem, *key});
-            const auto facts = io::read_certificate(path("ca.pem"));
-            if (!ca || !facts) {
-                return base::Error{"certificate", path("ca.pem") + " and ca.key: " +
-                                                      (ca ? facts.error() : ca.error()).detail};
+            if (!ca) {
+                return base::Error{"certificate",
+                                   path("ca.pem") + " and ca.key: " + ca.error().detail};
             }
-            if (facts->not_after - now_ >= soon) {
+            // The key of a CA that another program has made is never overwritten.
+            const io::Certificate facts = ca->certificate();
+            const bool is_foreign = !facts.common_name.starts_with(ca_name_prefix);
+            if (is_foreign && facts.not_after <= now_) {
+                return base::Error{"certificate",
+                                   path("ca.pem") + " expired " + io::date_of(facts.not_after) +
+                                       ": renew it, or remove it and ca.key to make a new CA"};
+            }
+            if (is_foreign || facts.not_after - now_ >= soon) {
                 ca_ = std::move(*ca);
-                ca_until_ = facts->not_after;
+                ca_until_ = facts.not_after;
                 say("kept", "ca", ca_until_, "");
                 return {};
             }
         }
         ca_until_ = now_ + std::max(ca_days, options_.days) * day;
-        auto made = io::Issuer::make({.name = "Jetway CA " + io::date_of(now_),
+        auto made = io::Issuer::make({.name = ca_name_prefix + io::date_of(now_),
                                       .names = {},
                                       .addresses = {},
                                       .from = now_ - clocks_differ,

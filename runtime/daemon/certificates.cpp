@@ -8,6 +8,15 @@ namespace {
 constexpr std::int64_t day = 24 * 60 * 60;
 constexpr std::int64_t soon = 14 * day;
 
+std::string why_not_for(const io::Certificate& certificate, const std::string& machine) {
+    const std::string needs = "the subject alternative name DNS:" + machine;
+    if (certificate.names.empty()) {
+        return " lacks " + needs + ", and a common name doesn't count";
+    }
+    return " is the certificate of " + certificate.subject() + ", not of " + machine +
+           " (it lacks " + needs + ")";
+}
+
 }  // namespace
 
 io::TlsFiles certificate_files(const config::MachineConfig& machine, const std::string& folder) {
@@ -32,9 +41,8 @@ base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
     const io::TlsFiles files = certificate_files(machine, folder);
     auto context = io::TlsContext::load(files);
     if (context && !(*context)->own()->names_dns(machine.name)) {
-        return base::Error{"certificate", files.certificate + " is the certificate of " +
-                                              (*context)->own()->subject() + ", not of " +
-                                              machine.name +
+        return base::Error{"certificate", files.certificate +
+                                              why_not_for(*(*context)->own(), machine.name) +
                                               ": `jetway certs` makes one for each machine"};
     }
     return context;
@@ -58,6 +66,12 @@ base::Report validity(const io::Certificate& certificate, std::int64_t now) {
     } else if (certificate.not_after - now < soon) {
         say(Level::warning,
             "it expires in " + std::to_string((certificate.not_after - now) / day) + " days");
+    } else if (!certificate.for_clients) {
+        say(Level::warning,
+            "its key usage doesn't allow clientAuth, so this router can't dial others");
+    } else if (!certificate.for_servers) {
+        say(Level::warning,
+            "its key usage doesn't allow serverAuth, so nobody can dial this router");
     }
     return report;
 }

@@ -1,8 +1,6 @@
 #include "runtime/io/certificate.h"
 
 #include <arpa/inet.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
 
 #include <algorithm>
 #include <array>
@@ -11,6 +9,7 @@
 #include "base/ensure.h"
 #include "runtime/io/file.h"
 #include "runtime/io/openssl.h"
+#include "runtime/io/x509_file.h"
 
 namespace jetway::io {
 namespace {
@@ -26,6 +25,15 @@ std::int64_t seconds_of(const ASN1_TIME* time) {
 std::string text_of(const ASN1_STRING* text) {
     return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
             static_cast<std::size_t>(ASN1_STRING_length(text))};
+}
+
+// A name can also be in UTF-16 or ISO-8859-1.
+std::string utf8_of(const ASN1_STRING* text) {
+    unsigned char* bytes = nullptr;
+    const int size = ASN1_STRING_to_UTF8(&bytes, text);
+    std::string converted(bytes, bytes + std::max(size, 0));
+    OPENSSL_free(bytes);
+    return converted;
 }
 
 std::string address_of(const ASN1_OCTET_STRING* bytes) {
@@ -88,7 +96,7 @@ Certificate certificate_of(const x509_st& x509) {
     const X509_NAME* subject = X509_get_subject_name(&x509);
     const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     if (at >= 0) {
-        facts.common_name = text_of(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)))
+        facts.common_name = utf8_of(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)))
                                 .substr(0, longest_name);
     }
     facts.not_before = seconds_of(X509_get0_notBefore(&x509));
@@ -101,13 +109,11 @@ base::Result<Certificate> read_certificate(const std::string& path) {
     if (!text) {
         return text.error();
     }
-    const OwnedBio bio = bio_of(*text);
-    const OwnedX509 x509(PEM_read_bio_X509(bio.get(), nullptr, no_password, nullptr));
-    ERR_clear_error();
-    if (!x509) {
-        return base::Error{"certificate", path + " holds no certificate in PEM"};
+    const auto all = parse_certificates(*text);
+    if (!all) {
+        return base::Error{"certificate", path + " " + all.error().detail};
     }
-    return certificate_of(*x509);
+    return certificate_of(*all->front());
 }
 
 std::string date_of(std::int64_t seconds) {

@@ -17,6 +17,9 @@ struct Certificate {
     std::string common_name;             // only for people
     std::int64_t not_before = 0;         // seconds since 1970
     std::int64_t not_after = 0;          // seconds since 1970
+    // What its key usage allows in TLS. Known only for our own certificate.
+    bool for_clients = true;
+    bool for_servers = true;
 
     // Its first DNS name, or its common name, or "nobody".
     std::string subject() const;
@@ -27,7 +30,7 @@ struct Certificate {
 // Only for io/.
 Certificate certificate_of(const x509_st& x509);
 
-// The first certificate in a PEM file. Errors: errno names, or `certificate`. Blocking.
+// The first certificate in a file. Errors: errno names, or `certificate`. Blocking.
 base::Result<Certificate> read_certificate(const std::string& path);
 
 // The date in UTC, such as "2026-01-01".

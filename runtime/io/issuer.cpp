@@ -8,6 +8,7 @@
 
 #include "base/ensure.h"
 #include "runtime/io/openssl.h"
+#include "runtime/io/x509_file.h"
 
 namespace jetway::io {
 namespace {
@@ -136,27 +137,33 @@ base::Result<Issuer> Issuer::make(const Request& request) {
 
 base::Result<Issuer> Issuer::load(const Issued& pem) {
     Issuer loaded;
-    const OwnedBio certificate = bio_of(pem.certificate);
-    const OwnedBio key = bio_of(pem.key);
-    loaded.native_->x509.reset(PEM_read_bio_X509(certificate.get(), nullptr, no_password, nullptr));
-    loaded.native_->key.reset(PEM_read_bio_PrivateKey(key.get(), nullptr, no_password, nullptr));
-    if (!loaded.native_->x509 || X509_check_ca(loaded.native_->x509.get()) != 1) {
-        return failed("no certificate of a CA in PEM");
+    auto all = parse_certificates(pem.certificate);
+    if (!all) {
+        return failed("the certificate's file " + all.error().detail);
     }
-    if (!loaded.native_->key) {
-        return failed("no key in PEM, or an encrypted one");
+    auto key = parse_private_key(pem.key);
+    if (!key) {
+        return failed("the key's file " + key.error().detail);
     }
-    if (X509_check_private_key(loaded.native_->x509.get(), loaded.native_->key.get()) != 1) {
+    loaded.native_->x509 = take_certificate_of(**key, *all);
+    loaded.native_->key = std::move(*key);
+    if (!loaded.native_->x509) {
         return failed("the key is not that of the CA's certificate");
+    }
+    if (X509_check_ca(loaded.native_->x509.get()) != 1) {
+        return failed("no certificate of a CA in PEM");
     }
     loaded.pem_ = pem;
     return loaded;
 }
 
+Certificate Issuer::certificate() const {
+    return certificate_of(*native_->x509);
+}
+
 bool Issuer::has_signed(const std::string& certificate) const {
-    const OwnedBio bio = bio_of(certificate);
-    const OwnedX509 x509(PEM_read_bio_X509(bio.get(), nullptr, no_password, nullptr));
-    const bool ours = x509 && X509_verify(x509.get(), native_->key.get()) == 1;
+    const auto all = parse_certificates(certificate);
+    const bool ours = all && X509_verify(all->front().get(), native_->key.get()) == 1;
     ERR_clear_error();
     return ours;
 }
@@ -169,11 +176,14 @@ base::Result<Issued> Issuer::issue(const Request& request) const {
     add_extension(x509.get(), issuer, NID_key_usage, "critical,digitalSignature");
     add_extension(x509.get(), issuer, NID_ext_key_usage, "serverAuth,clientAuth");
     add_extension(x509.get(), issuer, NID_subject_key_identifier, "hash");
-    add_extension(x509.get(), issuer, NID_authority_key_identifier, "keyid:always");
+    if (X509_get0_subject_key_id(issuer) != nullptr) {
+        add_extension(x509.get(), issuer, NID_authority_key_identifier, "keyid:always");
+    }
     if (const base::Result<void> named = add_names(x509.get(), request); !named) {
         return named.error();
     }
-    if (X509_sign(x509.get(), native_->key.get(), EVP_sha256()) == 0) {
+    // OpenSSL chooses the digest that fits the key: SHA-256, or none for Ed25519.
+    if (X509_sign(x509.get(), native_->key.get(), nullptr) == 0) {
         return failed("OpenSSL can't sign");
     }
     return pem_of(x509.get(), key.get());

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "runtime/io/certificate.h"
 
 namespace jetway::io {
 
@@ -36,6 +37,7 @@ public:
     Issuer& operator=(Issuer&&) noexcept;
 
     const Issued& pem() const { return pem_; }
+    Certificate certificate() const;
     // Makes the certificate of a machine, for connections in both directions. Error `certificate`:
     // an address in `request` is invalid.
     base::Result<Issued> issue(const Request& request) const;

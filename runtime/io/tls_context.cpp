@@ -1,11 +1,13 @@
 #include "runtime/io/tls_context.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
+
+#include <algorithm>
 
 #include "base/ensure.h"
 #include "runtime/io/file.h"
 #include "runtime/io/openssl.h"
+#include "runtime/io/x509_file.h"
 
 namespace jetway::io {
 namespace {
@@ -22,6 +24,23 @@ base::Result<std::string> read(const std::string& path, const char* what) {
     base::Result<std::string> text = read_file(path, max_file);
     return text ? std::move(text)
                 : wrong(std::string("can't read the ") + what + ": " + text.error().detail);
+}
+
+// Says why OpenSSL has refused a certificate, for example for a short key.
+base::Error unusable_certificate(const std::string& path) {
+    const char* reason = ERR_reason_error_string(ERR_peek_last_error());
+    return wrong(path + " holds a certificate that can't be used: " +
+                 (reason != nullptr ? reason : "OpenSSL refuses it"));
+}
+
+// True if one of the certificates is that of an intermediate CA whose issuer isn't among them.
+bool lacks_root(const std::vector<OwnedX509>& all) {
+    return std::any_of(all.begin(), all.end(), [&](const OwnedX509& one) {
+        return X509_check_ca(one.get()) != 0 &&
+               std::none_of(all.begin(), all.end(), [&](const OwnedX509& issuer) {
+                   return X509_check_issued(issuer.get(), one.get()) == X509_V_OK;
+               });
+    });
 }
 
 }  // namespace
@@ -71,19 +90,24 @@ base::Result<void> TlsContext::trust(const std::string& path) {
     if (!text) {
         return text.error();
     }
-    const OwnedBio bio = bio_of(*text);
+    const auto all = parse_certificates(*text);
+    if (!all) {
+        return wrong(path + " " + all.error().detail);
+    }
     X509_STORE* store = SSL_CTX_get_cert_store(native_);
-    std::size_t count = 0;
-    while (const OwnedX509 ca{PEM_read_bio_X509(bio.get(), nullptr, no_password, nullptr)}) {
+    for (const OwnedX509& ca : *all) {
         // Clients learn which CAs we trust, so that they can choose a certificate.
         if (X509_STORE_add_cert(store, ca.get()) != 1 ||
             SSL_CTX_add_client_CA(native_, ca.get()) != 1) {
             return wrong(path + " holds a CA's certificate that can't be used");
         }
-        ++count;
     }
-    return count > 0 ? base::Result<void>()
-                     : base::Result<void>(wrong(path + " holds no certificate in PEM"));
+    // Any CA can be a trust anchor (RFC 5280, section 6.1.1). But if the file has the roots, chains
+    // must reach them, so that their constraints apply.
+    if (lacks_root(*all)) {
+        X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+    }
+    return {};
 }
 
 base::Result<void> TlsContext::show(const TlsFiles& files) {
@@ -95,29 +119,32 @@ base::Result<void> TlsContext::show(const TlsFiles& files) {
     if (!key_text) {
         return key_text.error();
     }
-    const OwnedBio bio = bio_of(*text);
-    const OwnedX509 own(PEM_read_bio_X509(bio.get(), nullptr, no_password, nullptr));
-    if (!own || SSL_CTX_use_certificate(native_, own.get()) != 1) {
-        return wrong(files.certificate + " holds no certificate in PEM that can be used");
+    auto chain = parse_certificates(*text);
+    if (!chain) {
+        return wrong(files.certificate + " " + chain.error().detail);
     }
-    while (OwnedX509 between{PEM_read_bio_X509(bio.get(), nullptr, no_password, nullptr)}) {
-        if (SSL_CTX_add0_chain_cert(native_, between.get()) != 1) {
-            return wrong(files.certificate + " holds a certificate that can't be used");
-        }
-        static_cast<void>(between.release());
-    }
-    const OwnedBio key_bio = bio_of(*key_text);
-    const OwnedKey key(PEM_read_bio_PrivateKey(key_bio.get(), nullptr, no_password, nullptr));
+    const base::Result<OwnedKey> key = parse_private_key(*key_text);
     if (!key) {
-        return wrong(files.key + " holds no key in PEM, or an encrypted one");
+        return wrong(files.key + " " + key.error().detail);
     }
-    if (X509_check_private_key(own.get(), key.get()) != 1) {
+    const OwnedX509 own = take_certificate_of(**key, *chain);
+    if (!own) {
         return wrong(files.key + " is not the key of the certificate in " + files.certificate);
     }
-    if (SSL_CTX_use_PrivateKey(native_, key.get()) != 1) {
+    if (SSL_CTX_use_certificate(native_, own.get()) != 1) {
+        return unusable_certificate(files.certificate);
+    }
+    for (const OwnedX509& between : *chain) {
+        if (SSL_CTX_add1_chain_cert(native_, between.get()) != 1) {
+            return unusable_certificate(files.certificate);
+        }
+    }
+    if (SSL_CTX_use_PrivateKey(native_, key->get()) != 1) {
         return wrong(files.key + " holds a key that can't be used");
     }
     own_ = certificate_of(*own);
+    own_->for_clients = X509_check_purpose(own.get(), X509_PURPOSE_SSL_CLIENT, 0) == 1;
+    own_->for_servers = X509_check_purpose(own.get(), X509_PURPOSE_SSL_SERVER, 0) == 1;
     return {};
 }
 

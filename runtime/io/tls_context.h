@@ -16,10 +16,10 @@ struct ssl_ctx_st;
 
 namespace jetway::io {
 
-// Paths of PEM files.
+// Paths of files. x509_file.h says which encodings they can have.
 struct TlsFiles {
     std::string ca;           // one or more certificates; empty for those that the system trusts
-    std::string certificate;  // our own, then those between it and the CA; empty for none
+    std::string certificate;  // our own, and those between it and the CA; empty for none
     std::string key;          // of our certificate, not encrypted
 
     friend bool operator==(const TlsFiles&, const TlsFiles&) = default;

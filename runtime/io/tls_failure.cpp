@@ -61,6 +61,10 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
                                      ": check the clocks, or " + make_one);
         case X509_V_ERR_HOSTNAME_MISMATCH:
         case X509_V_ERR_IP_ADDRESS_MISMATCH:
+            if (shown.names.empty() && shown.addresses.empty()) {
+                return certificate_error(whose + " lacks the subject alternative name " + expected +
+                                         ", and a common name doesn't count");
+            }
             return certificate_error("certificate is for " + list(shown) + ", but " + expected +
                                      " was expected there: is the address right?");
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -69,9 +73,13 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
         case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
         case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
         case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-            return certificate_error(whose +
-                                     " was not made by our CA: make those of all machines with "
-                                     "the same `jetway certs`");
+            return certificate_error(
+                whose +
+                " was not made by our CA: make those of all machines with "
+                "the same `jetway certs`, or add the intermediate CAs to its file");
+        case X509_V_ERR_INVALID_PURPOSE:
+            return certificate_error(
+                whose + " has the wrong key usage: a router needs both serverAuth and clientAuth");
         default:
             return certificate_error(
                 whose + " is refused: " + X509_verify_cert_error_string(refused.error));
