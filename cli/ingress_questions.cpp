@@ -58,11 +58,8 @@ base::Result<daemon::HttpCall::Request> question_for(const std::string& folder,
     const std::string host = at->host == "0.0.0.0" ? "127.0.0.1" : at->host;
     daemon::HttpCall::Request question{
         .server = io::Endpoint::tcp(host, at->port),
-        .name = host,
-        .host = "localhost",
-        .path = "/debug/explain" + path,
         .tls = at->scheme == envelope::InstanceAddress::Scheme::https,
-        .fields = {}};
+        .message = {.host = "localhost", .path = "/debug/explain" + path, .fields = {}}};
     for (const std::string& header : headers) {
         const std::size_t end = header.find_first_of(":=");
         if (end == std::string::npos || header.find_first_of("\r\n") != std::string::npos) {
@@ -71,9 +68,9 @@ base::Result<daemon::HttpCall::Request> question_for(const std::string& folder,
         const std::string name = header.substr(0, end);
         const auto is = [&](const char* other) { return ::strcasecmp(name.c_str(), other) == 0; };
         if (is("host")) {
-            question.host = header.substr(end + 1);
+            question.message.host = header.substr(end + 1);
         } else if (!is("x-forwarded-for") && !is("forwarded")) {  // they would hide /debug
-            question.fields += name + ":" + header.substr(end + 1) + "\r\n";
+            question.message.fields.emplace_back(name, header.substr(end + 1));
         }
     }
     return question;
@@ -120,10 +117,7 @@ int explain_http(const std::string& folder, const std::string& request,
     if (!question) {
         return fail("explain --http", question.error());
     }
-    std::string body;
-    question->on_body = [&](std::string_view piece) {
-        body += piece.substr(0, longest - body.size());
-    };
+    question->body_bytes_max = longest;
     client::Runtime runtime;
     std::optional<base::Result<unsigned>> status;
     const daemon::HttpCall call(runtime.loop(), std::move(*question), std::chrono::seconds(5),
@@ -132,6 +126,7 @@ int explain_http(const std::string& folder, const std::string& request,
     if (!*status) {
         return fail("HAProxy doesn't answer", {"no-router", status->error().detail});
     }
+    const std::string& body = call.body();
     const base::Result<envelope::Json> answer = envelope::parse_json(body);
     if (!answer || !answer->contains("routedTo")) {
         print_sentences({"The ingress itself answers with status " + std::to_string(**status) +

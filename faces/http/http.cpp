@@ -10,18 +10,6 @@ namespace jetway::http {
 
 namespace {
 
-std::string_view reason(unsigned status) {
-    switch (status) {
-#define JETWAY_STATUS(number, name, text) \
-    case number:                          \
-        return #text;
-        HTTP_STATUS_MAP(JETWAY_STATUS)
-#undef JETWAY_STATUS
-        default:
-            return "Unknown";
-    }
-}
-
 // Replaces line breaks and NULs, so that a field stays on one line.
 std::string one_line(std::string_view text) {
     std::string line(text);
@@ -43,20 +31,19 @@ HttpResponse http_error(unsigned status, std::string_view code, std::string_view
 }
 
 struct HttpSession::RequestParser final : Parser {
-    explicit RequestParser(const Limits& bounds) : Parser(HTTP_REQUEST), limits(bounds) {}
+    explicit RequestParser(const Limits& bounds) : Parser(Kind::request), limits(bounds) {}
 
-    int on_head() override {
-        keep_alive = http_should_keep_alive(&parser_) != 0 && parser_.upgrade == 0;
-        constexpr std::uint64_t unknown = ~std::uint64_t{0};
-        too_large = parser_.content_length != unknown && parser_.content_length > limits.body;
-        return 0;
+    AfterHead on_head() override {
+        keep_alive = keeps_alive();
+        too_large = content_length() > limits.body;
+        return AfterHead::body;
     }
-    int on_body(std::string_view piece) override {
+    bool on_body(std::string_view piece) override {
         too_large = too_large || body.size() + piece.size() > limits.body;
         if (!too_large) {
             body += piece;
         }
-        return too_large ? 1 : 0;
+        return !too_large;
     }
     void on_end() override {
         whole = true;
@@ -140,9 +127,8 @@ void HttpSession::read(base::Instant now) {
             } else {
                 on_request_(request);
             }
-        } else if (parser.error() != HPE_OK) {
-            fail(400, "bad-request",
-                 std::string("expected HTTP/1.1: ") + http_errno_description(parser.error()));
+        } else if (parser.failed()) {
+            fail(400, "bad-request", "expected HTTP/1.1: " + parser.fault());
         } else if (parser.head_whole && !parser.continued &&
                    parser.head.lists("expect", "100-continue")) {
             parser.continued = true;
@@ -168,7 +154,7 @@ void HttpSession::answer(const HttpResponse& response, base::Instant now) {
 
 void HttpSession::write(const HttpResponse& response, bool close) {
     std::string head = "HTTP/1.1 " + std::to_string(response.status) + ' ' +
-                       std::string(reason(response.status)) + "\r\n";
+                       reason_phrase(response.status) + "\r\n";
     const auto field = [&head](std::string_view name, std::string_view value) {
         head += one_line(name) + ": " + one_line(value) + "\r\n";
     };

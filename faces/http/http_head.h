@@ -1,5 +1,5 @@
-// HttpHead: the head of an HTTP/1.1 message. HttpHeadReader reads one. A WebSocket begins with one
-// in each direction (RFC 6455, section 4).
+// HttpHead: the head of an HTTP/1.1 message. HttpHeadReader reads that of the request with which a
+// WebSocket begins (RFC 6455, section 4).
 //
 //     reading --the empty line--> whole
 //        |------no HTTP---------> broken
@@ -20,6 +20,8 @@
 
 namespace jetway::http {
 
+using Fields = std::vector<std::pair<std::string, std::string>>;  // names and values
+
 struct HttpHead {
     std::string method;  // of a request
     std::string target;
@@ -27,7 +29,7 @@ struct HttpHead {
     unsigned major = 0;   // of the version
     unsigned minor = 0;
     // In the message's order. Names are in lower case, values have no blanks around them.
-    std::vector<std::pair<std::string, std::string>> fields;
+    Fields fields;
 
     // The field's value; nullptr if it is missing or there more than once.
     const std::string* only(std::string_view name) const;
@@ -41,12 +43,11 @@ class Parser;
 
 class HttpHeadReader {
 public:
-    enum class Kind { request, response };
     enum class State { reading, whole, broken, too_long };
 
     static constexpr std::size_t longest = 8192;  // bytes of a head
 
-    explicit HttpHeadReader(Kind kind);
+    HttpHeadReader();
     ~HttpHeadReader();
     HttpHeadReader(const HttpHeadReader&) = delete;
     HttpHeadReader& operator=(const HttpHeadReader&) = delete;
@@ -66,8 +67,12 @@ private:
     std::string fault_;
 };
 
+// Without spaces and tabs at its ends.
+std::string_view trimmed(std::string_view text);
+
 // For ASCII letters only.
 char lower(char c);
+std::string lower_case(std::string_view text);
 bool equal_ignoring_case(std::string_view one, std::string_view other);
 
 }  // namespace jetway::http

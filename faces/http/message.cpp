@@ -10,6 +10,8 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
+#include "faces/http/content.h"
+#include "faces/http/headers.h"
 #include "faces/http/query.h"
 
 namespace jetway::http {
@@ -22,55 +24,18 @@ constexpr std::string_view packed_type = "application/msgpack";
 constexpr base::Duration usual_timeout = std::chrono::seconds(5);
 constexpr base::Duration longest_timeout = std::chrono::minutes(1);
 
-// They are about the connection or the body, or only for the way in.
-constexpr std::array<std::string_view, 17> not_passed_on = {"accept",
-                                                            "accept-encoding",
-                                                            "authorization",
-                                                            "connection",
-                                                            "content-length",
-                                                            "content-type",
-                                                            "cookie",
-                                                            "date",
-                                                            "expect",
-                                                            "host",
-                                                            "keep-alive",
-                                                            "server",
-                                                            "te",
-                                                            "transfer-encoding",
-                                                            "upgrade",
-                                                            "x-routing-key",
-                                                            "x-user-id"};
+// The ingress doesn't pass these on. They are about the body, or only for the way in.
+constexpr std::array<std::string_view, 13> not_passed_on = {
+    "accept",       "accept-encoding", "authorization", "content-encoding", "content-length",
+    "content-type", "cookie",          "date",          "expect",           "host",
+    "server",       "x-routing-key",   "x-user-id"};
 
-bool goes_on(std::string_view name) {
-    return std::find(not_passed_on.begin(), not_passed_on.end(), name) == not_passed_on.end();
-}
+// The router chooses the server, writes the request's body and decodes that of the response.
+constexpr std::array<std::string_view, 4> set_by_router = {"accept-encoding", "content-length",
+                                                           "expect", "host"};
 
 bool printable(std::string_view text) {
     return std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
-}
-
-bool is_token(std::string_view text) {
-    return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) {
-        return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-               c == '-' || c == '_';
-    });
-}
-
-// Calls visit(name, value) for each header of a message that can go along.
-template <typename Visit>
-void for_each_header(base::ByteView headers, Visit&& visit) {
-    envelope::Cursor cursor(headers);
-    std::uint32_t count = 0;
-    for (bool more = cursor.read_map(count); more && count > 0; --count) {
-        std::string_view name;
-        std::string_view value;
-        more = cursor.read_text(name) && cursor.read_text(value);
-        std::string lower_name(name);
-        std::transform(lower_name.begin(), lower_name.end(), lower_name.begin(), lower);
-        if (more && is_token(name) && goes_on(lower_name) && printable(value)) {
-            visit(name, value);
-        }
-    }
 }
 
 struct Status {
@@ -123,24 +88,50 @@ HttpResponse with_data(const MessageRequest& request, base::ByteView data) {
     return response;
 }
 
-void pass_on_headers(const HttpHead& head, base::Bytes& headers) {
-    std::vector<const std::pair<std::string, std::string>*> passed;
-    const std::pair<std::string, std::string> status{":status", std::to_string(head.status)};
-    if (head.status != 0) {
-        passed.push_back(&status);
-    }
-    for (const auto& field : head.fields) {
-        if (goes_on(field.first) && head.count(field.first) == 1) {
-            passed.push_back(&field);
+// The body is JSON, unless the caller names another Content-Type for a text or bytes. An answer's
+// Content-Type says only what its data was made from.
+base::Result<void> set_body(ClientRequest& request, const envelope::EnvelopeView& message) {
+    const auto is_type = [](const auto& one) {
+        return equal_ignoring_case(one.first, "content-type");
+    };
+    const auto type = std::find_if(request.fields.begin(), request.fields.end(), is_type);
+    const bool has_type = type != request.fields.end() && !message.is_answer();
+    const bool says_json = has_type && parse_media_type(type->second).is_json();
+    if (has_type && !says_json) {
+        std::string_view text;
+        base::ByteView bytes;
+        if (envelope::Cursor(message.data).read_text(text) ||
+            envelope::Cursor(message.data).read_binary(bytes)) {
+            request.body = bytes.empty() ? text : base::as_text(bytes);
+            return {};
         }
     }
-    if (!passed.empty()) {
-        envelope::Packer packer(headers);
-        packer.map(passed.size());
-        for (const auto* field : passed) {
-            packer.text(field->first).text(field->second);
-        }
+    std::erase_if(request.fields, [&](const auto& one) {
+        return (is_type(one) && !says_json) || equal_ignoring_case(one.first, "content-encoding");
+    });
+    base::Result<std::string> json = envelope::json_text(message.data);
+    if (!json) {
+        return json.error();
     }
+    request.body = std::move(*json);
+    return {};
+}
+
+bool is_byte_range(const HttpHead& head) {
+    const std::string* range = head.only("content-range");
+    return head.status == 206 && range != nullptr && range->starts_with("bytes");
+}
+
+// The first line of an error's body, if people can read it.
+std::string error_message(std::string_view text) {
+    constexpr std::size_t bytes_max = 200;
+    std::size_t end = std::min({text.find_first_of("\r\n"), text.size(), bytes_max});
+    while (end < text.size() && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) {
+        --end;  // inside a character of UTF-8
+    }
+    const std::string line(text.substr(0, end));
+    const bool is_readable = !line.empty() && is_field_value(line) && line.front() != '<';
+    return is_readable ? line : "the service refuses the request";
 }
 
 }  // namespace
@@ -173,9 +164,7 @@ std::variant<MessageRequest, HttpResponse> read_message(const HttpRequest& reque
         }
         message.timeout = *time;
     }
-    const std::string* type = request.head.only("content-type");
-    const std::string media =
-        type != nullptr ? type->substr(0, std::min(type->find(';'), type->size())) : "";
+    const std::string media = media_type_of(request.head).name;
     message.packed = media == packed_type;
     if (message.packed) {
         envelope::Cursor cursor(base::as_bytes(request.body));
@@ -194,7 +183,7 @@ std::variant<MessageRequest, HttpResponse> read_message(const HttpRequest& reque
         }
         envelope::append_json(message.data, *json);
     }
-    pass_on_headers(request.head, message.headers);
+    message.headers = headers_of(request.head, not_passed_on);
     return message;
 }
 
@@ -204,14 +193,12 @@ HttpResponse respond(const MessageRequest& request,
         return refusal(answer.error());
     }
     HttpResponse response = with_data(request, answer->data);
-    for_each_header(answer->headers, [&response](std::string_view name, std::string_view value) {
-        response.fields.emplace_back(name, value);
-    });
+    response.fields = fields_of(answer->headers, not_passed_on);
     return response;
 }
 
-base::Result<ServiceRequest> to_http(const envelope::EnvelopeView& message) {
-    ServiceRequest request;
+base::Result<ClientRequest> to_http(const envelope::EnvelopeView& message) {
+    ClientRequest request;
     const bool has_data = !message.data.empty() &&
                           envelope::Cursor(message.data).type() != envelope::Cursor::Type::nil;
     const std::string_view method = envelope::find_header(message.headers, ":method");
@@ -225,47 +212,44 @@ base::Result<ServiceRequest> to_http(const envelope::EnvelopeView& message) {
         request.path.find(' ') != std::string::npos) {
         return base::Error{"bad-envelope", "the header `:path` must be a path such as /cart"};
     }
-    for_each_header(message.headers, [&request](std::string_view name, std::string_view value) {
-        request.fields.append(name).append(": ").append(value).append("\r\n");
-    });
+    request.fields = fields_of(message.headers, set_by_router);
     if (has_data) {
-        base::Result<std::string> json = envelope::json_text(message.data);
-        if (!json) {
-            return json.error();
+        if (const base::Result<void> set = set_body(request, message); !set) {
+            return set.error();
         }
-        request.json = std::move(*json);
     }
     return request;
 }
 
-base::Result<ServiceAnswer> from_http(const HttpHead& head, const std::string& body) {
+base::Result<base::Bytes> from_http(const HttpHead& head, const std::string& body) {
+    const MediaType type = media_type_of(head);
+    const bool is_plain = !is_compressed(head);
+    const std::optional<std::string> text = is_plain ? to_utf8(body, type.charset) : std::nullopt;
     constexpr unsigned good = 2;  // the first digit
     if (head.status / 100 != good) {
-        constexpr std::size_t longest = 200;
-        const std::string first = body.substr(0, std::min(body.find_first_of("\r\n"), longest));
-        const bool is_readable = !first.empty() && printable(first) && first.front() != '<';
-        return base::Error{"http-" + std::to_string(head.status),
-                           is_readable ? first : "the service refuses the request"};
+        return base::Error{"http-" + std::to_string(head.status), error_message(text.value_or(""))};
     }
-    ServiceAnswer answer;
-    pass_on_headers(head, answer.headers);
-    const std::string* type = head.only("content-type");
-    envelope::Packer packer(answer.data);
+    base::Bytes data;
+    envelope::Packer packer(data);
     if (body.empty()) {
         packer.nil();
-    } else if (type != nullptr && type->find("json") != std::string::npos) {
-        const base::Result<envelope::Json> json = envelope::parse_json(body);
-        if (!json) {
-            return base::Error{"failed",
-                               "the service's answer should be JSON: " + json.error().detail};
+    } else if (type.is_json() && is_plain && !is_byte_range(head)) {
+        // JSON is UTF-8, whatever `charset` says (RFC 8259, section 11). Some servers don't know.
+        base::Result<envelope::Json> json = envelope::parse_json(body);
+        if (!json && text) {
+            json = envelope::parse_json(*text);
         }
-        envelope::append_json(answer.data, *json);
-    } else if (type != nullptr && type->starts_with("text/")) {
-        packer.text(body);
+        if (!json) {
+            return base::Error{"failed", "the service's answer should be JSON: " +
+                                             field_text(json.error().detail)};
+        }
+        envelope::append_json(data, *json);
+    } else if (text && type.name.starts_with("text/")) {
+        packer.text(*text);
     } else {
         packer.binary(base::as_bytes(body));
     }
-    return answer;
+    return data;
 }
 
 void MessageList::add(const envelope::EnvelopeView& answer) {

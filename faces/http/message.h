@@ -19,6 +19,7 @@
 
 #include "base/time.h"
 #include "envelope/envelope.h"
+#include "faces/http/client.h"
 #include "faces/http/http.h"
 
 namespace jetway::http {
@@ -52,22 +53,12 @@ private:
     base::Bytes rows_;  // msgpack
 };
 
-// A request to a service at an http:// address.
-struct ServiceRequest {
-    std::string method;  // from the header `:method`; otherwise POST if there is data, else GET
-    std::string path;    // from the header `:path`, or `/`
-    std::string fields;  // whole lines
-    std::string json;    // empty if there is no data
-};
+// The request to a service at an http:// address, without its host. The method is the header
+// `:method`; otherwise POST if there is data, else GET. The error says what can't be written as HTTP.
+base::Result<ClientRequest> to_http(const envelope::EnvelopeView& message);
 
-// The error says what can't be written as HTTP.
-base::Result<ServiceRequest> to_http(const envelope::EnvelopeView& message);
-
-// What the service has answered. A status that isn't 2xx is an error with a code such as `http-404`.
-struct ServiceAnswer {
-    base::Bytes headers;  // msgpack
-    base::Bytes data;     // msgpack: JSON, a text, or bytes
-};
-base::Result<ServiceAnswer> from_http(const HttpHead& head, const std::string& body);
+// The data of the service's answer, as msgpack: a JSON value, a text, or bytes. A status that isn't
+// 2xx is an error with a code such as `http-404`.
+base::Result<base::Bytes> from_http(const HttpHead& head, const std::string& body);
 
 }  // namespace jetway::http

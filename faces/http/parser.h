@@ -1,9 +1,11 @@
 // Parser: reads HTTP in pieces with http_parser, and puts the message's head together. Only for the
-// files of this folder.
+// files of this folder. No other file uses that library.
 #pragma once
 
 #include <http_parser.h>
 
+#include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "faces/http/http_head.h"
@@ -12,35 +14,50 @@ namespace jetway::http {
 
 class Parser {
 public:
-    explicit Parser(http_parser_type type);
+    enum class Kind { request, response };
+
+    explicit Parser(Kind kind);
     virtual ~Parser() = default;
     Parser(const Parser&) = delete;
     Parser& operator=(const Parser&) = delete;
 
     // Returns how many bytes were used: fewer after an error, a pause, or a head without a body.
     std::size_t feed(std::string_view bytes);
-    http_errno error() const { return HTTP_PARSER_ERRNO(&parser_); }
-    void pause(bool yes) { http_parser_pause(&parser_, yes ? 1 : 0); }
+    // The peer has closed the connection. That ends a body without a length.
+    void feed_eof();
+    void pause(bool yes);
+    bool failed() const;
+    std::string fault() const;  // what is wrong if failed()
 
     HttpHead head;
     bool begun = false;       // a message has begun
     bool head_whole = false;  // the head is complete; trailers are skipped
 
 protected:
-    // Return 0 to go on and 1 to stop. on_head() can return 2: the bytes after the head aren't
-    // HTTP.
-    virtual int on_head() { return 2; }
-    virtual int on_body(std::string_view /*piece*/) { return 0; }
+    enum class AfterHead { body = 0, no_body = 1, other_protocol = 2 };  // the library's numbers
+
+    virtual AfterHead on_head() { return AfterHead::other_protocol; }
+    // Returns false to stop with an error.
+    virtual bool on_body(std::string_view /*piece*/) { return true; }
     virtual void on_end() {}
 
-    http_parser parser_{};
+    // For on_head().
+    bool keeps_alive() const;
+    std::uint64_t content_length() const;  // 0 if the head has none
 
 private:
     static Parser& of(http_parser* parser);
     void add_name(std::string_view piece);
     void end_head();
 
+    http_parser parser_{};
     bool in_name_ = false;
 };
+
+// "Not Found" for 404.
+std::string reason_phrase(unsigned status);
+
+// The host of `http://host:port`, without brackets; empty if it has none.
+std::string host_of_origin(const std::string& origin);
 
 }  // namespace jetway::http

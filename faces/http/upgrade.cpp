@@ -4,7 +4,6 @@
 
 #include "faces/http/upgrade.h"
 
-#include <http_parser.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
@@ -12,13 +11,13 @@
 #include <array>
 
 #include "envelope/digest.h"
+#include "faces/http/parser.h"
 
 namespace jetway::http {
 namespace {
 
 constexpr std::string_view guid = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";  // RFC 6455, section 1.3
 constexpr std::size_t key_bytes = 16;
-constexpr std::size_t longest_line = 256;
 
 // A key is the Base64 of 16 bytes: 24 characters, of which the last two are padding.
 bool is_key(const std::string& key) {
@@ -36,17 +35,6 @@ std::string first_line(std::string_view text) {
     std::replace_if(
         line.begin(), line.end(), [](char c) { return c < ' ' || c == '\x7f'; }, '?');
     return line;
-}
-
-// The host of `http://host:port`, without brackets; empty if it has none.
-std::string host_of(const std::string& origin) {
-    http_parser_url url;
-    http_parser_url_init(&url);
-    if (http_parser_parse_url(origin.data(), origin.size(), 0, &url) != 0 ||
-        (url.field_set & (1U << UF_HOST)) == 0) {
-        return {};
-    }
-    return origin.substr(url.field_data[UF_HOST].off, url.field_data[UF_HOST].len);
 }
 
 }  // namespace
@@ -141,7 +129,7 @@ bool UpgradeServer::welcome(const std::string& origin) const {
         std::any_of(listed.begin(), listed.end(), same(origin))) {
         return true;
     }
-    const std::string host = host_of(origin);
+    const std::string host = host_of_origin(origin);
     const auto& own = policy_.own_hosts;
     return !host.empty() && std::any_of(own.begin(), own.end(), same(host));
 }
@@ -149,8 +137,8 @@ bool UpgradeServer::welcome(const std::string& origin) const {
 void UpgradeServer::refuse(unsigned status, std::string words, std::string_view fields) {
     state_ = State::refused;
     const std::string body = words + "\n";
-    answer_ = "HTTP/1.1 " + std::to_string(status) + " " +
-              http_status_str(static_cast<http_status>(status)) + "\r\n" + std::string(fields) +
+    answer_ = "HTTP/1.1 " + std::to_string(status) + " " + reason_phrase(status) + "\r\n" +
+              std::string(fields) +
               (fields.starts_with("Upgrade:") ? "Connection: Upgrade, close\r\n"
                                               : "Connection: close\r\n") +
               "Content-Type: text/plain; charset=utf-8\r\nContent-Length: " +
@@ -175,26 +163,17 @@ std::size_t UpgradeClient::on_bytes(base::ByteView bytes) {
         return 0;
     }
     const std::size_t used = reader_.feed(bytes);
-    switch (reader_.state()) {
-        case HttpHeadReader::State::reading:
-            return used;
-        case HttpHeadReader::State::broken:
-            refuse("bad-upgrade", "the answer isn't HTTP: " + reader_.fault());
-            return used;
-        case HttpHeadReader::State::too_long:
-            refuse("bad-upgrade", "the answer's head is longer than " +
-                                      std::to_string(HttpHeadReader::longest) + " bytes");
-            return used;
-        default:
-            break;
+    if (!reader_.has_head()) {
+        if (reader_.error()) {
+            refuse("bad-upgrade", reader_.error()->detail);
+        }
+        return used;
     }
     if (reader_.head().status == 101) {
         check(reader_.head());
         return used;
     }
-    body_ += base::as_text(
-        bytes.subspan(used, std::min(bytes.size() - used, longest_line - body_.size())));
-    if (body_.find('\n') != std::string::npos || body_.size() == longest_line) {
+    if (reader_.done() || reader_.body().find('\n') != std::string::npos) {
         refuse_by_status();
     }
     return bytes.size();
@@ -204,7 +183,7 @@ void UpgradeClient::on_end() {
     if (state_ != State::reading) {
         return;
     }
-    if (reader_.state() == HttpHeadReader::State::whole) {
+    if (reader_.has_head()) {
         refuse_by_status();
     } else {
         refuse("bad-upgrade", "the connection was closed before the upgrade was answered");
@@ -236,10 +215,9 @@ void UpgradeClient::refuse(std::string code, std::string detail) {
 
 void UpgradeClient::refuse_by_status() {
     const unsigned status = reader_.head().status;
-    const std::string line = first_line(body_);
+    const std::string line = first_line(reader_.body());
     refuse("upgrade-refused", "the peer refused the upgrade: " + std::to_string(status) + " " +
-                                  http_status_str(static_cast<http_status>(status)) +
-                                  (line.empty() ? "" : ": " + line));
+                                  reason_phrase(status) + (line.empty() ? "" : ": " + line));
 }
 
 }  // namespace jetway::http

@@ -4,8 +4,8 @@
 //   GET /path, key, subprotocol jetway.1  -->  checks the request
 //                                         <--  101 and the key's digest, or a refusal with a reason
 //
-// Promises: a head has at most 8 KiB. Web pages of other origins get 403. Every refusal says what
-// was expected. Left to others: sockets, and time limits.
+// Promises: a request has at most 8 KiB. Web pages of other origins get 403. Every refusal says
+// what was expected. Left to others: sockets, and time limits.
 #pragma once
 
 #include <string>
@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/random.h"
 #include "base/result.h"
+#include "faces/http/client.h"
 #include "faces/http/http_head.h"
 
 namespace jetway::http {
@@ -57,7 +58,7 @@ private:
     void refuse(unsigned status, std::string words, std::string_view fields = {});
 
     Policy policy_;
-    HttpHeadReader reader_{HttpHeadReader::Kind::request};
+    HttpHeadReader reader_;
     State state_ = State::reading;
     std::string answer_;
     base::Error why_;
@@ -98,9 +99,8 @@ private:
     std::string key_;
     std::string subprotocol_;
     std::string request_;
-    HttpHeadReader reader_{HttpHeadReader::Kind::response};
+    ResponseReader reader_{"GET", 256};  // enough for the first line of a refusal
     State state_ = State::reading;
-    std::string body_;  // the first line of a refusal, at most longest_line bytes
     base::Error why_;
 };
 

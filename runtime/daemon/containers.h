@@ -15,13 +15,10 @@
 #include "base/failure_log.h"
 #include "envelope/json.h"
 #include "runtime/daemon/carriers.h"
-#include "runtime/daemon/http_call.h"
 
 namespace jetway::daemon {
 
-// The request to register a container, from its entry in the engine's list. Error `label` if its
-// labels are wrong or one is missing.
-base::Result<router::ControlRequest> registration_of(const envelope::Json& container);
+class ContainerEngine;
 
 class Containers {
 public:
@@ -34,22 +31,21 @@ public:
     void follow(const std::string& engine);
 
 private:
-    void look();
-    void on_list(const base::Result<unsigned>& status);
-    void listen();
+    struct Registered {
+        router::ControlRequest request;
+        std::string domain;
+    };
+
+    bool is_registered(const services::InstanceKey& instance) const;
     void update(const envelope::Json& containers);
     bool carry_out(const router::ControlRequest& request);
     void report(const std::string& event, const std::string& what, const base::Error& why);
 
     Carriers& carriers_;
     std::string socket_;
-    std::string body_;                // of the list
-    std::unique_ptr<HttpCall> list_;  // while the engine is asked
-    std::unique_ptr<HttpCall> events_;
-    io::Timer look_;
-    io::Timer listen_;
+    std::unique_ptr<ContainerEngine> engine_;
     // What was registered here: service and address.
-    std::map<std::pair<std::string, std::string>, router::ControlRequest> known_;
+    std::map<services::InstanceKey, Registered> known_;
     base::FailureLog failures_;
 };
 

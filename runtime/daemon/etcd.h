@@ -1,9 +1,6 @@
 // Etcd: tells the machines that use the same etcd about each other. It keeps a key for this machine,
 // `PREFIX/machines/NAME`, whose value is the machine's address, and reads those of the others.
-//
-//     lease ──► put our key ──► list all keys ──┐
-//       ▲                           ▲           ▼
-//       └── the lease is lost ── keep alive ◄── pause
+// EtcdSession decides what to ask.
 //
 // It only introduces: when etcd doesn't answer, machines() stays as it was. Each call has a deadline,
 // and after a failure the next member is asked. It speaks etcd's JSON gateway (etcd 3.4 and later).
@@ -15,7 +12,7 @@
 #include <vector>
 
 #include "base/address.h"
-#include "envelope/json.h"
+#include "runtime/daemon/etcd_session.h"
 #include "runtime/daemon/http_call.h"
 
 namespace jetway::daemon {
@@ -51,23 +48,17 @@ public:
     const std::vector<KnownMachine>& machines() const { return machines_; }
 
 private:
-    using Then = std::function<void(const envelope::Json& answer)>;
-
     void next();
-    void call(const std::string& path, const envelope::Json& request, Then then);
-    void list();
-    void failed(const base::Error& why);
+    void on_done(const base::Result<unsigned>& status);
+    void apply(const EtcdSession::Outcome& outcome);
 
     io::Loop& loop_;
     const Options options_;
     const std::function<void(const std::string&, const base::Error&)> on_failure_;
-    std::string address_;
+    EtcdSession session_;
     std::string own_host_;
-    std::string lease_;       // its id; empty if there is none
-    bool is_listed_ = false;  // our key has the present address
     std::size_t member_ = 0;  // the one that is asked
     std::vector<KnownMachine> machines_;
-    std::string body_;
     std::unique_ptr<HttpCall> call_;
     base::Instant next_list_ = base::never;
     io::Timer timer_;

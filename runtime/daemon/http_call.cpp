@@ -17,6 +17,7 @@ HttpCall::HttpCall(io::Loop& loop, Request request, std::unique_ptr<io::Stream> 
     : loop_(loop),
       request_(std::move(request)),
       on_done_(std::move(on_done)),
+      answer_(request_.message.method, request_.body_bytes_max),
       stream_(std::move(stream)),
       limit_(loop, [this] {
           finish(base::Error{"ETIMEDOUT", "no answer over HTTP in time"});
@@ -36,7 +37,7 @@ void HttpCall::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream) {
         return ask();
     }
     io::TlsStream::Options options;
-    options.expected = request_.name;
+    options.expected = request_.server.host.empty() ? "localhost" : request_.server.host;
     options.expected_may_be_address = true;
     options.any_certificate = true;
     stream_ = std::make_unique<io::TlsStream>(
@@ -45,19 +46,7 @@ void HttpCall::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream) {
 }
 
 void HttpCall::ask() {
-    // With HTTP/1.0, the body ends with the connection. But some servers want 1.1.
-    const std::string& json = request_.json;
-    const std::string method = !request_.method.empty() ? request_.method
-                               : json.empty()           ? "GET"
-                                                        : "POST";
-    const std::string text = method + " " + request_.path +
-                             (request_.on_body ? " HTTP/1.0\r\nHost: " : " HTTP/1.1\r\nHost: ") +
-                             request_.host +
-                             "\r\nAccept: */*\r\nConnection: close\r\n" +
-                             (json.empty() ? ""
-                                           : "Content-Type: application/json\r\nContent-Length: " +
-                                                 std::to_string(json.size()) + "\r\n") +
-                             request_.fields + "\r\n" + json;
+    const std::string text = http::request_text(request_.message);
     std::vector<io::WriteChunk> chunks(1);
     chunks[0].own.assign(text.begin(), text.end());
     stream_->set_handler(this);
@@ -66,27 +55,29 @@ void HttpCall::ask() {
 }
 
 void HttpCall::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& /*owner*/) {
-    const std::size_t used = answer_.feed(bytes);
-    if (answer_.state() == http::HttpHeadReader::State::reading) {
-        return;
+    answer_.feed(bytes);
+    if (answer_.has_head() && request_.body_bytes_max == 0) {
+        return finish(answer_.head().status);
     }
-    if (answer_.state() != http::HttpHeadReader::State::whole) {
-        finish(base::Error{"http", "the answer is not HTTP"});
-    } else if (!request_.on_body) {
-        finish(answer_.head().status);
-    } else {
-        if (request_.endless) {
-            limit_.cancel();
-        }
-        if (used < bytes.size()) {
-            request_.on_body(base::as_text(bytes.subspan(used)));
-        }
+    if (answer_.has_head() && request_.on_body) {
+        limit_.cancel();
+        request_.on_body(answer_.take_body());
+    }
+    if (answer_.done()) {
+        finish(outcome());
     }
 }
 
 void HttpCall::on_closed(const base::Error& why) {
-    const bool whole = answer_.state() == http::HttpHeadReader::State::whole && why.code == "EOF";
-    finish(whole ? base::Result<unsigned>(answer_.head().status) : why);
+    if (why.code != "EOF") {
+        return finish(why);
+    }
+    answer_.feed_eof();
+    finish(outcome());
+}
+
+base::Result<unsigned> HttpCall::outcome() const {
+    return answer_.error() ? base::Result<unsigned>(*answer_.error()) : answer_.head().status;
 }
 
 std::string HttpCall::own_host() const {
@@ -96,6 +87,13 @@ std::string HttpCall::own_host() const {
 }
 
 void HttpCall::finish(const base::Result<unsigned>& result) {
+    limit_.cancel();
+    dialler_.reset();
+    if (stream_ != nullptr && result) {
+        stream_->close();
+    } else if (stream_ != nullptr) {
+        stream_->reset({"ECONNRESET", result.error().detail});
+    }
     const Done done = std::move(on_done_);
     done(result);
 }

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "envelope/address.h"
+#include "faces/http/headers.h"
 #include "runtime/io/stream_pair.h"
 
 namespace jetway::daemon {
@@ -31,7 +32,11 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
         return NotTaken{Refusal::too_large,
                         "a service at an http:// address takes at most 1 MiB of data"};
     }
-    base::Result<http::ServiceRequest> request = http::to_http(envelope);
+    if (envelope.headers.size() > longest) {
+        return NotTaken{Refusal::too_large,
+                        "a service at an http:// address takes at most 1 MiB of headers"};
+    }
+    base::Result<http::ClientRequest> request = http::to_http(envelope);
     if (!request) {
         return NotTaken{Refusal::bad_envelope, request.error().detail};
     }
@@ -68,59 +73,37 @@ void HttpServices::turn() {
 
 void HttpServices::begin(std::uint64_t number, Call& call) {
     auto ends = io::stream_pair(carriers_.loop());
-    if (!ends) {
-        return answer(number, base::Error{"overloaded", ends.error().detail});
-    }
     base::Result<std::string> machine =
-        streams_.join(std::move(ends->first), call.service, call.owner);
+        streams_.join(std::move(ends.first), call.service, call.owner);
     if (!machine) {
         return answer(number, machine.error());
     }
     call.at = std::move(*machine);
-    HttpCall::Request request;
-    request.host = envelope::split_address(call.service).service;
-    request.path = call.request.path;
-    request.json = std::move(call.request.json);
-    request.method = call.request.method;
-    request.fields = std::move(call.request.fields);
-    request.on_body = [this, number](std::string_view piece) { on_body(number, piece); };
+    HttpCall::Request request{.message = std::move(call.request), .body_bytes_max = longest};
+    request.message.host = envelope::split_address(call.service).service;
     call.http = std::make_unique<HttpCall>(
-        carriers_.loop(), std::move(request), std::move(ends->second), call.timeout,
+        carriers_.loop(), std::move(request), std::move(ends.second), call.timeout,
         [this, number](const base::Result<unsigned>& status) { on_done(number, status); });
 }
 
-void HttpServices::on_body(std::uint64_t number, std::string_view piece) {
-    const auto found = calls_.find(number);
-    if (found == calls_.end()) {
-        return;  // it was too long already
-    }
-    found->second.body += piece;
-    if (found->second.body.size() > longest) {
-        answer(number, base::Error{"too-large", "the service's answer is longer than 1 MiB"});
-    }
-}
-
 void HttpServices::on_done(std::uint64_t number, const base::Result<unsigned>& status) {
-    const auto found = calls_.find(number);
-    if (found == calls_.end()) {
-        return;
+    if (status) {
+        const HttpCall& call = *calls_.at(number).http;
+        return answer(number, http::from_http(call.head(), call.body()),
+                      http::headers_of(call.head()));
     }
-    const Call& call = found->second;
-    if (!status && status.error().code == "ETIMEDOUT") {
-        return answer(number, base::Error{"timeout", "the service didn't answer in time"});
+    const base::Error& why = status.error();
+    if (why.code == "ETIMEDOUT") {
+        answer(number, base::Error{"timeout", "the service didn't answer in time"});
+    } else if (why.code == "too-large" || why.code == "no-instance") {
+        answer(number, why);
+    } else {
+        answer(number, base::Error{"link-lost", "no complete answer came: " + why.detail});
     }
-    // A broken stream looks like the end of the answer here.
-    const std::string* length = status ? call.http->head().only("content-length") : nullptr;
-    const bool whole = length == nullptr || call.request.method == "HEAD" ||
-                       *length == std::to_string(call.body.size());
-    if (!status || !whole) {
-        return answer(number,
-                      base::Error{"link-lost", "the connection broke before the answer came"});
-    }
-    answer(number, http::from_http(call.http->head(), call.body));
 }
 
-void HttpServices::answer(std::uint64_t number, const base::Result<http::ServiceAnswer>& answer) {
+void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>& answer,
+                          base::ByteView headers) {
     const auto found = calls_.find(number);
     Call call = std::move(found->second);
     calls_.erase(found);
@@ -141,9 +124,9 @@ void HttpServices::answer(std::uint64_t number, const base::Result<http::Service
         fields.source = source;
         fields.destination = call.answer_to;
         fields.in_reply_to = call.answer_id;
+        fields.headers = headers;
         if (answer) {
-            fields.headers = answer->headers;
-            fields.data = answer->data;
+            fields.data = *answer;
         } else {
             fields.error = &error;
         }

@@ -37,10 +37,9 @@ private:
         std::string owner;
         std::string answer_to;  // empty if nobody wants an answer
         base::Bytes answer_id;
-        http::ServiceRequest request;
+        http::ClientRequest request;
         base::Duration timeout{};
-        std::string at{};    // the machine of the instance
-        std::string body{};  // of the response
+        std::string at{};  // the machine of the instance
         std::unique_ptr<HttpCall> http{};
     };
 
@@ -49,9 +48,9 @@ private:
                                                     std::string_view owner);
     void turn();
     void begin(std::uint64_t number, Call& call);
-    void on_body(std::uint64_t number, std::string_view piece);
     void on_done(std::uint64_t number, const base::Result<unsigned>& status);
-    void answer(std::uint64_t number, const base::Result<http::ServiceAnswer>& answer);
+    void answer(std::uint64_t number, const base::Result<base::Bytes>& answer,
+                base::ByteView headers = {});
 
     Carriers& carriers_;
     ByteStreams& streams_;

@@ -117,10 +117,9 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
         return std::make_shared<HttpCall>(
             loop,
             HttpCall::Request{.server = endpoint_of(address),
-                              .name = name,
-                              .host = (is_ipv6 ? "[" + name + "]" : name) + port,
-                              .path = check.what,
-                              .tls = check.kind == Kind::https},
+                              .tls = check.kind == Kind::https,
+                              .message = {.host = (is_ipv6 ? "[" + name + "]" : name) + port,
+                                          .path = check.what}},
             check.timeout, [done, path = check.what](const base::Result<unsigned>& status) {
                 const bool good = status && *status >= 200 && *status < 400;
                 done(good      ? base::Result<void>()

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "faces/http/content.h"
+
 namespace jetway::daemon {
 
 Scrape::Scrape(Carriers& carriers, ByteStreams& streams, const std::string& machine,
@@ -20,9 +22,10 @@ Scrape::Scrape(Carriers& carriers, ByteStreams& streams, const std::string& mach
         return;
     }
     stream_ = *stream;
-    // With HTTP/1.0, the answer ends with the connection.
-    const std::string request = "GET " + path + " HTTP/1.0\r\nHost: " + instance.service +
-                                "\r\nUser-Agent: jetway\r\nAccept: text/plain\r\n\r\n";
+    const std::string request =
+        http::request_text({.host = instance.service,
+                            .path = path,
+                            .fields = {{"User-Agent", "jetway"}, {"Accept", "text/plain"}}});
     streams_.streams().send(stream_, base::as_bytes(request), nullptr);
     streams_.wake();
 }
@@ -35,27 +38,26 @@ Scrape::~Scrape() {
 
 void Scrape::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* /*owner*/) {
     streams_.streams().passed_on(stream_, bytes.size());
-    const std::size_t used = head_.feed(bytes);
-    if (head_.state() == http::HttpHeadReader::State::reading || result_) {
-        return;
-    }
-    if (head_.state() != http::HttpHeadReader::State::whole) {
-        return end_with(base::Error{"http", "its answer is not HTTP"});
-    }
-    if (head_.head().status != 200) {
-        return end_with(base::Error{
-            "http", "it answered with HTTP status " + std::to_string(head_.head().status)});
-    }
-    body_ += base::as_text(bytes.subspan(used));
-    if (body_.size() > longest) {
-        end_with(base::Error{"too-large", "its metrics are longer than 16 MiB"});
-    }
+    answer_.feed(bytes);
+    check_answer();
 }
 
 void Scrape::on_end() {
-    const bool whole = head_.state() == http::HttpHeadReader::State::whole;
-    end_with(whole ? base::Result<std::string>(std::move(body_))
-                   : base::Error{"http", "the connection ended before an answer came"});
+    answer_.feed_eof();
+    check_answer();
+}
+
+void Scrape::check_answer() {
+    if (answer_.has_head() && answer_.head().status != 200) {
+        end_with(base::Error{
+            "http", "it answered with HTTP status " + std::to_string(answer_.head().status)});
+    } else if (answer_.error()) {
+        end_with(*answer_.error());
+    } else if (answer_.done() && http::is_compressed(answer_.head())) {
+        end_with(base::Error{"http", "its metrics are compressed, but plain text was requested"});
+    } else if (answer_.done()) {
+        end_with(answer_.take_body());
+    }
 }
 
 void Scrape::end_with(base::Result<std::string> result) {

@@ -3,13 +3,13 @@
 //
 // `on_done` is called exactly once, never from the constructor, and may destroy the Scrape. The
 // destructor cancels. Errors: those of ByteStreams::open(), `http` for an answer that can't be used,
-// and `too-large`. Left to the caller: the time limit.
+// and those of http::ResponseReader. Left to the caller: the time limit.
 #pragma once
 
 #include <functional>
 #include <string>
 
-#include "faces/http/http_head.h"
+#include "faces/http/client.h"
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/io/timer.h"
 
@@ -33,14 +33,14 @@ private:
     void on_room() override {}
     void on_finished() override {}
     void on_broken(const base::Error& why) override { end_with(why); }
+    void check_answer();
     // The answer is given in a later turn, because streams may be in the middle of this one.
     void end_with(base::Result<std::string> result);
 
     ByteStreams& streams_;
     Done on_done_;
     streams::StreamId stream_ = 0;
-    http::HttpHeadReader head_{http::HttpHeadReader::Kind::response};
-    std::string body_;
+    http::ResponseReader answer_{"GET", longest};
     std::optional<base::Result<std::string>> result_;
     io::Timer done_;
     io::Loop& loop_;

@@ -162,7 +162,6 @@ class Containers(TestCase):
             self.assertLessEqual(sum(errors.values()), most_errors, table)
 
         phase("one of three killed", lambda: self.docker("kill", "web-1"), 2, RATE * 0.05, 3)
-        # Half of the requests go to it. It is out after one interval and three timeouts.
         phase("one of two paused", lambda: self.docker("pause", "web-2"), 1, RATE / 2 * 7, 7)
 
         def add():

@@ -2,8 +2,11 @@
 that ask it are at machine b.
 """
 
+import http.client
 import http.server
 import json
+import socket
+import struct
 import threading
 import unittest
 
@@ -19,6 +22,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/silent":
             self.server.waiting.release()
             self.server.go_on.wait(60)
+        if self.path.startswith("/chunks"):
+            self.wfile.write(b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"
+                             b"Long: " + b"a" * 20000 + b"\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
+            if self.path != "/chunks-cut":
+                self.wfile.write(b"0\r\n\r\n")
+                self.server.go_on.wait(60)
+            return None
+        if self.path == "/reset":
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\nhalf")
+            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            return socket.close(self.connection.detach())
         if self.path == "/long":
             return self.reply(b"x" * ((1 << 20) + 1), "text/plain")
         if self.path == "/cut":
@@ -48,7 +62,8 @@ class Server(http.server.ThreadingHTTPServer):
 class HttpServices(TestCase):
     def setUp(self):
         super().setUp()
-        (host, (port,)), = free_addresses(1, ports=1)
+        (host, (port, admin_port)), = free_addresses(1, ports=2)
+        self.admin = f"{host}:{admin_port}"
         self.server = Server(("127.0.0.1", 0), Handler)
         self.server.waiting, self.server.go_on, self.server.seen = threading.Semaphore(0), threading.Event(), []
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
@@ -61,6 +76,7 @@ machines:
     services:
       - {{name: shop, address: "http://127.0.0.1:{self.server.server_port}"}}
   b:
+    admin: {{listen: ["{self.admin}"]}}
     terminals: [{{name: to-a, type: network, address: "{host}:{port}"}}]
 """)
         self.routers = dict(zip("ab", self.world.routers(file, "ab")))
@@ -91,6 +107,32 @@ machines:
             with self.subTest(path), self.assertRaises(JetwayError) as raised:
                 self.ask(path)
             self.assertEqual(raised.exception.code, code)
+
+    def test_an_answer_and_its_stream_end_although_the_server_keeps_the_connection(self):
+        self.assertEqual(self.ask("/chunks").data, "hello")
+        until(lambda: not self.routers["a"].ask("streams")["streams"], what="the end of the stream", every=0.1)
+
+    def test_half_an_answer_is_an_error(self):
+        for path in "/chunks-cut", "/reset":
+            with self.subTest(path), self.refuses("link-lost"):
+                self.ask(path)
+
+    def test_a_check_waits_for_the_final_head(self):
+        self.routers["a"].ask("register", service="checked", address=f"http://127.0.0.1:{self.server.server_port}",
+                              check="http=/chunks")
+        until(lambda: self.routers["a"].ask("lookup", service="checked")["instances"], what="a good check")
+
+    def test_metrics_arrive_whole_or_not_at_all(self):
+        def scrape(name):
+            self.routers["a"].ask("register", service=name, address=f"http://127.0.0.1:{self.server.server_port}",
+                                  capabilities=f"metrics=/{name}")
+            row, = until(lambda: [row for row in self.routers["b"].ask("services")["services"] if row["name"] == name])
+            admin = http.client.HTTPConnection(self.admin, timeout=20 * SLOW)
+            self.addCleanup(admin.close)
+            admin.request("GET", f"/metrics/{name}?at=a&instance={row['instance']}")
+            return admin.getresponse()
+        self.assertEqual(scrape("chunks").read(), b"hello")
+        self.assertEqual([scrape(name).status for name in ("cut", "chunks-cut")], [502, 502])
 
     def test_one_program_leaves_places_for_others(self):
         for _ in range(64):

@@ -7,6 +7,7 @@
 
 #include "envelope/json.h"
 #include "envelope/packer.h"
+#include "faces/http/headers.h"
 
 namespace jetway::http {
 
@@ -34,18 +35,24 @@ std::string request_of(const Headers& headers, const char* json) {
     envelope::EnvelopeView message;
     message.headers = raw_headers;
     message.data = data;
-    const base::Result<ServiceRequest> request = to_http(message);
-    return request
-               ? request->method + " " + request->path + " " + request->fields + "|" + request->json
-               : request.error().code;
+    const base::Result<ClientRequest> request = to_http(message);
+    if (!request) {
+        return request.error().code;
+    }
+    std::string text = request->method + " " + request->path + " ";
+    for (const auto& [name, value] : request->fields) {
+        text.append(name).append(": ").append(value).append("\r\n");
+    }
+    return text + "|" + request->body;
 }
 
-std::string answer_of(unsigned status, const std::string& type, const std::string& body) {
+std::string answer_of(unsigned status, const std::string& type, const std::string& body,
+                      const std::string& coding = "identity") {
     HttpHead head;
     head.status = status;
-    head.fields = {{"content-type", type}, {"x-seen", "1"}, {"date", "today"}};
-    const base::Result<ServiceAnswer> answer = from_http(head, body);
-    return answer ? *envelope::json_text(answer->headers) + *envelope::json_text(answer->data)
+    head.fields = {{"content-type", type}, {"content-encoding", coding}};
+    const base::Result<base::Bytes> answer = from_http(head, body);
+    return answer ? *envelope::json_text(*answer)
                   : answer.error().code + ": " + answer.error().detail;
 }
 
@@ -73,12 +80,52 @@ TEST_SUITE("http.message") {
                          nullptr) == "GET / |");
     }
 
+    TEST_CASE("a request has the end-to-end headers, and no hop-by-hop ones") {
+        for (const std::string name : {"Authorization", "cookie", "accept", "x-user-id", "a.b"}) {
+            CHECK(request_of({{name, "é\tx"}}, nullptr) == "GET / " + name + ": é\tx\r\n|");
+        }
+        CHECK(request_of({{"Connection", "a, B"}, {"b", "1"}, {"TE", "x"}}, nullptr) == "GET / |");
+    }
+
+    TEST_CASE("the Content-Type of a request fits its body") {
+        CHECK(request_of({{"content-type", "a/b+json"}}, "\"x\"") ==
+              "POST / content-type: a/b+json\r\n|\"x\"");
+        CHECK(request_of({{"content-type", "text/csv"}}, "\"x\"") ==
+              "POST / content-type: text/csv\r\n|x");
+        CHECK(request_of({{"content-type", "text/csv"}}, "[1]") == "POST / |[1]");
+    }
+
+    TEST_CASE("an answer has the end-to-end fields as UTF-8, also the repeated ones") {
+        HttpHead head;
+        head.status = 200;
+        head.fields = {{"link", "a"},        {"connection", "Hop"}, {"hop", "1"},
+                       {"link", "\xe9"},     {"date", "today"},     {"set-cookie", "a=1"},
+                       {"set-cookie", "b=2"}};
+        const base::Bytes headers = headers_of(head);
+        CHECK(*envelope::json_text(headers) ==
+              R"({":status":"200","date":"today","link":"a, é","set-cookie":"a=1\nb=2"})");
+        CHECK(fields_of(headers, {}) == Fields{{"date", "today"},
+                                               {"link", "a, é"},
+                                               {"set-cookie", "a=1"},
+                                               {"set-cookie", "b=2"}});
+    }
+
+    TEST_CASE("a body that can't be decoded arrives as bytes") {
+        CHECK(answer_of(200, "Text/HTML; Charset=\"ISO-8859-1\"", "\xe9\x80") == "\"é€\"");
+        CHECK(answer_of(200, "application/json;charset=latin1", "\"\xe9\"") == "\"é\"");
+        CHECK(answer_of(200, "application/problem+JSON", "1") == "1");
+        CHECK(answer_of(200, "text/plain; name=a.json", "1") == "\"1\"");
+        CHECK(answer_of(404, "text/plain", "café") == "http-404: café");
+        CHECK(answer_of(200, "text/plain", "\xe9") == R"({"base64":"6Q=="})");
+        CHECK(answer_of(200, "text/plain; charset=utf-16", "1\n") == R"({"base64":"MQo="})");
+        CHECK(answer_of(200, "application/x-ndjson", "1\n") == R"({"base64":"MQo="})");
+        CHECK(answer_of(200, "application/json", "1\n", "gzip") == R"({"base64":"MQo="})");
+    }
+
     TEST_CASE("a response becomes an answer") {
-        const std::string headers = R"({":status":"200","x-seen":"1"})";
-        CHECK(answer_of(200, "application/json; charset=utf-8", "{\"a\": 1}") ==
-              headers + R"({"a":1})");
-        CHECK(answer_of(200, "text/plain", "hello") == headers + R"("hello")");
-        CHECK(answer_of(200, "image/png", "") == headers + "null");
+        CHECK(answer_of(200, "application/json; charset=utf-8", "{\"a\": 1}") == R"({"a":1})");
+        CHECK(answer_of(200, "text/plain", "hello") == R"("hello")");
+        CHECK(answer_of(200, "image/png", "") == "null");
         CHECK(answer_of(200, "application/json", "{").starts_with("failed: "));
         CHECK(answer_of(404, "text/plain", "no such item\nmore") == "http-404: no such item");
         CHECK(answer_of(500, "text/html", "<html>") == "http-500: the service refuses the request");

@@ -209,7 +209,10 @@ TEST_SUITE("terminal.upgrade") {
              "500 Internal Server Error: no line end"},
             {"HTTP/1.1 400 x\r\n\r\n" + std::string(1000, 'z'), "upgrade-refused", "zzz"},
             {"HTTP/1.1 101 Swi", "bad-upgrade", "closed before"},
-            {"HTTP/1.1 200 OK\r\nx: " + std::string(9000, 'z'), "bad-upgrade", "8192"},
+            {"HTTP/1.1 200 OK\r\nx: " + std::string(70000, 'z'), "bad-upgrade", "65536"},
+            {"HTTP/1.1 103 x\r\n\r\nHTTP/1.1 403 x\r\nTransfer-Encoding: "
+             "chunked\r\n\r\n2\r\nno\r\n",
+             "upgrade-refused", "403 Forbidden: no"},
         };
         for (const Case& tried : cases) {
             base::Random random(1);

@@ -1,8 +1,8 @@
-#include "runtime/daemon/containers.h"
-
 #include <doctest/doctest.h>
 
 #include <nlohmann/json.hpp>
+
+#include "runtime/daemon/container_entry.h"
 
 namespace jetway::daemon::testing {
 
@@ -53,12 +53,40 @@ TEST_SUITE("daemon.containers") {
     }
 
     TEST_CASE("in the host's network it has the host's address, and without a network none") {
-        const Json none = {{"NetworkSettings", {{"Networks", {{"host", {{"IPAddress", ""}}}}}}}};
+        const Json none = {{"NetworkSettings", {{"Networks", {{"none", {{"IPAddress", ""}}}}}}}};
         CHECK(address_of(container(Json::object(), none)).starts_with("it has no network"));
         Json host = container(Json::object(), none);
         host["HostConfig"]["NetworkMode"] = "host";
         CHECK(address_of(host) == "tcp://127.0.0.1:8080");
         CHECK(address_of(Json::array()).starts_with("it needs the label"));
+    }
+
+    TEST_CASE("an IPv6 address is used if no network has IPv4") {
+        const auto in = [](const char* networks) {
+            return address_of(container(
+                Json::object(), {{"NetworkSettings", {{"Networks", Json::parse(networks)}}}}));
+        };
+        CHECK(in(R"({"a":{"GlobalIPv6Address":"fd00::2"}})") == "tcp://[fd00::2]:8080");
+        CHECK(in(R"({"a":{"GlobalIPv6Address":"fd00::2"},"b":{"IPAddress":"10.0.0.2"}})") ==
+              "tcp://10.0.0.2:8080");
+        CHECK(in(R"({"host":{}})") == "tcp://127.0.0.1:8080");
+    }
+
+    TEST_CASE("a container is registered only while it runs and is healthy") {
+        const auto with = [](const Json& more) {
+            return address_of(container(Json::object(), more));
+        };
+        CHECK(with({{"Status", "Up 1 second (healthy)"}}) == "tcp://172.17.0.2:8080");
+        CHECK(with({{"Status", "Up 1 second (unhealthy)"}}) == "its HEALTHCHECK fails");
+        CHECK(with({{"Health", {{"Status", "unhealthy"}}}}) == "its HEALTHCHECK fails");
+        CHECK(with({{"Status", "Up 1 second (health: starting)"}}).ends_with("not passed yet"));
+        CHECK(with({{"State", "paused"}}) == "it is paused");
+    }
+
+    TEST_CASE("the details have the exposed ports, of which only TCP counts") {
+        Json entry = container({{"jetway.check", "interval=1s http=/"}}, {{"Ports", nullptr}});
+        add_details(entry, Json::parse(R"({"Config":{"ExposedPorts":{"53/udp":{},"81/tcp":{}}}})"));
+        CHECK(address_of(entry) == "http://172.17.0.2:81");
     }
 
     TEST_CASE("a wrong weight is refused") {
