@@ -14,6 +14,7 @@ from types import TracebackType
 from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
+from . import forks
 from .engine import Engine, in_main_thread
 from .protocol import Call, Envelope, JetwayError
 
@@ -93,11 +94,13 @@ class Client:
             for number in (signal.SIGTERM, signal.SIGINT):
                 if _asyncio.is_default(signal.getsignal(number)):
                     before[number] = signal.signal(number, lambda *_: self._on_thread(self._client.stop))
+                    forks.restore_in_children(number, before[number], uses_wakeup_fd=False)
         try:
             thread.join()
         finally:
             for number, handler in before.items():
                 signal.signal(number, handler)
+                forks.forget_signal(number)
 
     def close(self, timeout: float = 8.0) -> None:
         """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects."""
@@ -176,7 +179,7 @@ class Client:
                 if self._client.closed:
                     raise JetwayError("closed", "this client was closed")
                 self._loop = asyncio.new_event_loop()
-                self._thread = threading.Thread(target=self._run, args=(self._loop,), name="jetway", daemon=True)
+                self._thread = forks.DaemonThread(target=self._run, args=(self._loop,), name="jetway", daemon=True)
                 self._thread.start()
             return self._thread
 

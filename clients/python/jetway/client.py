@@ -11,6 +11,7 @@ import weakref
 from types import TracebackType
 from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Type
 
+from . import forks
 from .engine import Engine, in_main_thread
 from .find_router import named_router
 from .protocol import Call, Envelope, JetwayError
@@ -136,8 +137,10 @@ class Client:
 
     def forked(self) -> None:
         """The program is a forked child now. The connection stays with its parent."""
-        self._engine = None
-        self.closed = True
+        if self._engine is not None:
+            self._engine.forked()
+            self._engine = None
+            self.closed = True
 
     def engine(self) -> Engine:
         """What runs this client. Begins to connect if this is the first call."""
@@ -172,12 +175,14 @@ def _signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> Itera
             if is_default(handler):
                 before[number] = handler
                 loop.add_signal_handler(number, stop)
+                forks.restore_in_children(number, handler, uses_wakeup_fd=True)
     try:
         yield
     finally:
         for number, handler in before.items():
             loop.remove_signal_handler(number)
             signal.signal(number, handler)
+            forks.forget_signal(number)
 
 
 def is_default(handler: Any) -> bool:

@@ -12,6 +12,7 @@ import threading
 from collections import deque
 from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Tuple
 
+from . import forks
 from .find_router import Address, local_router
 from .protocol import Call, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem, Service
 
@@ -52,10 +53,21 @@ class Engine:
         self._corked = False            # something was written in this turn of the loop: the rest goes together
         self._writes = 0
         self._timer: Optional[asyncio.TimerHandle] = None
+        self._inherited = False         # this is the copy in a forked child
         self._connecting = self.loop.create_task(self._keep_connected())
+
+    def forked(self) -> None:
+        """The program is a forked child now. This copy lets go of the connection, and does nothing more."""
+        self._inherited = True
+        forks.keep_alive(self)
+        connection = self._stream.transport.get_extra_info("socket") if self._stream else None
+        if connection is not None and connection.fileno() >= 0:
+            forks.release_socket(connection.fileno())
 
     def proceed(self) -> None:
         """Carries out what the core wants. Call it after each call to the core."""
+        if self._inherited:
+            return
         core = self.core
         while True:
             self._write()
@@ -234,7 +246,7 @@ class Engine:
         except BaseException as error:  # also CancelledError: whoever asked must hear of it
             name = type(error).__name__
             problem = JetwayError("failed", name)
-            if job in job.service.running:  # else it was given up, and cancelled
+            if job in job.service.running and not self._inherited:  # else it was given up, and cancelled
                 self._log(logging.ERROR, f"failed {job.service.name} {name}",
                           f"the handler of {job.service.name} raised {name}", error)
             if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
@@ -277,12 +289,16 @@ class Engine:
 
     async def _run(self, function: _Function, argument: Any) -> Any:
         if function.on_loop:
-            return await function.function(argument)
+            with forks.ChildExits():
+                return await function.function(argument)
         result, error = await self._workers.run(function.function, argument)
         if error is not None:
             raise error
         # A plain function can return an awaitable: such as a lambda that calls a coroutine function.
-        return await result if inspect.isawaitable(result) else result
+        if inspect.isawaitable(result):
+            with forks.ChildExits():
+                return await result
+        return result
 
 
 class _Stream(asyncio.BufferedProtocol):
@@ -350,7 +366,7 @@ class _Workers:
         self._busy += 1
         if self._busy > self._threads:
             self._threads += 1
-            threading.Thread(target=self._serve, name=f"jetway-{self._threads}", daemon=True).start()
+            forks.DaemonThread(target=self._serve, name=f"jetway-{self._threads}", daemon=True).start()
         done: asyncio.Future[Tuple[Any, Any]] = self._loop.create_future()
         self._work.put((function, argument, done))
         return done
@@ -368,7 +384,8 @@ class _Workers:
             function, argument, done = work
             result, problem = None, None
             try:
-                result = function(argument)
+                with forks.ChildExits():
+                    result = function(argument)
             except BaseException as error:
                 problem = error
             try:

@@ -153,7 +153,7 @@ class Core:
         self.closed = False
         self.events: List[Event] = []
         self._token, self._network = token, network
-        self._pack: Callable[[Any], bytes] = msgpack.Packer().pack
+        self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
         # Not from 1: an id of an earlier program with the same address must not look like one of ours.
         self._first = random.randrange(1 << 24, 1 << 31)
         self._numbers = itertools.count(self._first)
@@ -282,12 +282,12 @@ class Core:
 
     # What happens to the stream.
 
-    def connected(self, now: float) -> None:
+    def connected(self, now: float, services: Sequence[Any] = ()) -> None:
         self._connection += 1
         self._streaming = True
         self._reader = FrameReader()
         self._heard = now
-        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": []}
+        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services)}
         if self._token:
             hello["token"] = self._token
         self._control = [frame(HELLO, self._pack(hello))]

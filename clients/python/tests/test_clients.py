@@ -4,6 +4,7 @@
 """
 
 import asyncio
+import datetime
 import functools
 import logging
 import os
@@ -324,6 +325,13 @@ class Blocking(TestCase):
         client.close(timeout=0.1)
         thread.join(TIMEOUT)
         self.assertEqual(len(ended), 1)
+
+    def test_a_datetime_is_sent_as_a_timestamp_if_it_has_a_time_zone(self):
+        moment = datetime.datetime(2023, 11, 14, 22, 13, 20, tzinfo=datetime.timezone.utc)
+        with self.client() as client:
+            self.assertEqual(client.request("echo", moment).data.to_datetime(), moment)
+            with self.assertRaises((TypeError, ValueError)):
+                client.request("echo", moment.replace(tzinfo=None))
 
     def test_a_forked_child_is_told_that_the_connection_stays_behind(self):
         with self.client() as client:
