@@ -27,7 +27,7 @@ export interface Frame {
 
 /** The bytes of one frame. Programs send no flags, no hops and no pin. */
 export function frame(kind: number, body: unknown): Uint8Array {
-  const bytes = encode(body, HEADER);
+  const bytes = encode(body, HEADER, "replace");
   new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length - LENGTH);
   bytes[4] = kind;
   return bytes;
@@ -43,6 +43,11 @@ export class FrameReader {
 
   constructor(longest = 1 << 24) {
     this.longest = longest;
+  }
+
+  /** True if the bytes so far end inside a frame. */
+  get inFrame(): boolean {
+    return this.#size > 0;
   }
 
   /** Yields the frames that are complete with these bytes. Throws JetwayError `bad-frame` or `too-large`. */

@@ -5,15 +5,20 @@
 //   number, bigint                      integer      (beyond 2^53: bigint), or float
 //   string                              text
 //   Uint8Array, other views and buffers bytes        (read as Uint8Array)
-//   array                               array
+//   array, Set                          array
 //   object, Map                         map          (read as Map if a key isn't a text)
+//   Timestamp, Extension                extension
 //
-// Objects with toJSON(), such as Date, are written as what that returns.
+// Objects with toJSON(), such as Date, are written as what that returns. objects.ts says which are refused.
 
 import { JetwayError } from "./error.js";
+import { Extension, readExtension } from "./extensions.js";
+import { sendable } from "./objects.js";
 
 const SPARE = 16 << 10; // bytes of the buffer for values that are not longer
 const SHORT_ASCII = /^[ -~]{0,31}$/;
+const LONE_SURROGATE = /\p{Surrogate}/u;
+const FIXED_EXTENSION_SIZES = [1, 2, 4, 8, 16];
 const POOL = 4 << 10;
 const MOST_NESTED = 512; // values in values; Python's msgpack writes no more either
 
@@ -25,10 +30,14 @@ export class Packed {
 const toText = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const toBytes = new TextEncoder();
 
+// UTF-8 has no form for half a surrogate pair. Data must not change, but the text of an error may.
+type LoneSurrogates = "refuse" | "replace";
+
 /** The value in msgpack, behind `reserved` empty bytes. Throws TypeError if it can't be sent. */
-export function encode(value: unknown, reserved = 0): Uint8Array {
+export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurrogates = "refuse"): Uint8Array {
   const writer = spare ?? new Writer();
   spare = undefined; // a toJSON() may come here again
+  writer.loneSurrogates = loneSurrogates;
   const bytes = writer.write(value, reserved);
   spare = writer;
   return bytes;
@@ -61,6 +70,7 @@ function copy(bytes: Uint8Array): Uint8Array {
 }
 
 class Writer {
+  loneSurrogates: LoneSurrogates = "refuse";
   #bytes = new Uint8Array(SPARE);
   #view = new DataView(this.#bytes.buffer);
   #at = 0;
@@ -110,17 +120,31 @@ class Writer {
       }
     } else if (ArrayBuffer.isView(value)) {
       this.#binary(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
-    } else if (value instanceof ArrayBuffer) {
-      this.#binary(new Uint8Array(value));
-    } else if ("toJSON" in value && typeof value.toJSON === "function") {
-      this.#value(value.toJSON(), depth + 1);
+    } else if (value instanceof Extension) {
+      this.#extension(value);
     } else {
+      const other = sendable(value);
+      if (other !== value) {
+        this.#value(other, depth + 1);
+        return;
+      }
       const pairs = value instanceof Map ? [...value].flat() : definedPairs(value as Record<string, unknown>);
       this.#items(pairs.length / 2, 0x80, 0xde);
       for (const item of pairs) {
         this.#value(item, depth + 1);
       }
     }
+  }
+
+  #extension({ type, data }: Extension): void {
+    const fixed = FIXED_EXTENSION_SIZES.indexOf(data.length);
+    if (fixed >= 0) {
+      this.#byte(0xd4 + fixed);
+    } else {
+      this.#size(data.length, 0xc7, 0xc8);
+    }
+    this.#byte(type & 0xff);
+    this.#raw(data);
   }
 
   #number(value: number): void {
@@ -179,6 +203,9 @@ class Writer {
       return;
     }
     const bytes = toBytes.encode(value);
+    if (bytes.length > value.length && this.loneSurrogates === "refuse" && LONE_SURROGATE.test(value)) {
+      throw new TypeError("can't send a text with half a surrogate pair. toWellFormed() replaces it");
+    }
     if (bytes.length < 32) {
       this.#byte(0xa0 + bytes.length);
     } else {
@@ -358,8 +385,10 @@ export class Reader {
       }
       case "map":
         return this.#map(depth);
-      case "extension":
-        throw bad("the data has a msgpack extension type, which this client can't read");
+      case "extension": {
+        const at = this.#take();
+        return readExtension(this.#view.getInt8(at), this.#bytes.slice(at + 1, this.#at));
+      }
     }
   }
 

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { runInNewContext } from "node:vm";
 
+import { Extension, Timestamp } from "../dist/index.js";
 import { decode, encode, Packed, Reader } from "../dist/msgpack.js";
 
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
@@ -16,6 +18,7 @@ const SAME = {
   bytes: [new Uint8Array(0), new Uint8Array(255), new Uint8Array(256).fill(7), new Uint8Array(70_000)],
   arrays: [[], [[[]]], Array(15).fill(1), Array(16).fill(1), Array(70_000).fill(1)],
   objects: [{}, { a: { b: [1] } }, Object.fromEntries(Array.from({ length: 70_000 }, (_, index) => [`key ${index}`, index]))],
+  extensions: [0, 1, 2, 3, 4, 8, 16, 256, 70_000].map((size) => new Extension(-7, new Uint8Array(size).fill(1))),
   "maps with other keys": [new Map([[1, 2], ["a", null]])],
 };
 
@@ -63,6 +66,44 @@ test("what JavaScript has besides", () => {
   assert.equal(decode(encode({ toJSON: () => decode(encode("inside")) })), "inside");
 });
 
+test("sets, boxed values and objects of other realms keep their content", () => {
+  class Point { x = 1; }
+  class Empty {}
+  for (const [value, expected] of [
+    [new Set([1, new Set(["a"])]), [1, ["a"]]],
+    [[Object(1), Object("ab"), Object(false), Object(2n)], [1, "ab", false, 2]],
+    [new SharedArrayBuffer(2), new Uint8Array(2)],
+    [runInNewContext("[new Map([['a', 1]]), new Set([1]), new ArrayBuffer(1), {}]"), [{ a: 1 }, [1], new Uint8Array(1), {}]],
+    [[new Point(), new Empty(), Object.create(null)], [{ x: 1 }, {}, {}]],
+  ]) {
+    assert.deepEqual(decode(encode(value)), expected);
+  }
+});
+
+test("a value whose content would be lost is refused", () => {
+  class Private { #x = 1; get x() { return this.#x; } }
+  for (const value of [
+    new Error("x"), Object.assign(new Error("x"), { code: 1 }), (function* () {})(), (async function* () {})(), new Map().keys(),
+    { *[Symbol.iterator]() {} }, Promise.resolve(1), /x/, new WeakMap(), new WeakRef({}), new Blob(["x"]), new URLSearchParams("a=1"),
+    new Private(), new Date(NaN), new Timestamp(NaN), "😀".slice(0, 1),
+  ]) {
+    assert.throws(() => encode({ value }), { name: "TypeError", message: /^can't send/ });
+  }
+});
+
+test("a timestamp is a Date that keeps its nanoseconds", () => {
+  for (const [packed, text, nanoseconds] of [
+    ["d6ff6553f100", "2023-11-14T22:13:20.000Z", 0],
+    ["d7ff1d6f34546553f100", "2023-11-14T22:13:20.123Z", 123_456_789],
+    ["c70cff3b9ac9ffffffffffffffffff", "1969-12-31T23:59:59.999Z", 999_999_999],
+  ]) {
+    const time = decode(bytes(packed));
+    assert.deepEqual([time.toISOString(), time.nanoseconds, hex(encode(time))], [text, nanoseconds, packed]);
+  }
+  const beyondDate = "c70cff000000007fffffffffffffff";
+  assert.equal(hex(encode(decode(bytes(beyondDate)))), beyondDate);
+});
+
 test("what can't be sent is refused", () => {
   const itself = [];
   itself.push(itself);
@@ -73,7 +114,7 @@ test("what can't be sent is refused", () => {
 });
 
 test("what isn't msgpack is refused", () => {
-  for (const text of ["", "c1", "a2ff", "a2fffe", "92 01", "81a161", "dd7fffffff", "c6ffffffff00", "d40100", "0101", "91".repeat(10_000) + "01", "cf00"]) {
+  for (const text of ["", "c1", "a2ff", "a2fffe", "92 01", "81a161", "dd7fffffff", "c6ffffffff00", "d401", "d4ff00", "d7ffffffffff00000000", "0101", "91".repeat(10_000) + "01", "cf00"]) {
     assert.throws(() => decode(bytes(text.replace(" ", ""))), { code: "bad-data" }, text);
   }
 });
