@@ -60,6 +60,39 @@ TEST_CASE("packed data comes back the same, and any missing byte is noticed") {
     }
 }
 
+TEST_CASE("a float doesn't overflow, and the last of two equal keys counts") {
+    CHECK(code_of([] { Value(1e300).as<float>(); }) == "bad-data");
+    CHECK(std::isinf(Value(HUGE_VAL).as<float>()));
+    CHECK(Value(Value::Map{{"a", 1}, {"a", 2}}).as<std::map<std::string, int>>().at("a") == 2);
+}
+
+TEST_CASE("a timestamp has the shortest of its three forms") {
+    const auto check = [](Value::Timestamp time, const Bytes& packed) {
+        CHECK(pack(time) == packed);
+        const auto back = Unpacker(packed).value().as<Value::Timestamp>();
+        CHECK(back.seconds == time.seconds);
+        CHECK(back.nanoseconds == time.nanoseconds);
+    };
+    check({1, 0}, {0xd6, 0xff, 0, 0, 0, 1});
+    check({1, 1}, {0xd7, 0xff, 0, 0, 0, 4, 0, 0, 0, 1});
+    check({-1, 5}, {0xc7, 12, 0xff, 0, 0, 0, 5, 255, 255, 255, 255, 255, 255, 255, 255});
+    CHECK(code_of([] { pack(Value::Timestamp{0, 1'000'000'000}); }) == "bad-data");
+    CHECK(code_of([] {
+              Value(Value::Extension{1, Bytes(4)}).as<Value::Timestamp>();
+          }) == "bad-data");
+}
+
+TEST_CASE("an extension of any size comes back the same, and can be skipped") {
+    for (const unsigned size : {0U, 1U, 2U, 3U, 4U, 8U, 16U, 32U, 256U, 70'000U}) {
+        const Value value = Value::Extension{42, Bytes(size, 7)};
+        const Bytes packed = pack(value);
+        CHECK(Unpacker(packed).value() == value);
+        Unpacker reader(packed);
+        reader.skip();
+        CHECK(reader.at_end());
+    }
+}
+
 TEST_CASE("no bytes break the reader") {
     std::minstd_rand random(1);
     for (int round = 0; round < 20'000; ++round) {

@@ -149,17 +149,27 @@ public:
 
     // Detaches all services, finishes what has come for them, and says goodbye to the router. After `timeout` it
     // refuses what is left. Calls handlers itself, unless another thread is in run().
-    void close(Duration timeout = detail::Services::usual_drain) { engine().close(timeout); }
+    void close(Duration timeout = detail::Services::usual_drain) {
+        if (const detail::Engine* running = started();
+            running == nullptr || !running->is_foreign()) {
+            engine().close(timeout);
+        }
+    }
 
     // The connection's own address, or nothing while there is no connection. Usable as a health check.
     std::string address() const {
-        const std::lock_guard<std::mutex> lock(start_);
-        return engine_ && !engine_->is_foreign() ? engine_->address() : std::string();
+        detail::Engine* running = started();
+        return running != nullptr && !running->is_foreign() ? running->address() : std::string();
     }
 
 private:
+    detail::Engine* started() const {
+        const detail::ForkGuard guard;
+        return engine_.get();
+    }
+
     detail::Engine& engine() {
-        const std::lock_guard<std::mutex> lock(start_);
+        const detail::ForkGuard guard;
         if (!engine_) {
             engine_ = std::make_shared<detail::Engine>(router_, is_network_, options_);
         }
@@ -227,8 +237,7 @@ private:
     std::string router_;
     Options options_;
     bool is_network_ = false;
-    mutable std::mutex start_;
-    std::shared_ptr<detail::Engine> engine_;
+    std::shared_ptr<detail::Engine> engine_;  // set under a ForkGuard
 };
 
 }  // namespace jetway

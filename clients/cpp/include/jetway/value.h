@@ -13,13 +13,15 @@
 #include <variant>
 #include <vector>
 
+#include "jetway/detail/extension.h"
 #include "jetway/error.h"
 
 namespace jetway {
 
 using Bytes = std::vector<std::uint8_t>;
 
-// Anything that an envelope can carry: nil, a bool, a number, text, bytes, an array or a map.
+// Anything that an envelope can carry: nil, a bool, a number, text, bytes, an array, a map,
+// or an extension type of msgpack, such as a timestamp.
 //
 //     Value order = Value::Map{{"item", "tea"}, {"count", 3}};
 //     int count = order["count"].as<int>();
@@ -30,6 +32,8 @@ class Value {
 public:
     using Array = std::vector<Value>;
     using Map = std::vector<std::pair<Value, Value>>;  // in the order in which it was written
+    using Extension = detail::Extension;               // {type, data}
+    using Timestamp = detail::Timestamp;               // {seconds, nanoseconds}
 
     Value() = default;  // nil
     Value(std::nullptr_t) {}
@@ -51,14 +55,16 @@ public:
     Value(Bytes bytes) : content_(std::move(bytes)) {}
     Value(Array array) : content_(std::move(array)) {}
     Value(Map map) : content_(std::move(map)) {}
+    Value(Extension extension) : content_(std::move(extension)) {}
+    Value(Timestamp time) : content_(detail::pack_timestamp(time)) {}
     // Any other vector, such as std::vector<double>, becomes an array.
     template <class Item, std::enable_if_t<std::is_convertible_v<const Item&, Value>, int> = 0>
     Value(const std::vector<Item>& items) : content_(Array(items.begin(), items.end())) {}
     template <class Item, std::enable_if_t<std::is_convertible_v<const Item&, Value>, int> = 0>
     Value(const std::map<std::string, Item>& items) : content_(Map(items.begin(), items.end())) {}
 
-    // The value as a T: bool, any type of number, std::string, Bytes, Array, Map, a std::vector of these,
-    // or a std::map<std::string, …>.
+    // The value as a T: bool, any type of number, std::string, Bytes, Array, Map, Timestamp,
+    // Extension, a std::vector of these, or a std::map<std::string, …>.
     template <class T>
     T as() const {
         return read(static_cast<T*>(nullptr));
@@ -92,7 +98,7 @@ public:
 
     // For code that must know the type: a pointer to what is inside, or nullptr if it is something else.
     // T is bool, std::int64_t, std::uint64_t (only above the range of int64_t), double, std::string,
-    // Bytes, Array or Map.
+    // Bytes, Array, Map or Extension.
     template <class T>
     const T* get_if() const {
         return std::get_if<T>(&content_);
@@ -114,7 +120,7 @@ private:
     [[noreturn]] void fail(const std::string& expected) const {
         static constexpr const char* names[] = {
             "nil",  "a bool",      "a whole number", "a whole number", "a number",
-            "text", "binary data", "an array",       "a map"};
+            "text", "binary data", "an array",       "a map",          "an extension"};
         throw JetwayError("bad-data", "the data has " + std::string(names[content_.index()]) +
                                           " where " + expected + " is expected");
     }
@@ -130,6 +136,10 @@ private:
     Bytes read(const Bytes*) const { return get<Bytes>("binary data"); }
     Array read(const Array*) const { return array(); }
     Map read(const Map*) const { return map(); }
+    Extension read(const Extension*) const { return get<Extension>("an extension"); }
+    Timestamp read(const Timestamp*) const {
+        return detail::unpack_timestamp(get<Extension>("a timestamp"));
+    }
     Value read(const Value*) const { return *this; }
 
     template <class Item>
@@ -145,7 +155,7 @@ private:
     std::map<std::string, Item> read(const std::map<std::string, Item>*) const {
         std::map<std::string, Item> items;
         for (const std::pair<Value, Value>& entry : map()) {
-            items.emplace(entry.first.as<std::string>(), entry.second.as<Item>());
+            items.insert_or_assign(entry.first.as<std::string>(), entry.second.as<Item>());
         }
         return items;
     }
@@ -158,7 +168,11 @@ private:
         if (const auto* number = get_if<std::uint64_t>()) {
             return static_cast<Number>(*number);
         }
-        return static_cast<Number>(get<double>("a number"));
+        const double real = get<double>("a number");
+        if (std::isfinite(real) && std::isinf(static_cast<Number>(real))) {
+            fail("a number in the range of float");
+        }
+        return static_cast<Number>(real);
     }
 
     template <class Number, std::enable_if_t<std::is_integral_v<Number>, int> = 0>
@@ -188,7 +202,7 @@ private:
     }
 
     std::variant<std::monostate, bool, std::int64_t, std::uint64_t, double, std::string, Bytes,
-                 Array, Map>
+                 Array, Map, Extension>
         content_;
 };
 

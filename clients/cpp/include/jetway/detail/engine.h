@@ -288,6 +288,7 @@ private:
     std::optional<JetwayError> guard(const char* what, const Code& code) {
         const Engine* before = std::exchange(current(), this);
         std::optional<JetwayError> failure;
+        std::string thrown;  // for the log
         try {
             code();
         } catch (const JetwayError& error) {
@@ -297,18 +298,27 @@ private:
             char* name = abi::__cxa_demangle(typeid(error).name(), nullptr, nullptr, &status);
             failure = JetwayError("failed", name != nullptr ? name : "an exception");
             std::free(name);
-            const std::lock_guard<std::mutex> lock(mutex_);
-            log(3, std::string(what) + " threw " + failure->message + ": " + error.what());
+            thrown = failure->message + ": " + error.what();
         } catch (...) {
             failure = JetwayError("failed", "an exception");
+            thrown = "something that is no std::exception";
+        }
+        if (is_foreign()) {  // the code has forked, and the rest of the work is the parent's
+            std::fflush(nullptr);
+            ::_exit(failure ? 1 : 0);
+        }
+        if (!thrown.empty()) {
             const std::lock_guard<std::mutex> lock(mutex_);
-            log(3, std::string(what) + " threw something that is no std::exception");
+            log(3, std::string(what) + " threw " + thrown);
         }
         current() = before;
         return failure;
     }
 
     void answer(std::uint64_t job, const Value& data, const JetwayError* error) {
+        if (is_foreign()) {
+            return;  // the parent answers
+        }
         Call call;
         pack_fields(call, {}, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);

@@ -59,6 +59,8 @@ public:
             for (const Value& item : *array) {
                 this->value(item);
             }
+        } else if (const auto* other = value.get_if<Extension>()) {
+            extension(*other);
         } else {
             map(value.map().size());
             for (const auto& [key, item] : value.map()) {
@@ -69,6 +71,21 @@ public:
     }
 
 private:
+    void extension(const Extension& extension) {
+        const std::size_t size = extension.data.size();
+        unsigned power = 0;  // 1, 2, 4, 8 and 16 bytes have codes of their own
+        while (power <= 4 && size != std::size_t{1} << power) {
+            ++power;
+        }
+        if (power <= 4) {
+            bytes_.push_back(static_cast<std::uint8_t>(0xd4 + power));
+        } else {
+            head(size, 0, -1, 0xc7, 0xc8);
+        }
+        bytes_.push_back(static_cast<std::uint8_t>(extension.type));
+        bytes_.insert(bytes_.end(), extension.data.begin(), extension.data.end());
+    }
+
     void signed_number(std::int64_t number) {
         if (number >= 0) {
             this->number(static_cast<std::uint64_t>(number));
@@ -179,7 +196,9 @@ public:
     void skip() {
         for (std::uint64_t left = 1; left > 0; --left) {
             const Item item = next();
-            take(item.type == Type::text || item.type == Type::bytes ? item.size : 0);
+            const bool has_bytes =
+                item.type == Type::text || item.type == Type::bytes || item.type == Type::ext;
+            take(has_bytes ? item.size : 0);
             left += item.type == Type::array ? item.size
                     : item.type == Type::map ? 2 * item.size
                                              : 0;
@@ -187,7 +206,19 @@ public:
     }
 
 private:
-    enum class Type { nil, truth, positive, negative, real32, real64, text, bytes, array, map };
+    enum class Type {
+        nil,
+        truth,
+        positive,
+        negative,
+        real32,
+        real64,
+        text,
+        bytes,
+        ext,
+        array,
+        map
+    };
     struct Item {
         Type type;
         std::uint64_t size;  // or the value itself
@@ -226,6 +257,10 @@ private:
             case Type::bytes: {
                 const std::uint8_t* begin = take(item.size);
                 return Bytes(begin, at_);
+            }
+            case Type::ext: {  // its size includes the byte of the type
+                const std::uint8_t* begin = take(item.size);
+                return Extension{static_cast<std::int8_t>(*begin), Bytes(begin + 1, at_)};
             }
             case Type::array: {
                 Value::Array array;
@@ -286,6 +321,10 @@ private:
             case 0xc5:
             case 0xc6:
                 return {Type::bytes, number(1U << (code - 0xc4))};
+            case 0xc7:
+            case 0xc8:
+            case 0xc9:
+                return {Type::ext, 1 + number(1U << (code - 0xc7))};
             case 0xca:
                 return {Type::real32, number(4)};
             case 0xcb:
@@ -303,6 +342,12 @@ private:
                 return signed_item(static_cast<std::int32_t>(number(4)));
             case 0xd3:
                 return signed_item(static_cast<std::int64_t>(number(8)));
+            case 0xd4:
+            case 0xd5:
+            case 0xd6:
+            case 0xd7:
+            case 0xd8:
+                return {Type::ext, 1 + (1U << (code - 0xd4))};
             case 0xd9:
             case 0xda:
             case 0xdb:
@@ -314,7 +359,7 @@ private:
             case 0xdf:
                 return {Type::map, number(2U << (code - 0xde))};
             default:
-                throw JetwayError("bad-data", "the data has one of msgpack's extension types");
+                throw JetwayError("bad-data", "byte c1 isn't msgpack");
         }
     }
 

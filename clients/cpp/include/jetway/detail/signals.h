@@ -7,18 +7,22 @@
 #include <array>
 #include <atomic>
 #include <cerrno>
-#include <mutex>
+
+#include "jetway/detail/fork.h"
 
 namespace jetway::detail {
 
 // While one of these lives, SIGTERM and SIGINT don't end the program, but are counted. A signal that the program
 // handles itself, or ignores, stays as it is. The third signal ends the program as usual.
+// In a child of fork(), both signals have their usual effect.
 class StopSignals {
 public:
     // Writes a byte to `waker` at each signal.
     explicit StopSignals(int waker) : waker_(waker) {
-        const std::lock_guard<std::mutex> lock(mutex_);
+        [[maybe_unused]] static const int registered = ::pthread_atfork(nullptr, nullptr, reset);
+        const ForkGuard guard;
         if (users_++ == 0) {
+            process_ = ::getpid();
             count_ = 0;
             for (std::size_t i = 0; i < numbers.size(); ++i) {
                 ::sigaction(numbers[i], nullptr, &before_[i]);
@@ -41,7 +45,7 @@ public:
     StopSignals& operator=(const StopSignals&) = delete;
 
     ~StopSignals() {
-        const std::lock_guard<std::mutex> lock(mutex_);
+        const ForkGuard guard;
         for (std::atomic<int>& place : wakers_) {
             int ours = waker_ + 1;
             if (place.compare_exchange_strong(ours, 0)) {
@@ -49,11 +53,7 @@ public:
             }
         }
         if (--users_ == 0) {
-            for (std::size_t i = 0; i < numbers.size(); ++i) {
-                if (is_default(before_[i])) {
-                    ::sigaction(numbers[i], &before_[i], nullptr);
-                }
-            }
+            reset();
         }
     }
 
@@ -66,7 +66,27 @@ private:
         return (action.sa_flags & SA_SIGINFO) == 0 && action.sa_handler == SIG_DFL;
     }
 
+    // Removes our handlers. One that the program has set meanwhile stays.
+    static void reset() {
+        for (std::size_t i = 0; i < numbers.size(); ++i) {
+            struct sigaction current {};
+            ::sigaction(numbers[i], nullptr, &current);
+            if (current.sa_handler == handle) {
+                ::sigaction(numbers[i], &before_[i], nullptr);
+            }
+        }
+        for (std::atomic<int>& place : wakers_) {
+            place = 0;
+        }
+        users_ = 0;
+    }
+
     static void handle(int number) {
+        if (process_ != ::getpid()) {  // a child that has not come to reset() yet
+            ::signal(number, SIG_DFL);
+            ::kill(::getpid(), number);
+            return;
+        }
         const int error = errno;
         if (++count_ == 2) {
             ::signal(number, SIG_DFL);
@@ -79,7 +99,7 @@ private:
         errno = error;
     }
 
-    inline static std::mutex mutex_;
+    inline static std::atomic<pid_t> process_{0};
     inline static int users_ = 0;
     inline static std::array<struct sigaction, 2> before_{};
     inline static std::atomic<int> count_{0};

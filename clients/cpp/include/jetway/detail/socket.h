@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "jetway/detail/endpoint.h"
+#include "jetway/detail/fork.h"
 
 namespace jetway::detail {
 
@@ -52,7 +53,12 @@ class Signal {
 public:
     Signal() {
         int ends[2] = {-1, -1};
-        if (::pipe(ends) != 0) {
+#ifdef __linux__
+        const int result = ::pipe2(ends, O_CLOEXEC);
+#else
+        const int result = ::pipe(ends);
+#endif
+        if (result != 0) {
             throw JetwayError("no-router",
                               std::string("can't make a pipe: ") + std::strerror(errno));
         }
@@ -79,13 +85,27 @@ private:
     Descriptor writer_;
 };
 
+// Closes a socket of begin_connect().
+inline void disconnect(Descriptor& socket) {
+    const ForkGuard guard;
+    guard.forget(socket.get());
+    socket = {};
+}
+
 // Begins to connect. The socket is writable when that has ended. Returns 0, or the operating system's number for
 // an error.
 inline int begin_connect(const SocketAddress& address, Descriptor& socket) {
-    socket = Descriptor(::socket(address.get()->sa_family, SOCK_STREAM, 0));
+#ifdef SOCK_CLOEXEC
+    constexpr int type = SOCK_STREAM | SOCK_CLOEXEC;  // posix_spawn() doesn't wait for the guard
+#else
+    constexpr int type = SOCK_STREAM;
+#endif
+    const ForkGuard guard;
+    socket = Descriptor(::socket(address.get()->sa_family, type, 0));
     if (!socket.is_open()) {
         return errno;
     }
+    guard.close_in_children(socket.get());
     socket.prepare();
 #ifdef SO_NOSIGPIPE
     const int yes = 1;

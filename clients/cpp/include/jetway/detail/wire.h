@@ -95,7 +95,7 @@ private:
                 close(JetwayError("link-lost", error.what()));
             }
         }
-        socket_ = {};
+        disconnect(socket_);
         owner_.ended();
     }
 
@@ -253,7 +253,7 @@ private:
 
     void close(const JetwayError& why) {
         const bool tries_next = is_connecting_ && !addresses_.empty();
-        socket_ = {};
+        disconnect(socket_);
         is_connecting_ = is_blocked_ = is_broken_ = false;
         if (!tries_next) {
             protocol_.disconnected(why, Clock::now());
