@@ -135,8 +135,8 @@ std::string printable_lines(std::string_view text) {
 }
 
 std::string json_line(base::ByteView raw) {
-    const base::Result<Json> value = envelope::to_json(raw);
-    return value ? envelope::write_json(*value)
+    const base::Result<std::string> value = envelope::json_text(raw);
+    return value ? *value
                  : "<" + console::format_plural(raw.size(), "byte") + ": " + value.error().detail +
                        ">";
 }
@@ -147,6 +147,18 @@ Json value_of(base::ByteView raw) {
 }
 
 }  // namespace
+
+base::Result<void> check_showable(base::ByteView raw) {
+    std::string_view content;
+    if (raw.empty() || form_of(raw, content) != Form::other) {
+        return {};
+    }
+    const base::Result<std::string> json = envelope::json_text(raw);
+    if (!json) {
+        return base::Error{"bad-data", "the data can't be written as JSON: " + json.error().detail};
+    }
+    return {};
+}
 
 std::string show_data(base::ByteView raw, bool to_terminal) {
     if (raw.empty()) {

@@ -28,6 +28,9 @@ base::Result<base::Bytes> read_payload(const PayloadOptions& options);
 
 base::Result<base::Bytes> pack_payload(const std::string& content, bool json, bool raw);
 
+// The error `bad-data` if the functions below would give a description in place of the data.
+base::Result<void> check_showable(base::ByteView raw);
+
 // For stdout: text with a newline, bytes as they are, everything else as JSON. For a terminal,
 // control characters are replaced, and bytes get a newline too.
 std::string show_data(base::ByteView raw, bool to_terminal);

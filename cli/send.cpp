@@ -152,6 +152,8 @@ public:
         if (options_.json) {
             print_json(answer->source, answer->headers, answer->data,
                        client_.runtime().loop().now() - start);
+        } else if (const base::Result<void> checked = check_showable(answer->data); !checked) {
+            return fail("request to " + options_.envelope.destination, checked.error());
         } else {
             print(show_data(answer->data, to_terminal_));
         }

@@ -1,6 +1,9 @@
 #include "envelope/json.h"
 
 #include <algorithm>
+#include <array>
+#include <charconv>
+#include <cmath>
 #include <nlohmann/json.hpp>
 
 #include "envelope/cursor.h"
@@ -9,6 +12,41 @@
 namespace jetway::envelope {
 
 namespace {
+
+// JSON has no such numbers, and its library would write them as null.
+Json name_non_finite(Json value) {
+    if (!value.is_number_float() || std::isfinite(value.get<double>())) {
+        return value;
+    }
+    const auto real = value.get<double>();
+    return Json{{"float", std::isnan(real) ? "NaN" : real > 0 ? "Infinity" : "-Infinity"}};
+}
+
+template <class Number>
+bool overflows(std::string_view text, Number& number) {
+    return std::from_chars(text.begin(), text.end(), number).ec == std::errc::result_out_of_range;
+}
+
+// True for a JSON integer that needs more than 64 bits, and would have other digits as a float.
+// Some programs write the float 1e20 with all its zeros: that one keeps its digits.
+bool loses_digits(std::string_view number) {
+    const bool is_negative = number.starts_with('-');
+    std::int64_t negative = 0;
+    std::uint64_t positive = 0;
+    if (number.find_first_of(".eE") != std::string_view::npos ||
+        !(is_negative ? overflows(number, negative) : overflows(number, positive))) {
+        return false;
+    }
+    double real = 0;
+    if (overflows(number, real)) {
+        return true;
+    }
+    std::array<char, 32> text{};
+    char* end = std::to_chars(text.begin(), text.end(), real, std::chars_format::scientific).ptr;
+    std::string digits(text.begin(), std::find(text.begin(), end, 'e'));
+    std::erase(digits, '.');
+    return digits != number.substr(0, number.find_last_not_of('0') + 1);
+}
 
 // Converts one msgpack value, with all values inside it.
 class Reader {
@@ -109,7 +147,7 @@ private:
         if (!cursor_.read_raw(raw)) {
             return fail(cut);
         }
-        to = Json::from_msgpack(raw.begin(), raw.end(), true, false);
+        to = name_non_finite(Json::from_msgpack(raw.begin(), raw.end(), true, false));
         if (to.is_discarded()) {
             return fail(cut);
         }
@@ -189,7 +227,7 @@ private:
             !cursor_.read_raw(raw)) {
             return false;
         }
-        to_ += write_json(Json::from_msgpack(raw.begin(), raw.end(), true, false));
+        to_ += write_json(name_non_finite(Json::from_msgpack(raw.begin(), raw.end(), true, false)));
         return true;
     }
 
@@ -262,6 +300,14 @@ base::Result<Json> parse_json(std::string_view text) {
             deepest = std::max(deepest, ++depth);
         } else if ((c == ']' || c == '}') && depth > 0) {
             --depth;
+        } else if (c == '-' || (c >= '0' && c <= '9')) {
+            const std::string_view number =
+                text.substr(i, text.find_first_not_of("+-.0123456789eE", i) - i);
+            if (loses_digits(number)) {
+                return base::Error{"bad-data", "the integer at byte " + std::to_string(i + 1) +
+                                                   " needs more than 64 bits: write it in quotes"};
+            }
+            i += number.size() - 1;
         }
     }
     if (deepest > max_json_depth) {

@@ -1,9 +1,9 @@
 // Converts msgpack to JSON and back, for people and scripts.
 //
 // JSON has no byte strings, and all its keys are text. So some values change on the way to JSON:
-// bin becomes {"base64": "…"}, an extension {"extension": type, "base64": "…"}, and a key that
-// isn't text is written as JSON text. Input from the network is safe: depth and number of values
-// are limited, and nothing is thrown.
+// bin becomes {"base64": "…"}, an extension {"extension": type, "base64": "…"}, a number that
+// isn't finite {"float": "NaN"}, and a key that isn't text is written as JSON text. Input from the
+// network is safe: depth and number of values are limited, and nothing is thrown.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>

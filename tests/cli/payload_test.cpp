@@ -49,6 +49,14 @@ TEST_SUITE("cli.show") {
         CHECK(show_exactly(packed("7", true)) == "7");
     }
 
+    TEST_CASE("data that can't be written as JSON is an error, and a long array is none") {
+        CHECK(check_showable(packed("hi")));
+        CHECK_FALSE(check_showable(base::Bytes{0x92, 0x01}));
+        base::Bytes zeros{0xdd, 0x00, 0x10, 0x00, 0x00};  // more than max_json_values
+        zeros.resize(zeros.size() + 0x100000);
+        CHECK(show_exactly(zeros).starts_with("[0,0,"));
+    }
+
     TEST_CASE("show_line returns one line") {
         CHECK(show_line(packed("a\nb\n")) ==
               "a\xef\xbf\xbd"

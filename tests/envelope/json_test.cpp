@@ -44,6 +44,25 @@ TEST_SUITE("envelope.json") {
         CHECK(shown({0xca, 0x3f, 0x00, 0x00, 0x00}) == "0.5");
     }
 
+    TEST_CASE("a number that isn't finite is named, and doesn't become null") {
+        CHECK(shown({0xca, 0x7f, 0xc0, 0, 0}) == R"({"float":"NaN"})");
+        CHECK(shown({0xca, 0x7f, 0x80, 0, 0}) == R"({"float":"Infinity"})");
+        CHECK(shown({0x91, 0xcb, 0xff, 0xf0, 0, 0, 0, 0, 0, 0}) == R"([{"float":"-Infinity"}])");
+    }
+
+    TEST_CASE("an integer that would lose digits is refused") {
+        for (const char* text : {"18446744073709551617", "[1,-9223372036854775809]",
+                                 R"({"id":123456789012345678901234567890})"}) {
+            CAPTURE(text);
+            CHECK_FALSE(parse_json(text));
+        }
+        for (const char* text : {"100000000000000000000", "-18446744073709552000", "1e30",
+                                 "0.123456789012345678901234567890", R"("18446744073709551617")"}) {
+            CAPTURE(text);
+            CHECK(parse_json(text));
+        }
+    }
+
     TEST_CASE("text that is not UTF-8 has its wrong bytes replaced") {
         CHECK(shown({0xa3, 'a', 0xff, 'b'}) ==
               "\"a\xef\xbf\xbd"
