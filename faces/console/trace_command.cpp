@@ -192,6 +192,9 @@ public:
 private:
     void go_on(Host& host) {
         for (Trace::Request& request : trace_->take_requests()) {
+            if (request.traced) {
+                request.reply_to = host.address();  // routers report only to `replyTo`
+            }
             Request sent{.to = std::move(request.to),
                          .data = std::move(request.data),
                          .reply_to = std::move(request.reply_to),

@@ -267,6 +267,7 @@ class Trace(Line):
         done = run_jetway("trace", "gpu-2", "--deliver", "--data", "hello", "--json", socket=self.a.socket)
         self.assertEqual(heard, ["hello"])
         leg = json.loads(done.stdout)["legs"][0]
+        self.assertEqual((done.returncode, leg["outcome"]), (0, "delivered"))
         self.assertGreater(leg["answeredAfterMicroseconds"], leg["inRoutersMicroseconds"])
 
     def test_from_another_machine_and_to_a_name_that_is_not_there(self):
