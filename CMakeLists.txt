@@ -143,6 +143,9 @@ jetway_room(runtime/haproxy jetway_ingress jetway_io)
 jetway_room(runtime/daemon jetway_config jetway_svc jetway_console jetway_names jetway_streams jetway_transport fmt::fmt-header-only)
 target_compile_definitions(jetway_daemon PUBLIC SPDLOG_FMT_EXTERNAL)
 target_include_directories(jetway_daemon SYSTEM PUBLIC ${SPDLOG_HEADERS})
+# For programs with a router inside. Earlier ones include "daemon/server.h" and "io/loop.h".
+target_include_directories(jetway_daemon INTERFACE ${PROJECT_SOURCE_DIR}/runtime)
+target_compile_features(jetway_daemon INTERFACE cxx_std_20)
 add_subdirectory(cli)
 # This code rarely runs. So it is built for size, which is also quicker to build.
 foreach(room config ingress svc console http client haproxy daemon)
@@ -159,6 +162,7 @@ if(NOT JETWAY_SANITIZE)
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
     faces/http/websocket.cpp faces/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
+  add_subdirectory(clients/embedded)
   add_subdirectory(install)
 endif()
 

@@ -59,4 +59,6 @@ private:
     envelope::FrameReader reader_;
 };
 
+using InProcess = InProcessClient;  // its earlier name, which programs with a router inside use
+
 }  // namespace jetway::daemon
