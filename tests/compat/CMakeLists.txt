@@ -1,0 +1,8 @@
+# C++ programs as users of earlier releases have them. test_programs.py runs them.
+add_executable(compat-embedded df4afa6/embedded.cpp)
+target_link_libraries(compat-embedded PRIVATE jetway_daemon)
+add_executable(compat-client 178577a/client.cpp)
+target_link_libraries(compat-client PRIVATE jetway::client)
+foreach(program compat-embedded compat-client)
+  target_compile_options(${program} PRIVATE -O0)
+endforeach()

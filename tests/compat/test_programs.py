@@ -1,0 +1,88 @@
+"""Programs that were written for earlier releases run with today's clients and today's router."""
+
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from harness import BINARY, ROOT, TestCase, free_addresses, until
+
+HERE = pathlib.Path(__file__).resolve().parent
+BUILD = BINARY.parents[1]
+DEPLOYMENT = """\
+machines:
+  a:
+    admin: {{listen: []}}
+    terminals:
+      - {{name: tcp, type: local, address: "{0}:{1}", token: 0123456789abcdef}}
+      - {{name: pages, type: local, address: "ws://{0}:{2}/"}}
+"""
+
+
+class Programs(TestCase):
+    def setUp(self):
+        super().setUp()
+        ((self.host, (self.tcp_port, self.web_port)),) = free_addresses(1, 2)
+        file = self.world.write("deployment.yml", DEPLOYMENT.format(self.host, self.tcp_port, self.web_port))
+        (self.router,) = self.world.routers(file, ["a"])
+        self.environment = {
+            **os.environ,
+            "JETWAY_SOCKET": str(self.router.socket),
+            "PYTHONPATH": str(ROOT / "clients/python"),
+        }
+
+    def output(self, *command, folder=None):
+        done = subprocess.run(
+            list(map(str, command)),
+            cwd=folder,
+            env=self.environment,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout
+
+    def test_python_of_df4afa6(self):
+        self.assertEqual(self.output(sys.executable, HERE / "df4afa6/client.py", self.host, self.tcp_port), "done\n")
+
+    def test_the_python_service_of_df4afa6_serves_until_its_router_ends(self):
+        adder = self.world.process("adder", sys.executable, HERE / "df4afa6/adder.py", env=self.environment)
+        adder.wanted = True
+        until(lambda: "adder attached" in adder.text(), 30, "the service")
+        self.assertIn("DeprecationWarning", adder.text())
+        self.assertEqual(self.output(BINARY, "request", "adder", "[1, 2, 39]", "--json-data"), "42\n")
+        self.router.signal(signal.SIGTERM)
+        self.assertEqual(adder.wait(30), 0)
+
+    def test_python_of_178577a(self):
+        self.assertEqual(self.output(sys.executable, HERE / "178577a/client.py"), "done\n")
+
+    def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
+        file = self.world.write("inside.yml", "machines: {inside: {}}\n")
+        self.assertRegex(
+            self.output(BUILD / "tests/compat/compat-embedded", file, "inside"), r"^\S+@inside says: hello, world\n$"
+        )
+
+    def test_cpp_of_178577a(self):
+        self.assertEqual(self.output(BUILD / "tests/compat/compat-client"), "42\nno-stock\nno-route\n")
+
+    def test_javascript(self):
+        """Builds in a copy, because other tests use the compiled client meanwhile."""
+        copy = self.world.folder
+        for folder in ("clients/js", "clients/browser", "tests/compat"):
+            shutil.copytree(ROOT / folder, copy / folder, ignore=shutil.ignore_patterns("node_modules", "dist"))
+        npm = ("npm", "--prefer-offline", "--no-audit", "--no-fund")
+        self.output(*npm, "ci", folder=copy / "clients/js")
+        self.output(*npm, "run", "build", folder=copy / "clients/js")
+        self.world.write("package.json", "{}")
+        self.output(*npm, "install", "./clients/js", "@msgpack/msgpack@3.1.3", "ws@8.23.4", folder=copy)
+        for program in ("df4afa6/page.mjs", "178577a/client.mjs"):
+            with self.subTest(program):
+                printed = self.output("node", copy / "tests/compat" / program, f"ws://{self.host}:{self.web_port}/")
+                self.assertEqual(printed, "done\n")
