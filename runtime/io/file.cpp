@@ -44,6 +44,24 @@ base::Result<std::string> read_file(const std::string& path, std::size_t max_byt
     return contents;
 }
 
+base::Result<void> refuse_special_file(const std::string& path) {
+    struct stat found {};
+    if (::stat(path.c_str(), &found) == 0 && (S_ISFIFO(found.st_mode) || S_ISCHR(found.st_mode))) {
+        return base::Error{"EINVAL", path + " is a pipe or a device: expected a regular file"};
+    }
+    return {};
+}
+
+base::Result<std::string> read_regular_file(const std::string& path, std::size_t max_bytes) {
+    const base::Result<void> regular = refuse_special_file(path);
+    return regular ? read_file(path, max_bytes) : regular.error();
+}
+
+bool is_missing(const std::string& path) {
+    struct stat found {};
+    return ::lstat(path.c_str(), &found) != 0 && (errno == ENOENT || errno == ENOTDIR);
+}
+
 base::Result<void> write_file(const std::string& path, const std::string& contents, unsigned mode,
                               Durable durable) {
     const std::string beside = path + ".new";
@@ -66,7 +84,9 @@ base::Result<void> write_file(const std::string& path, const std::string& conten
     if (error_number == 0 && durable == Durable::yes && ::fsync(file) != 0) {
         error_number = errno;
     }
-    ::close(file);
+    if (::close(file) != 0 && error_number == 0) {  // NFS reports a full disk only here
+        error_number = errno;
+    }
     if (error_number == 0 && ::rename(beside.c_str(), path.c_str()) != 0) {
         error_number = errno;
     }

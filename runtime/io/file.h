@@ -13,6 +13,13 @@ namespace jetway::io {
 // names the path.
 base::Result<std::string> read_file(const std::string& path, std::size_t max_bytes);
 
+// Fails with EINVAL for a pipe or a device: reading it could block the event loop for ever.
+base::Result<void> refuse_special_file(const std::string& path);
+// Both of the above.
+base::Result<std::string> read_regular_file(const std::string& path, std::size_t max_bytes);
+// True if nothing has this path.
+bool is_missing(const std::string& path);
+
 // Replaces a file, with these permissions. Other programs see either the old one or the complete
 // new one. Errors: errno names. The detail names the path. If it isn't durable, the system writes it to
 // the disk later, and nobody waits for the disk.

@@ -197,6 +197,8 @@ base::Result<std::unique_ptr<Listener>> Listener::open(
         std::unique_ptr<Listener> made(new Listener(loop, file->socket, at, std::move(on_accept)));
         made->device_ = file->device;
         made->inode_ = file->inode;
+        made->folder_.emplace(folder_of(at.path));
+        made->keep_socket_file();
         return made;
     }
     const auto addresses = numeric_addresses(at);
@@ -220,9 +222,14 @@ Listener::Listener(Loop& loop, int listening, Endpoint bound,
       bound_(std::move(bound)),
       on_accept_(std::move(on_accept)),
       alive_(std::make_shared<bool>(true)),
-      resume_(loop, [this] { start(); }) {
+      resume_(loop, [this] { start(); }),
+      file_timer_(loop, [this] { keep_socket_file(); }) {
+    watch_socket();
+}
+
+void Listener::watch_socket() {
     auto poll = std::make_unique<uv_poll_t>();
-    ensure(uv_poll_init(&loop.state().uv, poll.get(), socket_) == 0, "libuv can poll a socket");
+    ensure(uv_poll_init(&loop_.state().uv, poll.get(), socket_) == 0, "libuv can poll a socket");
     poll->data = this;
     poll_.reset(poll.release());
     start();
@@ -234,6 +241,21 @@ Listener::~Listener() {
     ::close(socket_);
     if (bound_.kind == Endpoint::Kind::unix_socket) {
         remove_if_ours(bound_.path, device_, inode_);
+    }
+}
+
+void Listener::keep_socket_file() {
+    constexpr auto check_interval = std::chrono::seconds(1);
+    file_timer_.set(loop_.now() + check_interval);
+    if (!is_missing(bound_.path) || !folder_->restore()) {
+        return;
+    }
+    if (const auto file = listen_unix(bound_.path)) {
+        poll_.reset();
+        ::close(std::exchange(socket_, file->socket));
+        device_ = file->device;
+        inode_ = file->inode;
+        watch_socket();
     }
 }
 

@@ -8,7 +8,7 @@
 // path gives EEXIST. The file has mode 0666, so everybody who can reach its folder can connect.
 // Check Stream::peer_credentials to decide what they may do. The destructor removes the file. If the
 // service manager listens there for this process, its socket is used, and the file stays
-// (service_manager.h).
+// (service_manager.h). Our own socket file comes back within a second if somebody deletes it.
 //
 // If the system has no more files or memory, the Listener stops accepting for 100 ms at a time. New
 // connections wait in the kernel.
@@ -18,9 +18,11 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/result.h"
 #include "runtime/io/endpoint.h"
+#include "runtime/io/folder_rights.h"
 #include "runtime/io/handle.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/stream.h"
@@ -51,6 +53,8 @@ public:
 private:
     Listener(Loop& loop, int listening, Endpoint bound,
              std::function<void(std::unique_ptr<Stream>)> on_accept);
+    void watch_socket();
+    void keep_socket_file();
     void start();
     void accept_some();
     void pause(int error_number);
@@ -68,6 +72,8 @@ private:
     base::Error last_pause_;
     Handle<uv_poll_s> poll_;
     Timer resume_;
+    std::optional<FolderRights> folder_;  // of our own socket file
+    Timer file_timer_;
 };
 
 }  // namespace jetway::io

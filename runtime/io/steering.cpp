@@ -200,12 +200,19 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
         return failed("attach a BPF program to this network");
     }
     std::unique_ptr<Steering> steering(new Steering(link, range));
-    if (!is_loopback(range)) {
-        if (const int wrong = change_route(RTM_NEWROUTE, range); wrong != 0) {
+    if (const base::Result<void> routed = steering->keep_route(); !routed) {
+        return routed.error();
+    }
+    return steering;
+}
+
+base::Result<void> Steering::keep_route() const {
+    if (!is_loopback(range_)) {
+        if (const int wrong = change_route(RTM_NEWROUTE, range_); wrong != 0) {
             return system_error(wrong, "can't add a route for the range");
         }
     }
-    return steering;
+    return {};
 }
 
 Steering::~Steering() {

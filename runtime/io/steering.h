@@ -29,6 +29,9 @@ public:
     Steering(const Steering&) = delete;
     Steering& operator=(const Steering&) = delete;
 
+    // Adds the route if it is missing. Network managers delete routes that they don't know.
+    base::Result<void> keep_route() const;
+
 private:
     Steering(int link, const base::Ipv4Range& range) : link_(link), range_(range) {}
 

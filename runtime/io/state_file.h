@@ -1,0 +1,52 @@
+// StateFile: keeps a text in a file, for the next process. It tries again each second after a failed
+// write, and writes the file anew if it was deleted. A durable file is written by a thread, so that
+// the loop doesn't wait for the disk.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "runtime/io/file.h"
+#include "runtime/io/folder_rights.h"
+#include "runtime/io/timer.h"
+
+namespace jetway::io {
+
+template <typename T>
+class Background;
+
+class StateFile {
+public:
+    struct Options {
+        std::string path;
+        unsigned mode = 0600;
+        Durable durable = Durable::no;
+    };
+    using OnError = std::function<void(const base::Error&)>;
+
+    // `on_error` is called at the first failure, and once a minute while it lasts.
+    StateFile(Loop& loop, Options options, OnError on_error);
+    // Tries a last time.
+    ~StateFile();
+    StateFile(const StateFile&) = delete;
+    StateFile& operator=(const StateFile&) = delete;
+
+    void save(std::string text);
+
+private:
+    void write_if_needed();
+    void on_written(const base::Result<void>& written);
+
+    Loop& loop_;
+    Options options_;
+    OnError on_error_;
+    FolderRights folder_;
+    std::string text_;
+    bool dirty_ = false;
+    base::Instant report_at_{};
+    std::unique_ptr<Background<void>> writing_;
+    Timer check_timer_;
+};
+
+}  // namespace jetway::io
