@@ -88,7 +88,9 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
         servers.push_back(server_of(service, instance));
     }
     servers_[service] = std::move(servers);
-    tend_.set(runtime_.loop().now());
+    if (revisions_.contains(service)) {  // after a failure, tend() comes at its usual time
+        tend_.set(runtime_.loop().now());
+    }
     on_change_();
 }
 
@@ -126,6 +128,7 @@ ingress::Server MeshServices::server_of(const std::string& service, const Json& 
         if (listener) {
             way.listener = std::move(*listener);
         } else {
+            revisions_.erase(service);  // so that the next answer tries again
             complain("the way to " + to + ": " + listener.error().detail);
         }
     }

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <map>
 
+#include "cli/queued_output.h"
 #include "faces/console/text.h"
 
 namespace jetway::cli {
@@ -62,13 +63,12 @@ Context make_context() {
 }
 
 void print(std::string_view text) {
-    std::fwrite(text.data(), 1, text.size(), stdout);
-    std::fflush(stdout);
+    QueuedOutput::write(stdout, text);
 }
 
 void complain(std::string_view line) {
     const std::string whole = "jetway: " + console::printable(line) + "\n";
-    std::fwrite(whole.data(), 1, whole.size(), stderr);
+    QueuedOutput::write(stderr, whole);
 }
 
 ExitCode fail(const std::string& about, const base::Error& error) {

@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
 
@@ -74,7 +75,7 @@ void RouterGroup::on_line(const std::string& machine, std::string_view line) con
     const std::string whole =
         console::paint(named.substr(0, bar), console::Tone::faint, colour_ && bar > 0) +
         named.substr(bar) + "\n";
-    std::fwrite(whole.data(), 1, whole.size(), stderr);
+    QueuedOutput::write(stderr, whole);
 }
 
 void RouterGroup::on_exit(const Key& which, int status, int signal) {

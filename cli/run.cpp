@@ -11,6 +11,7 @@
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "cli/router_group.h"
 #include "cli/typed_lines.h"
 #include "cli/verbs.h"
@@ -285,6 +286,7 @@ private:
     std::vector<RouterGroup::Member> ingresses_;
     base::Duration grace_;
     client::Runtime runtime_;
+    QueuedOutput output_{runtime_.loop()};
     bool signalled_ = false;
     io::Signals signals_;
     TypedLines typed_;

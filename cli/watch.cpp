@@ -9,6 +9,7 @@
 #include "cli/find_router.h"
 #include "cli/options.h"
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "cli/subscribe.h"
 #include "cli/verbs.h"
 #include "envelope/json.h"
@@ -90,6 +91,8 @@ private:
         const base::Result<void> done = tell(*found);
         if (done) {
             told_ = revision;
+            // A slow reader misses changes in between, but never the last one.
+            wait_until([this] { return output_.is_flushed(); }, base::never);
         }
         return done;
     }
@@ -129,6 +132,7 @@ private:
     const RouterAccess& access_;
     bool ended_ = false;
     client::Runtime runtime_;
+    QueuedOutput output_{runtime_.loop()};
     io::Signals signals_;
     ExecPool pool_;
     client::Client router_;

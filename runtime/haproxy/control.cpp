@@ -59,10 +59,11 @@ void Control::apply(const ingress::Routing& routing, const ingress::Servers& ser
     }
     const base::Result<std::string> present = io::read_file(site_.config(), longest_file);
 
-    base::Result<void> written = io::write_file(
-        site_.map(), std::accumulate(map_.begin(), map_.end(), std::string()), private_file);
+    base::Result<void> written =
+        io::write_file(site_.map(), std::accumulate(map_.begin(), map_.end(), std::string()),
+                       private_file, io::Durable::no);
     if (written && (!present || *present != config_.text)) {
-        written = io::write_file(site_.config(), config_.text, private_file);
+        written = io::write_file(site_.config(), config_.text, private_file, io::Durable::no);
     }
     if (!written) {
         return finish(written.error());
