@@ -7,6 +7,7 @@
 #include "cli/deployment_file.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
+#include "names/resolv_conf.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
@@ -34,14 +35,16 @@ std::string for_resolved(const config::NamesConfig& names) {
 
 std::string for_dnsmasq(const config::NamesConfig& names) {
     const config::Address& at = names.listen.front();
-    return "server=/" + names.domain + "/" + at.host + "#" + std::to_string(at.port) + "\n";
+    return "server=/" + names.domain + "/" + at.host + "#" + std::to_string(at.port) +
+           "\nrebind-domain-ok=/" + names.domain + "/\n";
 }
 
 std::string for_unbound(const config::NamesConfig& names) {
     const config::Address& at = names.listen.front();
     return "server:\n    do-not-query-localhost: no\n    domain-insecure: \"" + names.domain +
-           "\"\n    private-domain: \"" + names.domain + "\"\nforward-zone:\n    name: \"" +
-           names.domain + "\"\n    forward-addr: " + at.host + "@" + std::to_string(at.port) + "\n";
+           "\"\n    private-domain: \"" + names.domain + "\"\n    local-zone: \"" + names.domain +
+           "\" transparent\nforward-zone:\n    name: \"" + names.domain +
+           "\"\n    forward-addr: " + at.host + "@" + std::to_string(at.port) + "\n";
 }
 
 // Programs ask the next server if the router is stopped. They read three at most.
@@ -53,7 +56,7 @@ std::string for_programs(const config::NamesConfig& names) {
             text += "nameserver " + upstream.host + "\n";
         }
     }
-    return text + "search " + names.domain + "\n";
+    return text;
 }
 
 // Who can send questions about the mesh to the router, and the file that says so.
@@ -105,6 +108,41 @@ bool exists(const std::string& path) {  // also a link that leads nowhere
 bool is_ours(const std::string& path) {
     const base::Result<std::string> text = io::read_file(path, longest_file);
     return text && text->starts_with(mark);
+}
+
+// The text of the machine's own resolv.conf, also if this verb has replaced it.
+base::Result<std::string> original_resolv_conf(const std::string& root) {
+    std::string path = root + std::string(resolv_conf);
+    if (is_ours(path) && exists(path + std::string(kept_suffix))) {
+        path += kept_suffix;
+    }
+    std::error_code no_link;
+    if (const auto target = std::filesystem::read_symlink(path, no_link); target.is_absolute()) {
+        path = root + target.string();
+    }
+    base::Result<std::string> text = io::read_file(path, longest_file);
+    if (!text && text.error().code == "ENOENT") {
+        return std::string();
+    }
+    return text;
+}
+
+base::Result<std::string> setup_text(const Asker& asker, config::NamesConfig config,
+                                     const std::string& root) {
+    if (std::string& host = config.listen.front().host; base::is_wildcard_host(host)) {
+        host = host == "0.0.0.0" ? "127.0.0.1" : "::1";
+    }
+    if (asker.path != resolv_conf) {
+        return asker.text(config);
+    }
+    const base::Result<std::string> original = original_resolv_conf(root);
+    if (!original) {
+        return original.error();
+    }
+    const std::string host_name = root.empty() ? io::host_name() : "";
+    return asker.text(config) +
+           names::resolver_settings({.resolv_conf = *original, .host_name = host_name},
+                                    config.domain);
 }
 
 base::Result<void> write_setup(const std::string& path, const std::string& text) {
@@ -177,13 +215,16 @@ int set_up(const NamesOptions& options) {
         complain(why);
         return exit_invalid;
     }
-    const std::string text = asker.text(machine->names);
+    const base::Result<std::string> text = setup_text(asker, machine->names, options.root);
+    if (!text) {
+        return fail("names", text.error());
+    }
     if (!options.apply) {
-        print("# " + std::string(asker.path) + "\n" + text +
+        print("# " + std::string(asker.path) + "\n" + *text +
               "\nTo write this file, add --apply. To take it back later, use --undo.\n");
         return exit_yes;
     }
-    const base::Result<void> applied = write_setup(options.root + std::string(asker.path), text);
+    const base::Result<void> applied = write_setup(options.root + std::string(asker.path), *text);
     if (!applied) {
         return fail("names", applied.error());
     }

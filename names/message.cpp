@@ -11,6 +11,7 @@ constexpr std::size_t header_size = 12;
 constexpr std::size_t longest_name = 255;  // as bytes of a message
 constexpr std::size_t longest_label = 63;
 constexpr std::uint16_t internet = 1;  // the class of all records
+constexpr std::uint16_t any_class = 255;
 constexpr std::uint16_t opt = 41;      // the record that RFC 6891 adds to a message
 constexpr std::size_t opt_size = 11;
 // Longer messages may be cut into parts on the way, and parts get lost.
@@ -23,6 +24,10 @@ constexpr std::uint16_t authoritative = 0x0400;
 constexpr std::uint16_t truncated = 0x0200;
 constexpr std::uint16_t recursion_wanted = 0x0100;
 constexpr std::uint16_t recursion_offered = 0x0080;
+constexpr std::uint16_t checking_disabled = 0x0010;
+constexpr std::uint16_t code_bits = 0x000f;
+
+constexpr std::uint32_t dnssec_ok_bit = 0x8000;  // in the TTL of OPT
 
 template <typename T>
 void append_be(base::Bytes& to, T value) {
@@ -69,6 +74,16 @@ public:
             }
         }
     }
+    // Skips a name that may end with a compression pointer.
+    void skip_name() {
+        constexpr std::uint8_t pointer = 0xc0;
+        auto size = number<std::uint8_t>();
+        for (; size != 0 && size < pointer; size = number<std::uint8_t>()) {
+            ok_ = size <= longest_label;
+            take(size);
+        }
+        take(size == 0 ? 0 : 1);
+    }
 
 private:
     // A byte that no name of a service has becomes `\` and its number. So it can't seem to be a dot.
@@ -90,17 +105,46 @@ private:
 // Reads the records after the question. Only OPT is of interest.
 void read_rest(Reader& reader, std::size_t records, Query& query) {
     for (; records > 0 && reader.ok(); --records) {
-        reader.name();
+        const std::size_t begin = reader.place();
+        reader.skip_name();
+        const bool of_root = reader.place() == begin + 1;
         const auto type = reader.number<std::uint16_t>();
         const auto size = reader.number<std::uint16_t>();
         const auto flags = reader.number<std::uint32_t>();
         reader.take(reader.number<std::uint16_t>());
         if (type == opt && reader.ok()) {
-            query.extended = true;
-            query.longest = std::clamp<std::size_t>(size, 512, longest_datagram);
             const std::uint32_t version = (flags >> 16U) & 0xffU;
-            query.problem = version != 0 ? Code::not_implemented : query.problem;
+            if (query.extended || !of_root) {
+                query.problem = Code::malformed;
+            } else if (version != 0) {
+                query.problem = Code::bad_version;
+            }
+            query.extended = true;
+            query.dnssec_ok = (flags & dnssec_ok_bit) != 0;
+            query.longest = std::clamp<std::size_t>(size, 512, longest_datagram);
         }
+    }
+}
+
+void read_question(Reader& reader, base::ByteView message, Query& query) {
+    query.name = reader.name();
+    query.type = static_cast<Type>(reader.number<std::uint16_t>());
+    const auto of_class = reader.number<std::uint16_t>();
+    if (!reader.ok()) {
+        return;
+    }
+    const base::ByteView question = message.first(reader.place()).subspan(header_size);
+    query.question.assign(question.begin(), question.end());
+    const bool zone_transfer = query.type == Type::axfr || query.type == Type::ixfr;
+    if ((of_class != internet && of_class != any_class) || zone_transfer) {
+        query.problem = Code::refused;
+    }
+}
+
+void skip_questions(Reader& reader, std::size_t questions) {
+    for (; questions > 0 && reader.ok(); --questions) {
+        reader.skip_name();
+        reader.number<std::uint32_t>();  // type and class
     }
 }
 
@@ -181,27 +225,48 @@ std::optional<Query> read_query(base::ByteView message) {
         return std::nullopt;
     }
     query.recursive = (flags & recursion_wanted) != 0;
-    if ((flags & opcode) != 0) {
-        query.problem = Code::not_implemented;
-        return query;
-    }
-    query.name = reader.name();
-    query.type = static_cast<Type>(reader.number<std::uint16_t>());
-    const auto of_class = reader.number<std::uint16_t>();
-    if (!reader.ok() || questions != 1) {
-        query.problem = Code::malformed;
-        return query;
-    }
-    const base::ByteView question = message.first(reader.place()).subspan(header_size);
-    query.question.assign(question.begin(), question.end());
-    if (of_class != internet) {
-        query.problem = Code::refused;
+    query.echoed_flags = flags & (opcode | checking_disabled);
+    const bool is_standard = (flags & opcode) == 0;
+    if (is_standard && questions == 1) {
+        read_question(reader, message, query);
+    } else {
+        skip_questions(reader, questions);
+        query.problem = is_standard ? Code::malformed : Code::not_implemented;
     }
     read_rest(reader, records, query);
-    if (!reader.ok()) {
+    if (!reader.ok() && is_standard) {
         query.problem = Code::malformed;
     }
     return query;
+}
+
+std::optional<ReplyHeader> read_reply(base::ByteView message, const Query& query) {
+    Reader reader(message);
+    const auto id = reader.number<std::uint16_t>();
+    const auto flags = reader.number<std::uint16_t>();
+    const auto questions = reader.number<std::uint16_t>();
+    reader.take(header_size - reader.place());
+    if (!reader.ok() || id != query.id || (flags & (is_answer | opcode)) != is_answer) {
+        return std::nullopt;
+    }
+    const ReplyHeader header{.code = static_cast<Code>(flags & code_bits),
+                             .truncated = (flags & truncated) != 0};
+    if (questions == 0 && header.code != Code::ok && header.code != Code::unknown_name) {
+        return header;
+    }
+    Query echo;
+    read_question(reader, message, echo);
+    const bool matches = questions == 1 && echo.problem == Code::ok && echo.name == query.name &&
+                         echo.type == query.type && echo.question.size() == query.question.size();
+    return matches ? std::optional(header) : std::nullopt;
+}
+
+void address_reply(base::Bytes& message, const Query& query) {
+    constexpr std::size_t question_count_at = 4;
+    base::write_be(message.data(), query.id);
+    if (base::read_be<std::uint16_t>(&message[question_count_at]) == 1) {
+        std::copy(query.question.begin(), query.question.end(), message.begin() + header_size);
+    }
 }
 
 base::Bytes write_answer(const Query& query, const Answer& answer, std::size_t longest,
@@ -225,18 +290,21 @@ base::Bytes write_answer(const Query& query, const Answer& answer, std::size_t l
     const bool complete = whole;  // additional records may be missing
     const std::uint16_t additional = whole ? add(answer.additional) : std::uint16_t{0};
 
+    const auto code = static_cast<std::uint32_t>(answer.code);
+    const bool from_zone =
+        !answer.cut && (answer.code == Code::ok || answer.code == Code::unknown_name);
     base::Bytes& out = writer.bytes();
     if (query.extended) {
         out.push_back(0);  // the name of the root
         append_be(out, opt);
         append_be(out, static_cast<std::uint16_t>(longest_datagram));
-        append_be(out, std::uint32_t{0});
+        append_be(out, ((code >> 4U) << 24U) | (query.dnssec_ok ? dnssec_ok_bit : 0U));
         append_be(out, std::uint16_t{0});
     }
     const auto flags = static_cast<std::uint16_t>(
-        is_answer | authoritative | (complete ? 0U : truncated) |
-        (query.recursive ? recursion_wanted : 0U) | (recursive ? recursion_offered : 0U) |
-        static_cast<unsigned>(answer.code));
+        is_answer | (from_zone ? authoritative : 0U) | query.echoed_flags |
+        (complete ? 0U : truncated) | (query.recursive ? recursion_wanted : 0U) |
+        (recursive ? recursion_offered : 0U) | (code & code_bits));
     const std::uint16_t words[] = {
         query.id, flags,     static_cast<std::uint16_t>(query.question.empty() ? 0 : 1),
         answers,  authority, static_cast<std::uint16_t>(additional + (query.extended ? 1 : 0))};
@@ -246,6 +314,19 @@ base::Bytes write_answer(const Query& query, const Answer& answer, std::size_t l
         at += sizeof(word);
     }
     return std::move(out);
+}
+
+std::string lower_case(std::string_view name) {
+    std::string lower(name);
+    for (char& one : lower) {
+        one = one >= 'A' && one <= 'Z' ? static_cast<char>(one - 'A' + 'a') : one;
+    }
+    return lower;
+}
+
+bool is_subdomain(std::string_view name, std::string_view parent) {
+    return name.size() > parent.size() && name.ends_with(parent) &&
+           name[name.size() - parent.size() - 1] == '.';
 }
 
 bool is_valid_name(std::string_view name) {

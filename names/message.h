@@ -21,6 +21,8 @@ enum class Type : std::uint16_t {
     txt = 16,
     aaaa = 28,
     srv = 33,
+    ixfr = 251,
+    axfr = 252,
     any = 255,
 };
 
@@ -31,6 +33,7 @@ enum class Code : std::uint8_t {
     unknown_name = 3,
     not_implemented = 4,
     refused = 5,
+    bad_version = 16,  // of EDNS
 };
 
 struct Query {
@@ -43,6 +46,8 @@ struct Query {
     bool extended = false;   // it understands RFC 6891
     // The longest answer that the client takes over UDP.
     std::size_t longest = 512;
+    std::uint16_t echoed_flags = 0;  // the opcode and the CD bit, which the answer repeats
+    bool dnssec_ok = false;          // the DO bit, which it repeats too (RFC 3225)
 };
 
 // Returns nothing for a message that must not be answered, such as an answer.
@@ -67,6 +72,22 @@ struct Answer {
 // so, and the client asks again over TCP. `recursive`: this server answers for all names.
 base::Bytes write_answer(const Query& query, const Answer& answer, std::size_t longest,
                          bool recursive);
+
+struct ReplyHeader {
+    Code code = Code::ok;
+    bool truncated = false;
+};
+
+// Reads the reply of another server. Returns nothing unless it has the ID and the question of
+// `query` (RFC 5452). An error may come without the question.
+std::optional<ReplyHeader> read_reply(base::ByteView message, const Query& query);
+// Gives a reply that read_reply() has accepted the ID and the letter case of the client's `query`.
+void address_reply(base::Bytes& message, const Query& query);
+
+// Names compare without the case of ASCII letters (RFC 4343).
+std::string lower_case(std::string_view name);
+// True if `name` is `parent` with one or more labels before it.
+bool is_subdomain(std::string_view name, std::string_view parent);
 
 // True if a message can have this name: labels of 1 to 63 bytes, and 253 bytes in all.
 bool is_valid_name(std::string_view name);

@@ -1,6 +1,7 @@
 #include "names/responder.h"
 
 #include <algorithm>
+#include <set>
 
 namespace jetway::names {
 
@@ -15,6 +16,14 @@ std::uint16_t srv_weight(std::uint32_t weight) {
     return static_cast<std::uint16_t>(std::min<std::uint32_t>(weight * 256, 65'535));
 }
 
+// Instances can share an address or a machine, but a record may come only once (RFC 2181, 5).
+void remove_duplicates(std::vector<Record>& records) {
+    std::set<std::pair<std::string, std::string>> seen;
+    std::erase_if(records, [&seen](const Record& record) {
+        return !seen.emplace(record.name, base::as_text(record.data)).second;
+    });
+}
+
 }  // namespace
 
 bool Responder::owns(std::string_view name) const {
@@ -22,17 +31,15 @@ bool Responder::owns(std::string_view name) const {
 }
 
 bool Responder::in_our_domain(std::string_view name) const {
-    return name.ends_with(options_.domain) &&
-           (name.size() == options_.domain.size() ||
-            name[name.size() - options_.domain.size() - 1] == '.');
+    return name == options_.domain || is_subdomain(name, options_.domain);
 }
 
 std::string Responder::in_domain(std::string_view name) const {
     return std::string(name) + "." + options_.domain;
 }
 
-Record Responder::soa() const {
-    return {.name = options_.domain,
+Record Responder::soa(const std::string& zone) const {
+    return {.name = zone,
             .type = Type::soa,
             .ttl = negative_ttl,
             .data = soa_data(server_name(), in_domain("hostmaster"), negative_ttl)};
@@ -40,7 +47,7 @@ Record Responder::soa() const {
 
 std::vector<Record> Responder::of_domain(const Query& query) const {
     if (query.type == Type::soa || query.type == Type::any) {
-        return {soa()};
+        return {soa(query.name)};
     }
     if (query.type == Type::ns) {
         return {{.name = query.name,
@@ -62,33 +69,76 @@ std::optional<Responder::Subject> Responder::subject_of(std::string_view name) c
 // `name` is the part before the domain. Names of services and machines may have dots.
 std::optional<Responder::Subject> Responder::find(std::string_view name) const {
     constexpr std::string_view over_tcp = "._tcp";
-    Subject subject;
-    if (name.starts_with('_') && name.ends_with(over_tcp)) {
+    const bool only_srv = name.starts_with('_') && name.ends_with(over_tcp);
+    if (only_srv) {
         name = name.substr(1, name.size() - 1 - over_tcp.size());
-        subject.only_srv = true;
     }
-    if (auto instances = directory_->find(name)) {
-        subject.service = name;
-        subject.instances = std::move(*instances);
+    if (auto subject = find_service(name)) {
+        subject->only_srv = only_srv;
         return subject;
     }
     for (std::size_t dot = name.find('.'); dot != std::string_view::npos;
          dot = name.find('.', dot + 1)) {
         const std::string_view machine = name.substr(0, dot);
-        const std::string_view service = name.substr(dot + 1);
-        auto instances = directory_->find(service);
-        if (!instances) {
+        auto subject = find_service(name.substr(dot + 1));
+        if (!subject) {
             continue;
         }
-        std::erase_if(*instances, [&](const Instance& one) { return one.machine != machine; });
-        if (!instances->empty()) {
-            subject.service = service;
-            subject.machine = machine;
-            subject.instances = std::move(*instances);
+        std::vector<Instance>& instances = subject->instances;
+        std::erase_if(instances,
+                      [&](const Instance& one) { return lower_case(one.machine) != machine; });
+        for (const Instance& one : instances) {  // of `gpu` and `GPU`, `gpu` has the name
+            subject->machine = std::max(subject->machine, std::string(one.machine));
+        }
+        std::erase_if(instances,
+                      [&](const Instance& one) { return one.machine != subject->machine; });
+        if (!instances.empty()) {
+            subject->only_srv = only_srv;
             return subject;
         }
     }
     return std::nullopt;
+}
+
+std::optional<Responder::Subject> Responder::find_service(std::string_view name) const {
+    auto instances = directory_->find(name);
+    if (!instances) {
+        name = directory_->index().with_capitals(name);
+        instances = name.empty() ? std::nullopt : directory_->find(name);
+    }
+    if (!instances) {
+        return std::nullopt;
+    }
+    return Subject{.service = std::string(name),
+                   .machine = {},
+                   .only_srv = false,
+                   .instances = std::move(*instances)};
+}
+
+// Resolvers take NXDOMAIN to deny all names below, too (RFC 8020).
+bool Responder::has_names_below(std::string_view name) const {
+    constexpr std::string_view tcp = "_tcp";
+    name = name.substr(0, name.size() - options_.domain.size() - 1);
+    if (is_subdomain(name, tcp)) {
+        name.remove_suffix(tcp.size() + 1);
+    } else if (name == tcp) {
+        return true;
+    }
+    if (directory_->index().is_parent(name)) {
+        return true;
+    }
+    for (std::size_t dot = name.find('.'); dot != std::string_view::npos;
+         dot = name.find('.', dot + 1)) {
+        const auto is_below = [parent = name.substr(0, dot)](const Instance& one) {
+            return is_subdomain(lower_case(one.machine), parent);
+        };
+        const auto subject = find_service(name.substr(dot + 1));
+        if (subject &&
+            std::any_of(subject->instances.begin(), subject->instances.end(), is_below)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 std::vector<Record> Responder::addresses(const Subject& subject, const std::string& name) {
@@ -121,7 +171,7 @@ std::vector<Record> Responder::addresses(const Subject& subject, const std::stri
 
 void Responder::add_srv(const Subject& subject, const Query& query, Answer& answer) {
     for (const Instance& one : subject.instances) {
-        std::string target = in_domain(std::string(one.machine) + "." + subject.service);
+        std::string target = in_domain(lower_case(one.machine) + "." + lower_case(subject.service));
         if (!one.healthy || one.port == 0 || !is_valid_name(target) ||
             answer.answers.size() == most_records) {
             continue;
@@ -142,7 +192,10 @@ void Responder::add_srv(const Subject& subject, const Query& query, Answer& answ
 
 Answer Responder::ask(const Query& query) {
     Answer answer;
-    if (query.name == options_.domain) {
+    // The domain of a service is a zone of its own.
+    const std::string& zone = in_our_domain(query.name) ? options_.domain : query.name;
+    const bool about_zone = query.type == Type::soa || query.type == Type::ns;
+    if (query.name == options_.domain || (query.name == zone && about_zone)) {
         answer.answers = of_domain(query);
     } else if (const auto subject = subject_of(query.name)) {
         const bool any = query.type == Type::any;
@@ -164,12 +217,16 @@ Answer Responder::ask(const Query& query) {
                 }
             }
         }
-    } else {
-        answer.code = directory_->is_complete() ? Code::unknown_name : Code::failed;
+    } else if (!directory_->is_complete()) {
+        answer.code = Code::failed;
+    } else if (!has_names_below(query.name)) {
+        answer.code = Code::unknown_name;
     }
+    remove_duplicates(answer.answers);
+    remove_duplicates(answer.additional);
     if (answer.answers.empty() && query.name == server_name()) {  // unless a service has this name
         answer.code = Code::ok;
-        if (query.type == Type::a) {
+        if (query.type == Type::a || query.type == Type::any) {
             answer.answers.push_back({.name = query.name,
                                       .type = Type::a,
                                       .ttl = options_.ttl,
@@ -177,7 +234,7 @@ Answer Responder::ask(const Query& query) {
         }
     }
     if (answer.answers.empty() && answer.code != Code::failed) {
-        answer.authority.push_back(soa());
+        answer.authority.push_back(soa(zone));
     }
     return answer;
 }

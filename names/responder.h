@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "names/message.h"
+#include "names/service_index.h"
 
 namespace jetway::names {
 
@@ -43,6 +44,8 @@ public:
     virtual std::string service_of(std::string_view domain) const = 0;
     // Returns nothing if there is no such service. Programs that have attached are left out.
     virtual std::optional<std::vector<Instance>> find(std::string_view service) const = 0;
+    // Of all services. It is valid until they change.
+    virtual const ServiceIndex& index() = 0;
     // The address on this machine that leads to `service` or `service@machine`. Nothing if this
     // machine has no doors.
     virtual std::optional<std::uint32_t> door(const std::string& destination) = 0;
@@ -76,10 +79,12 @@ private:
     bool in_our_domain(std::string_view name) const;
     std::optional<Subject> subject_of(std::string_view name) const;
     std::optional<Subject> find(std::string_view name) const;
+    std::optional<Subject> find_service(std::string_view name) const;
+    bool has_names_below(std::string_view name) const;
     std::vector<Record> addresses(const Subject& subject, const std::string& name);
     void add_srv(const Subject& subject, const Query& query, Answer& answer);
     std::vector<Record> of_domain(const Query& query) const;
-    Record soa() const;
+    Record soa(const std::string& zone) const;
     std::string in_domain(std::string_view name) const;
     std::string server_name() const { return in_domain("ns"); }
 

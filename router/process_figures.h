@@ -17,6 +17,7 @@ struct ProcessFigures {
     std::uint64_t open_files = 0;
     std::uint64_t most_open_files = 0;  // the limit for open_files
     std::uint64_t started_unix_ms = 0;
+    std::uint64_t log_lines_dropped = 0;
 
     // How often the deployment file was applied (once at the start) or refused.
     struct Configuration {

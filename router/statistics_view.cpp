@@ -77,6 +77,7 @@ Json process_json(const ProcessFigures& figures) {
             {"residentBytes", figures.resident_bytes},
             {"openFiles", figures.open_files},
             {"mostOpenFiles", figures.most_open_files},
+            {"logLinesDropped", figures.log_lines_dropped},
             {"startedUnixMs", figures.started_unix_ms}};
 }
 

@@ -397,6 +397,9 @@ private:
                 number(process, "cpuMicroseconds") * micro);
         gauge("process_resident_memory_bytes", "Resident memory.",
               number(process, "residentBytes"));
+        counter("jetway_log_lines_dropped_total",
+                "Log lines that came too fast, or that the reader of the log did not take.",
+                number(process, "logLinesDropped"));
         gauge("process_open_fds", "Open files.", number(process, "openFiles"));
         gauge("process_max_fds", "Open files that there may be.", number(process, "mostOpenFiles"));
         gauge("process_start_time_seconds", "When the process started, since 1970.",

@@ -37,19 +37,22 @@ bool answers_at(const router::ServiceEntry& service, std::uint16_t port) {
 }  // namespace
 
 Doors::Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& range,
-             const std::string& state)
+             const Files& files)
     : carriers_(carriers),
       streams_(streams),
       book_(range),
-      file_(state.empty() ? "" : state + "/doors"),
-      save_timer_(carriers.loop(), [this] { save(); }) {
-    if (!file_.empty()) {
-        if (const base::Result<std::string> text = io::read_file(file_, longest_file)) {
+      file_(files.current),
+      state_(carriers.loop(), {.path = file_, .mode = 0644},
+             [this](const base::Error& why) { report_unsaved(why); }),
+      save_timer_(carriers.loop(), [this] { save(); }),
+      open_timer_(carriers.loop(), [this] { keep_open(); }) {
+    if (!files.legacy.empty() && io::is_missing(file_)) {
+        if (const auto text = io::read_regular_file(files.legacy, longest_file)) {
             book_.read(*text);
-            saved_ = book_.size();
         }
     }
-    open();
+    save();
+    keep_open();
     if (!why_not_.empty()) {
         report_none();
     }
@@ -57,6 +60,17 @@ Doors::Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& ra
 
 Doors::~Doors() {
     save();
+}
+
+void Doors::keep_open() {
+    constexpr base::Duration check_interval = std::chrono::seconds(2);
+    open_timer_.set(carriers_.loop().now() + check_interval);
+    if (!steering_) {
+        open();
+    } else if (const base::Result<void> routed = steering_->keep_route(); !routed) {
+        why_not_ = routed.error().detail;
+        report_none();
+    }
 }
 
 void Doors::open() {
@@ -70,6 +84,9 @@ void Doors::open() {
     auto steering = io::Steering::start((*listener)->descriptor(), book_.range());
     if (!steering) {
         why_not_ = steering.error().detail;
+        if (steering.error().code == "EPERM") {  // a process gains no capabilities
+            open_timer_.cancel();
+        }
         return;
     }
     listener_ = std::move(*listener);
@@ -101,8 +118,8 @@ std::optional<std::uint32_t> Doors::address_of(const std::string& destination) {
     if (!address) {
         carriers_.router().note_limit("doors", "this router",
                                       "too many names have an address here, so new ones get none: "
-                                      "remove the file `doors` in the folder `state`, and restart "
-                                      "the router",
+                                      "stop the router, remove the file `doors` in the folder "
+                                      "`state`, and start it again",
                                       carriers_.loop().now());
     }
     if (book_.size() != saved_ && !save_timer_.is_set()) {
@@ -126,19 +143,38 @@ void Doors::accept(std::unique_ptr<io::Stream> program) {
     streams_.forward(std::move(program), *to);
 }
 
+base::Result<void> Doors::load() {
+    if (loaded_ || io::is_missing(file_)) {
+        return {};
+    }
+    const base::Result<std::string> text = io::read_regular_file(file_, longest_file);
+    if (!text) {
+        return text.error();
+    }
+    book_.read(*text);
+    loaded_ = true;
+    return {};
+}
+
+// A file that can't be read now is not replaced: its addresses would be lost.
 void Doors::save() {
-    if (file_.empty() || book_.size() == saved_) {
+    if (file_.empty()) {
         return;
     }
-    saved_ = book_.size();
-    base::Result<void> written = io::make_folders(io::folder_of(file_));
-    if (written) {
-        written = io::write_file(file_, book_.text(), 0644, io::Durable::no);
+    if (const base::Result<void> loaded = load(); !loaded) {
+        report_unsaved(loaded.error());
+        save_timer_.set(carriers_.loop().now() + save_delay);
+    } else if (std::exchange(saved_, book_.size()) != book_.size()) {
+        state_.save(book_.text());
     }
-    if (!written) {
-        carriers_.report({base::Report::Level::warning,
-                          "can't save the addresses of services",
-                          {{"why", written.error().detail}}});
+}
+
+void Doors::report_unsaved(const base::Error& why) {
+    const base::Report report{base::Report::Level::warning,
+                              "can't save the addresses of services",
+                              {{"why", why.detail}}};
+    if (const auto due = failures_.note(why.code, report, carriers_.loop().now())) {
+        carriers_.report(*due);
     }
 }
 

@@ -17,6 +17,7 @@
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/io/listener.h"
+#include "runtime/io/state_file.h"
 #include "runtime/io/steering.h"
 #include "runtime/io/timer.h"
 
@@ -24,17 +25,25 @@ namespace jetway::daemon {
 
 class Doors {
 public:
-    // Both are borrowed. `state` is the folder for the file, or empty. If the range can't be
-    // steered here, there are no doors, and an event says why.
+    struct Files {
+        std::string current;  // empty: none
+        std::string legacy;   // only read, and only if `current` is missing
+    };
+
+    // Both are borrowed. If the range can't be steered here, there are no doors, and an event says
+    // why. It keeps trying.
     Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& range,
-          const std::string& state);
+          const Files& files);
     ~Doors();
 
     // The address of `service` or `service@machine`, which must exist. Nothing without doors.
     std::optional<std::uint32_t> address_of(const std::string& destination);
 
 private:
+    void keep_open();
     void open();
+    base::Result<void> load();
+    void report_unsaved(const base::Error& why);
     void accept(std::unique_ptr<io::Stream> program);
     void save();
     void report_none();
@@ -48,7 +57,11 @@ private:
     base::Instant report_at_{};
     std::unique_ptr<io::Listener> listener_;
     std::unique_ptr<io::Steering> steering_;
+    bool loaded_ = false;  // the book has the addresses of the router before this one
+    base::FailureLog failures_;
+    io::StateFile state_;
     io::Timer save_timer_;
+    io::Timer open_timer_;
 };
 
 }  // namespace jetway::daemon

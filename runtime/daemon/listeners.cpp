@@ -1,5 +1,6 @@
 #include "runtime/daemon/listeners.h"
 
+#include <algorithm>
 #include <array>
 #include <optional>
 
@@ -19,10 +20,10 @@ const char* name_of(Serves serves) {
 constexpr auto patience_at_start = std::chrono::seconds(5);
 constexpr auto patience_later = std::chrono::milliseconds(300);
 
-// True if this machine doesn't have the address. A name may stand for several machines, or have an
-// IPv6 address where IPv6 is off.
-bool is_elsewhere(const base::Error& why) {
-    return why.code == "EADDRNOTAVAIL" || why.code == "EAFNOSUPPORT";
+constexpr auto lookup_interval = std::chrono::seconds(5);
+
+bool has_host_name(const io::Endpoint& at) {
+    return at.kind == io::Endpoint::Kind::tcp && io::numeric_addresses(at).empty();
 }
 
 base::Report could_not(const WantedListener& wanted, const base::Error& why) {
@@ -98,26 +99,33 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
     return wanted;
 }
 
-base::Result<Listeners::Sockets> Listeners::open(const WantedListener& wanted) {
-    const auto endpoints =
-        io::look_up_now(wanted.target.endpoint, open_.empty() ? patience_at_start : patience_later);
+base::Result<std::unique_ptr<transport::Listener>> Listeners::open_at(
+    const WantedListener& wanted, const io::Endpoint& endpoint) {
+    const bool certificate = wanted.serves == Serves::neighbours;
+    transport::Target at = wanted.target;
+    at.endpoint = endpoint;
+    return transport::Listener::open(
+        loop_, std::move(at), {context_.admission, context_.on_report},
+        [this, certificate] { return context_.security(certificate); },
+        [this, key = wanted.key()](std::unique_ptr<io::Stream> stream) {
+            context_.on_stream(open_.at(key).wanted, std::move(stream));
+        });
+}
+
+base::Result<Listeners::Sockets> Listeners::open(const WantedListener& wanted, ListenPhase phase) {
+    const auto endpoints = io::look_up_now(
+        wanted.target.endpoint, phase == ListenPhase::start ? patience_at_start : patience_later);
     if (!endpoints) {
         return endpoints.error();
     }
-    const bool certificate = wanted.serves == Serves::neighbours;
     Sockets sockets;
     std::optional<base::Error> elsewhere;
     for (const io::Endpoint& endpoint : *endpoints) {
-        transport::Target at = wanted.target;
-        at.endpoint = endpoint;
-        auto socket = transport::Listener::open(
-            loop_, std::move(at), {context_.admission, context_.on_report},
-            [this, certificate] { return context_.security(certificate); },
-            [this, key = wanted.key()](std::unique_ptr<io::Stream> stream) {
-                context_.on_stream(open_.at(key).wanted, std::move(stream));
-            });
+        const auto try_once = [&] { return open_at(wanted, endpoint); };
+        const bool needs_port = !wanted.may_fail && endpoint.kind == io::Endpoint::Kind::tcp;
+        auto socket = needs_port ? open_when_free(phase, try_once) : try_once();
         if (socket) {
-            sockets.push_back(std::move(*socket));
+            sockets.emplace(endpoint.text(), std::move(*socket));
         } else if (is_elsewhere(socket.error())) {
             elsewhere = socket.error();
         } else {
@@ -130,26 +138,26 @@ base::Result<Listeners::Sockets> Listeners::open(const WantedListener& wanted) {
     return sockets;
 }
 
-base::Result<void> Listeners::update(std::vector<WantedListener> wanted) {
+base::Result<void> Listeners::update(std::vector<WantedListener> wanted, ListenPhase phase) {
     std::map<std::string, Open> opened;
     std::map<std::string, WantedListener> kept;  // all that will be open
     std::vector<std::pair<transport::Listener*, transport::Target>> changed;
     for (WantedListener& one : wanted) {
         const std::string key = one.key();
         if (const auto there = open_.find(key); there != open_.end()) {
-            for (const auto& socket : there->second.sockets) {
+            for (const auto& [address, socket] : there->second.sockets) {
                 changed.emplace_back(socket.get(), one.target);
             }
         } else if (opened.count(key) == 0) {
-            base::Result<Sockets> sockets = open(one);
+            base::Result<Sockets> sockets = open(one, phase);
             if (!sockets && one.may_fail) {
                 context_.on_report(could_not(one, sockets.error()));
-                continue;
-            }
-            if (!sockets) {
+            } else if (!sockets && can_listen_later(sockets.error(), phase)) {
+                warn(one, not_listening(name_of(one.serves), sockets.error()));
+            } else if (!sockets) {
                 return sockets.error();
             }
-            opened.emplace(key, Open{one, std::move(*sockets)});
+            opened.emplace(key, Open{one, sockets ? std::move(*sockets) : Sockets()});
         }
         kept.insert_or_assign(key, std::move(one));
     }
@@ -159,19 +167,106 @@ base::Result<void> Listeners::update(std::vector<WantedListener> wanted) {
         }
     }
     for (auto& [key, one] : opened) {
-        for (const auto& socket : one.sockets) {
-            context_.on_report(
-                {base::Report::Level::info,
-                 "listening",
-                 {{"for", name_of(one.wanted.serves)}, {"at", socket->bound().text()}}});
+        for (const auto& [address, socket] : one.sockets) {
+            report_listening(one, *socket);
         }
+        warn_of_loopback(one);
         open_.insert_or_assign(key, std::move(one));
     }
     std::erase_if(open_, [&kept](const auto& entry) { return kept.count(entry.first) == 0; });
     for (auto& [key, one] : kept) {
         open_.at(key).wanted = std::move(one);
     }
+    refresh_timer_.set(loop_.now() + listen_retry_interval);
     return {};
+}
+
+void Listeners::refresh() {
+    for (auto& [key, one] : open_) {
+        const io::Endpoint& at = one.wanted.target.endpoint;
+        if (!one.sockets.empty() && (!has_host_name(at) || config::is_loopback_host(at.host))) {
+            continue;
+        }
+        refresh_timer_.set(loop_.now() + listen_retry_interval);
+        if (!has_host_name(at)) {
+            move_to(one, {at});
+        } else if (!one.lookup && (one.sockets.empty() || loop_.now() >= one.lookup_at)) {
+            look_up(one);
+        }
+    }
+}
+
+void Listeners::look_up(Open& one) {
+    one.lookup_at = loop_.now() + lookup_interval;
+    one.lookup = std::make_unique<io::Lookup>(
+        loop_, one.wanted.target.endpoint, [this, &one](const io::Lookup::Found& found) {
+            one.lookup = nullptr;
+            if (found) {
+                std::vector<io::Endpoint> endpoints;
+                for (const io::SocketAddress& address : *found) {
+                    endpoints.push_back(address.endpoint());
+                }
+                move_to(one, endpoints);
+                warn_of_loopback(one);
+            } else if (one.sockets.empty()) {
+                warn(one.wanted, not_listening(name_of(one.wanted.serves), found.error()));
+            }
+        });
+}
+
+// The old addresses stay open until one of the new ones works.
+void Listeners::move_to(Open& one, const std::vector<io::Endpoint>& endpoints) {
+    Sockets sockets;
+    std::optional<base::Error> failure;
+    for (const io::Endpoint& endpoint : endpoints) {
+        sockets.insert(one.sockets.extract(endpoint.text()));
+        if (sockets.contains(endpoint.text())) {
+            continue;
+        }
+        if (auto socket = open_at(one.wanted, endpoint)) {
+            report_listening(one, **socket);
+            sockets.emplace(endpoint.text(), std::move(*socket));
+        } else if (!failure || is_elsewhere(*failure)) {
+            failure = socket.error();
+        }
+    }
+    if (failure && !one.wanted.may_fail && (sockets.empty() || !is_elsewhere(*failure))) {
+        warn(one.wanted, not_listening(name_of(one.wanted.serves), *failure));
+    }
+    if (!sockets.empty()) {
+        one.sockets = std::move(sockets);
+    }
+}
+
+void Listeners::report_listening(const Open& one, const transport::Listener& socket) const {
+    context_.on_report({base::Report::Level::info,
+                        "listening",
+                        {{"for", name_of(one.wanted.serves)}, {"at", socket.bound().text()}}});
+}
+
+// Debian's installer writes `127.0.1.1 HOSTNAME` into /etc/hosts.
+void Listeners::warn_of_loopback(const Open& one) {
+    const std::string& host = one.wanted.target.endpoint.host;
+    const auto on_loopback = [](const Sockets::value_type& socket) {
+        return config::is_loopback_host(socket.second->bound().endpoint.host);
+    };
+    if (config::is_loopback_host(host) || host.ends_with(".localhost") || one.sockets.empty() ||
+        !std::all_of(one.sockets.begin(), one.sockets.end(), on_loopback)) {
+        return;
+    }
+    const std::string& address = one.sockets.begin()->second->bound().endpoint.host;
+    warn(one.wanted,
+         {base::Report::Level::warning,
+          "listening only on loopback",
+          {{"for", name_of(one.wanted.serves)},
+           {"why", "`" + host + "` is " + address + " here, so no other machine can connect"},
+           {"do", "correct /etc/hosts, or write an IP address such as 0.0.0.0 into `listen`"}}});
+}
+
+void Listeners::warn(const WantedListener& wanted, const base::Report& report) {
+    if (const auto due = failures_.note(wanted.key() + report.event, report, loop_.now())) {
+        context_.on_report(*due);
+    }
 }
 
 void Listeners::close_all_but(Serves serves) {
@@ -182,7 +277,7 @@ void Listeners::close_all_but(Serves serves) {
 std::vector<std::pair<std::string, std::string>> Listeners::list() const {
     std::vector<std::pair<std::string, std::string>> all;
     for (const auto& [key, one] : open_) {
-        for (const auto& socket : one.sockets) {
+        for (const auto& [address, socket] : one.sockets) {
             all.emplace_back(name_of(one.wanted.serves), socket->bound().text());
         }
     }

@@ -1,5 +1,8 @@
 // Listeners: opens and closes the listeners of a machine, as its deployment wants them. A change is
 // applied as a whole or not at all. Listeners that stay keep their connections.
+//
+// It keeps trying addresses that it could not open (listen_retry.h), and follows host names to their
+// new addresses.
 #pragma once
 
 #include <functional>
@@ -13,6 +16,8 @@
 #include "base/result.h"
 #include "config/deployment.h"
 #include "faces/http/site.h"
+#include "runtime/daemon/listen_retry.h"
+#include "runtime/io/lookup.h"
 #include "runtime/io/loop.h"
 #include "runtime/transport/listener.h"
 
@@ -53,11 +58,12 @@ public:
         std::function<void(const base::Report&)> on_report;
         OnStream on_stream;
     };
-    Listeners(io::Loop& loop, Context context) : loop_(loop), context_(std::move(context)) {}
+    Listeners(io::Loop& loop, Context context)
+        : loop_(loop), context_(std::move(context)), refresh_timer_(loop, [this] { refresh(); }) {}
 
     // Opens the listeners that are new, then closes those that aren't wanted any more. After an
     // error nothing has changed.
-    base::Result<void> update(std::vector<WantedListener> wanted);
+    base::Result<void> update(std::vector<WantedListener> wanted, ListenPhase phase);
     void close_all_but(Serves serves);
 
     // Pairs of who connects and where: "neighbours", "10.0.0.1:9001".
@@ -65,16 +71,28 @@ public:
 
 private:
     // One for each address of the host name.
-    using Sockets = std::vector<std::unique_ptr<transport::Listener>>;
+    using Sockets = std::map<std::string, std::unique_ptr<transport::Listener>>;
     struct Open {
         WantedListener wanted;
-        Sockets sockets;
+        Sockets sockets{};
+        std::unique_ptr<io::Lookup> lookup{};  // while the host name is looked up again
+        base::Instant lookup_at{};
     };
-    base::Result<Sockets> open(const WantedListener& wanted);
+    base::Result<Sockets> open(const WantedListener& wanted, ListenPhase phase);
+    base::Result<std::unique_ptr<transport::Listener>> open_at(const WantedListener& wanted,
+                                                               const io::Endpoint& endpoint);
+    void refresh();
+    void look_up(Open& one);
+    void move_to(Open& one, const std::vector<io::Endpoint>& endpoints);
+    void report_listening(const Open& one, const transport::Listener& socket) const;
+    void warn_of_loopback(const Open& one);
+    void warn(const WantedListener& wanted, const base::Report& report);
 
     io::Loop& loop_;
     Context context_;
     std::map<std::string, Open> open_;  // by key
+    base::FailureLog failures_;
+    io::Timer refresh_timer_;
 };
 
 }  // namespace jetway::daemon

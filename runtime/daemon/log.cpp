@@ -1,7 +1,8 @@
 #include "runtime/daemon/log.h"
 
-#include <spdlog/sinks/stdout_color_sinks.h>
+#include <spdlog/pattern_formatter.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -35,25 +36,42 @@ std::string value_text(const std::string& value) {
                                               nlohmann::json::error_handler_t::replace);
 }
 
+spdlog::level::level_enum lowest_level(const std::string& name) {
+    const spdlog::level::level_enum wanted = spdlog::level::from_str(name);
+    return wanted == spdlog::level::off ? spdlog::level::info : wanted;
+}
+
+const char* colour_of(base::Report::Level level) {
+    switch (level) {
+        case base::Report::Level::debug:
+            return "\033[36m";
+        case base::Report::Level::info:
+            return "\033[32m";
+        case base::Report::Level::warning:
+            return "\033[33m\033[1m";
+        default:
+            return "\033[31m\033[1m";
+    }
+}
+
 }  // namespace
 
-Log::Log(Format format, const std::string& level, std::string machine)
-    : format_(format), machine_(std::move(machine)) {
-    logger_ = std::make_shared<spdlog::logger>(
-        "jetway", std::make_shared<spdlog::sinks::stderr_color_sink_st>());
-    const spdlog::level::level_enum wanted = spdlog::level::from_str(level);
-    logger_->set_level(wanted == spdlog::level::off ? spdlog::level::info : wanted);
-    logger_->set_pattern(format == Format::json
-                             ? R"({"time":"%Y-%m-%dT%H:%M:%S.%e%z","level":"%l",%v)"
-                             : "%Y-%m-%dT%H:%M:%S.%e%z %^%-5l%$ %v");
-    logger_->flush_on(spdlog::level::debug);
+Log::Log(io::Loop& loop, Format format, const std::string& level, std::string machine)
+    : format_(format),
+      machine_(std::move(machine)),
+      lowest_level_(lowest_level(level)),
+      colour_(format == Format::text && ::isatty(STDERR_FILENO) == 1 &&
+              spdlog::details::os::is_color_terminal()),
+      output_(loop, STDERR_FILENO) {
+    formatter_ = std::make_unique<spdlog::pattern_formatter>(
+        format == Format::json ? R"({"time":"%Y-%m-%dT%H:%M:%S.%e%z","level":"%l",%v)"
+                               : "%Y-%m-%dT%H:%M:%S.%e%z %^%-5l%$ %v");
 }
 
 Log::~Log() = default;
 
 void Log::write(const base::Report& report, base::Instant now) {
-    const spdlog::level::level_enum level = level_of(report.level);
-    if (!logger_->should_log(level)) {
+    if (level_of(report.level) < lowest_level_) {
         return;
     }
     if (now >= window_ + std::chrono::seconds(1)) {
@@ -62,12 +80,12 @@ void Log::write(const base::Report& report, base::Instant now) {
     }
     if (++in_window_ > lines_a_second && report.level != base::Report::Level::error) {
         ++held_back_;
+        ++rate_limited_;
         return;
     }
     std::vector<std::pair<std::string, std::string>> fields = report.fields;
     if (held_back_ > 0) {
         fields.emplace_back("lines_held_back", std::to_string(held_back_));
-        held_back_ = 0;
     }
     if (format_ == Format::json) {
         nlohmann::ordered_json line = {{"machine", machine_}, {"event", report.event}};
@@ -76,14 +94,27 @@ void Log::write(const base::Report& report, base::Instant now) {
         }
         const std::string object =
             line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-        logger_->log(level, std::string_view(object).substr(1));  // the pattern has the first brace
+        write_line(report.level,
+                   std::string_view(object).substr(1));  // the pattern has the first brace
         return;
     }
     std::string line = report.event;
     for (const auto& [key, value] : fields) {
         line += ' ' + key + '=' + value_text(value);
     }
-    logger_->log(level, line);
+    write_line(report.level, line);
+}
+
+void Log::write_line(base::Report::Level level, std::string_view message) {
+    const spdlog::details::log_msg entry("jetway", level_of(level), message);
+    spdlog::memory_buf_t formatted;
+    formatter_->format(entry, formatted);
+    std::string line(formatted.data(), formatted.size());
+    if (colour_) {
+        line.insert(entry.color_range_end, "\033[m");
+        line.insert(entry.color_range_start, colour_of(level));
+    }
+    held_back_ = output_.write(std::move(line)) ? 0 : held_back_ + 1;
 }
 
 }  // namespace jetway::daemon

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <utility>
 
 #include "base/address.h"
@@ -18,7 +19,7 @@ constexpr base::Duration learning = std::chrono::seconds(10);
 constexpr base::Duration between_checks = std::chrono::minutes(4);
 
 names::Options options_of(const config::NamesConfig& config) {
-    names::Options options{.domain = config.domain,
+    names::Options options{.domain = names::lower_case(config.domain),
                            .ttl = static_cast<std::uint32_t>(config.ttl / std::chrono::seconds(1)),
                            .endpoints = config.endpoints};
     if (!config.listen.empty() && !base::is_wildcard_host(config.listen.front().host)) {
@@ -27,150 +28,90 @@ names::Options options_of(const config::NamesConfig& config) {
     return options;
 }
 
+base::Result<std::vector<io::Endpoint>> upstream_servers(const config::NamesConfig& config) {
+    std::vector<io::Endpoint> servers;
+    for (const config::Address& address : config.upstream) {
+        servers.push_back(io::Endpoint::tcp(address.host, address.port));
+        if (io::numeric_addresses(servers.back()).empty()) {
+            return base::Error{"EINVAL", "can't ask the DNS server " + address.place() +
+                                             ": expected an IP address"};
+        }
+    }
+    return servers;
+}
+
+Doors::Files door_files(const config::MachineConfig& machine, const std::string& folder) {
+    if (machine.state.empty()) {
+        return {};
+    }
+    // Earlier releases started a relative path at / if the deployment was in the working directory.
+    return {.current = std::filesystem::path(folder) / machine.state / "doors",
+            .legacy = folder.empty() ? "/" + machine.state + "/doors" : ""};
+}
+
+base::Report listening_for_dns(const std::string& at) {
+    return {base::Report::Level::info, "listening", {{"for", "DNS"}, {"at", at}}};
+}
+
 }  // namespace
-
-// A client over TCP: each message has its length before it.
-class NameServer::Connection final : private io::StreamHandler {
-public:
-    Connection(NameServer& server, std::unique_ptr<io::Stream> stream)
-        : server_(server),
-          stream_(server.carriers_.loop(), std::move(stream), *this, patience,
-                  [this] { server_.clients_.remove_stalled(this); }),
-          owner_(router::owner_of(arrival_of(router::Entry::local_listener, stream_.get()))),
-          idle_since_(server.carriers_.loop().now()) {}
-
-    const std::string& owner() const { return owner_; }
-    base::Instant idle_since() const { return idle_since_; }
-    void leave() {
-        stream_.close();
-        server_.clients_.remove(this);
-    }
-
-private:
-    void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>&) override {
-        base::append(in_, bytes);
-        read_next();
-    }
-    void on_writable() override { read_next(); }
-    void on_closed(const base::Error&) override { server_.clients_.remove(this); }
-
-    // Answers one question after the other.
-    void read_next() {
-        constexpr std::size_t prefix = sizeof(std::uint16_t);
-        while (!waits_ && stream_.writable() && in_.size() >= prefix) {
-            const std::size_t size = base::read_be<std::uint16_t>(in_.data());
-            if (size > longest_query) {
-                leave();
-                return;
-            }
-            if (in_.size() < prefix + size) {
-                break;
-            }
-            const base::Bytes query(in_.begin() + prefix,
-                                    in_.begin() + static_cast<std::ptrdiff_t>(prefix + size));
-            in_.erase(in_.begin(), in_.begin() + static_cast<std::ptrdiff_t>(prefix + size));
-            idle_since_ = server_.carriers_.loop().now();
-            waits_ = true;
-            // The answer may come when this connection is gone, and another one has its place.
-            server_.ask(
-                query, longest_answer,
-                [self = std::weak_ptr(self_), &server = server_, this](const base::Bytes& answer) {
-                    if (!self.expired() && server.clients_.contains(this)) {
-                        write(answer);
-                    }
-                });
-        }
-        if (!stream_.is_open()) {
-            return;
-        }
-        stream_.read_while(!waits_ && !stream_.busy());
-    }
-    void write(const base::Bytes& answer) {
-        if (answer.empty()) {  // the message was no question
-            leave();
-            return;
-        }
-        waits_ = false;
-        base::Bytes message(sizeof(std::uint16_t));
-        base::write_be(message.data(), static_cast<std::uint16_t>(answer.size()));
-        base::append(message, answer);
-        stream_.write(std::move(message));
-        stream_.read_while(!stream_.busy());
-    }
-
-    NameServer& server_;
-    ClientStream stream_;
-    std::string owner_;
-    base::Instant idle_since_;
-    base::Bytes in_;
-    bool waits_ = false;                                     // for an answer
-    std::shared_ptr<bool> self_ = std::make_shared<bool>();  // expires with this connection
-};
 
 NameServer::NameServer(Carriers& carriers, ByteStreams& streams)
     : carriers_(carriers),
       streams_(streams),
       started_(carriers.loop().now()),
+      forwarder_(carriers.loop()),
       responder_({}, *this),
+      listen_timer_(carriers.loop(), [this] { open_missing(); }),
       check_timer_(carriers.loop(), [this] { check_setup(); }),
       clients_(carriers.loop(), client_limit) {}
 
 NameServer::~NameServer() = default;
 
 base::Result<void> NameServer::update(const config::MachineConfig& machine,
-                                      const std::string& folder) {
+                                      const std::string& folder, ListenPhase phase) {
     const config::NamesConfig& fresh = machine.names;
+    const auto servers = upstream_servers(fresh);
+    if (!servers) {
+        return servers.error();
+    }
     std::map<std::string, Sockets> opened;
     for (const config::Address& address : fresh.listen) {
         const std::string at = address.place();
-        if (sockets_.contains(at)) {
+        if (sockets_.contains(at) ||
+            std::count(config_.listen.begin(), config_.listen.end(), address) > 0) {
             continue;
         }
-        base::Result<Sockets> sockets = listen(io::Endpoint::tcp(address.host, address.port));
-        if (!sockets) {
+        base::Result<Sockets> sockets = open_when_free(phase, [&] { return listen(address); });
+        if (sockets) {
+            opened.emplace(at, std::move(*sockets));
+        } else if (!can_listen_later(sockets.error(), phase)) {
             return sockets.error();
         }
-        opened.emplace(at, std::move(*sockets));
-    }
-    std::vector<io::Endpoint> servers;
-    for (const config::Address& address : fresh.upstream) {
-        servers.push_back(io::Endpoint::tcp(address.host, address.port));
-    }
-    const bool other_servers = fresh.upstream != config_.upstream;
-    std::unique_ptr<io::DnsRelay> relay;
-    if (other_servers && !servers.empty()) {
-        auto made = io::DnsRelay::open(carriers_.loop(), servers);
-        if (!made) {
-            return made.error();
-        }
-        relay = std::move(*made);
     }
 
     for (const auto& [at, sockets] : opened) {
-        carriers_.report({base::Report::Level::info, "listening", {{"for", "DNS"}, {"at", at}}});
+        carriers_.report(listening_for_dns(at));
     }
     sockets_.merge(opened);
     std::erase_if(sockets_, [&](const auto& one) {
         return std::none_of(fresh.listen.begin(), fresh.listen.end(),
                             [&](const auto& address) { return address.place() == one.first; });
     });
-    if (other_servers) {  // clients ask again what the old ones have not answered
-        relay_ = std::move(relay);
-    }
+    forwarder_.set_servers(*servers);
+    discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
+                 (machine.links.empty() && !machine.listen.empty());
     responder_ = names::Responder(options_of(fresh), *this);
     const bool listens = !fresh.listen.empty();
     if (!listens || fresh.endpoints) {
         doors_ = nullptr;
     } else if (!doors_ || config_.doors != fresh.doors || state_ != machine.state) {
         doors_ = nullptr;  // the old ones must be closed first
-        const std::string state = machine.state.empty() || machine.state.starts_with('/')
-                                      ? machine.state
-                                      : folder + "/" + machine.state;
         doors_ = std::make_unique<Doors>(carriers_, streams_, *base::parse_ipv4_range(fresh.doors),
-                                         state);
+                                         door_files(machine, folder));
     }
     config_ = fresh;
     state_ = machine.state;
+    open_missing();
     if (listens) {
         check_timer_.set(carriers_.loop().now() + learning);
     }
@@ -202,10 +143,32 @@ void NameServer::check_setup() {
         });
 }
 
-base::Result<NameServer::Sockets> NameServer::listen(const io::Endpoint& at) {
+void NameServer::open_missing() {
+    const base::Instant now = carriers_.loop().now();
+    for (const config::Address& address : config_.listen) {
+        const std::string at = address.place();
+        if (sockets_.contains(at)) {
+            continue;
+        }
+        base::Result<Sockets> sockets = listen(address);
+        if (sockets) {
+            sockets_.emplace(at, std::move(*sockets));
+            carriers_.report(listening_for_dns(at));
+            continue;
+        }
+        listen_timer_.set(now + listen_retry_interval);
+        if (const auto report = failures_.note(at, not_listening("DNS", sockets.error()), now)) {
+            carriers_.report(*report);
+        }
+    }
+}
+
+base::Result<NameServer::Sockets> NameServer::listen(const config::Address& address) {
+    const io::Endpoint at = io::Endpoint::tcp(address.host, address.port);
     auto udp = io::Datagrams::open(
-        carriers_.loop(), at, [this, at](base::ByteView query, const io::SocketAddress& from) {
-            ask(query, std::nullopt, [this, place = at.text(), from](const base::Bytes& answer) {
+        carriers_.loop(), at,
+        [this, place = address.place()](base::ByteView query, const io::Datagrams::Path& from) {
+            ask(query, false, [this, place, from](const base::Bytes& answer) {
                 const auto found = sockets_.find(place);
                 if (found != sockets_.end() && !answer.empty()) {
                     found->second.udp->send(answer, from);
@@ -227,19 +190,20 @@ base::Result<NameServer::Sockets> NameServer::listen(const io::Endpoint& at) {
 void NameServer::accept(std::unique_ptr<io::Stream> client) {
     const std::string owner = router::owner_of(arrival_of(router::Entry::local_listener, *client));
     if (clients_.make_room(owner, carriers_.router(), "dnsClients", "DNS connections")) {
-        clients_.add(std::make_unique<Connection>(*this, std::move(client)));
+        clients_.add(std::make_unique<DnsConnection>(
+            carriers_.loop(), clients_, std::move(client),
+            [this](base::ByteView query, const Reply& reply) { ask(query, true, reply); }));
     }
 }
 
-void NameServer::ask(base::ByteView message, std::optional<std::size_t> longest,
-                     const Reply& reply) {
+void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) {
     const std::optional<names::Query> query = names::read_query(message);
-    if (!query) {
+    if (!query || message.size() > longest_query) {
         reply({});
         return;
     }
-    const std::size_t room = longest.value_or(query->longest);
-    const bool recursive = relay_ != nullptr;
+    const std::size_t room = over_tcp ? longest_answer : query->longest;
+    const bool recursive = forwarder_.has_servers();
     const auto answer = [=, query = *query](const names::Answer& what) {
         reply(names::write_answer(query, what, room, recursive));
     };
@@ -247,28 +211,39 @@ void NameServer::ask(base::ByteView message, std::optional<std::size_t> longest,
         answer({.code = query->problem});
     } else if (responder_.owns(query->name)) {
         answer(responder_.ask(*query));
-    } else if (!relay_) {
+    } else if (!recursive) {
         answer({.code = names::Code::refused});
+    } else if (forwarder_.is_full()) {
+        carriers_.router().note_limit(
+            "dnsQuestions", "this router",
+            "too many DNS questions wait for the servers in `names.upstream`: check that they "
+            "answer, and don't ask this router in turn",
+            carriers_.loop().now());
+        answer({.code = names::Code::failed});
     } else {
-        relay_->ask(message, [=](base::Bytes found) {
-            if (found.empty()) {
+        // It may be the domain of a service that this router has not heard of yet.
+        const bool may_appear = !is_complete() && may_be_ours(query->name);
+        forwarder_.ask({*query, {message.begin(), message.end()}, over_tcp}, [=](DnsReply found) {
+            if (found.message.empty() || (may_appear && found.code == names::Code::unknown_name)) {
                 answer({.code = names::Code::failed});
-            } else if (found.size() > room) {
+            } else if (found.message.size() > room) {
                 answer({.cut = true});
             } else {
-                reply(std::move(found));
+                reply(std::move(found.message));
             }
         });
     }
 }
 
 bool NameServer::is_complete() const {
-    const router::Router& router = carriers_.router();
+    router::Router& router = carriers_.router();
     const auto& links = router.options().links;
+    const auto has_announced = [&](const router::ConfiguredLink& link) {
+        const router::MachineEntry* peer = router.table().machine(link.peer);
+        return peer != nullptr && peer->reachable();
+    };
     return carriers_.loop().now() >= started_ + learning ||
-           std::all_of(links.begin(), links.end(), [&](const router::ConfiguredLink& link) {
-               return router.neighbours().to(link.peer) != nullptr;
-           });
+           (!discovers_ && std::all_of(links.begin(), links.end(), has_announced));
 }
 
 // Whoever may set a policy anywhere in the mesh can give a service a domain. It must not be one of
@@ -277,8 +252,8 @@ bool NameServer::may_be_ours(std::string_view domain) const {
     constexpr std::array<std::string_view, 6> nobodys = {"local",     "internal", "lan",
                                                          "home.arpa", "test",     "example"};
     const auto is_below = [domain](std::string_view parent) {
-        return domain == parent ||
-               (domain.ends_with(parent) && domain[domain.size() - parent.size() - 1] == '.');
+        const std::string lower = names::lower_case(parent);
+        return domain == lower || names::is_subdomain(domain, lower);
     };
     return std::any_of(nobodys.begin(), nobodys.end(), is_below) ||
            std::any_of(config_.domains.begin(), config_.domains.end(), is_below);
@@ -315,6 +290,16 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
                                                      : std::optional<std::uint32_t>()});
     }
     return instances;
+}
+
+const names::ServiceIndex& NameServer::index() {
+    const router::RouteTable& table = carriers_.router().table();
+    const std::pair version(table.computed(), table.service_count());
+    if (std::exchange(index_version_, version) != version) {
+        index_ = {};
+        table.for_each_service([this](const router::ServiceEntry& one) { index_.add(one.name); });
+    }
+    return index_;
 }
 
 std::optional<std::uint32_t> NameServer::door(const std::string& destination) {

@@ -14,12 +14,15 @@
 #include <optional>
 #include <string>
 
+#include "base/failure_log.h"
 #include "config/deployment.h"
 #include "names/responder.h"
 #include "runtime/daemon/clients.h"
+#include "runtime/daemon/dns_connection.h"
+#include "runtime/daemon/dns_forwarder.h"
 #include "runtime/daemon/doors.h"
+#include "runtime/daemon/listen_retry.h"
 #include "runtime/io/datagrams.h"
-#include "runtime/io/dns_relay.h"
 #include "runtime/io/listener.h"
 #include "runtime/io/lookup.h"
 #include "runtime/io/timer.h"
@@ -29,7 +32,6 @@ namespace jetway::daemon {
 class NameServer final : private names::Directory {
 public:
     static constexpr std::size_t client_limit = 64;
-    static constexpr base::Duration patience = std::chrono::seconds(10);
 
     // Both are borrowed.
     NameServer(Carriers& carriers, ByteStreams& streams);
@@ -37,23 +39,23 @@ public:
 
     // Does what the deployment says now. Relative paths start at `folder`. After an error nothing
     // has changed.
-    base::Result<void> update(const config::MachineConfig& machine, const std::string& folder);
+    base::Result<void> update(const config::MachineConfig& machine, const std::string& folder,
+                              ListenPhase phase);
 
     router::ProcessFigures::Clients clients() const { return clients_.counters(); }
 
 private:
-    class Connection;
     struct Sockets {
         std::unique_ptr<io::Datagrams> udp;
         std::unique_ptr<io::Listener> tcp;
     };
-    using Reply = std::function<void(base::Bytes answer)>;
+    using Reply = DnsConnection::Reply;
 
-    base::Result<Sockets> listen(const io::Endpoint& at);
+    base::Result<Sockets> listen(const config::Address& address);
+    void open_missing();
     void accept(std::unique_ptr<io::Stream> client);
-    // Answers a question, now or later; with nothing if the message is no question. `longest` limits
-    // answers over TCP. Over UDP, the client's own limit holds.
-    void ask(base::ByteView message, std::optional<std::size_t> longest, const Reply& reply);
+    // Answers a question, now or later; with nothing if the message is no question.
+    void ask(base::ByteView message, bool over_tcp, const Reply& reply);
 
     void check_setup();
 
@@ -61,6 +63,7 @@ private:
     bool may_be_ours(std::string_view domain) const;
     std::string service_of(std::string_view domain) const override;
     std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
+    const names::ServiceIndex& index() override;
     std::optional<std::uint32_t> door(const std::string& destination) override;
 
     Carriers& carriers_;
@@ -70,11 +73,16 @@ private:
     std::string state_;
     std::map<std::string, Sockets> sockets_;  // by address
     std::unique_ptr<Doors> doors_;            // null if names have no addresses of this machine
-    std::unique_ptr<io::DnsRelay> relay_;     // null if there are no other servers
+    DnsForwarder forwarder_;
+    bool discovers_ = false;  // services can come from elsewhere than the configured links
+    names::ServiceIndex index_;
+    std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table
+    base::FailureLog failures_;
     names::Responder responder_;
+    io::Timer listen_timer_;
     io::Timer check_timer_;
     std::unique_ptr<io::Lookup> check_;
-    ClientTable<Connection> clients_;
+    ClientTable<DnsConnection> clients_;
 };
 
 }  // namespace jetway::daemon

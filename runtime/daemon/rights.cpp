@@ -38,14 +38,19 @@ std::optional<std::uint32_t> look_up(const std::string& name, Look look,
     return error == 0 && found != nullptr ? std::optional(entry.*number) : std::nullopt;
 }
 
-Result<std::uint32_t> id_of(const std::string& text, bool group) {
+std::optional<std::uint32_t> numeric_id(const std::string& text) {
     std::uint32_t number = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     if (error == std::errc() && end == text.data() + text.size()) {
         return number;
     }
-    const std::optional<std::uint32_t> id = group ? look_up(text, getgrnam_r, &::group::gr_gid)
-                                                  : look_up(text, getpwnam_r, &::passwd::pw_uid);
+    return std::nullopt;
+}
+
+Result<std::uint32_t> id_of(const std::string& text, bool group, const Accounts& accounts) {
+    const auto& known = group ? accounts.groups : accounts.users;
+    const auto named = known.find(text);
+    const std::optional<std::uint32_t> id = named != known.end() ? named->second : numeric_id(text);
     if (!id) {
         return Error{"config",
                      std::string(group ? "group" : "user") + " `" + text +
@@ -54,10 +59,10 @@ Result<std::uint32_t> id_of(const std::string& text, bool group) {
     return *id;
 }
 
-Result<Ids> ids_of(const std::vector<std::string>& texts, bool group) {
+Result<Ids> ids_of(const std::vector<std::string>& texts, bool group, const Accounts& accounts) {
     Ids ids;
     for (const std::string& text : texts) {
-        const Result<std::uint32_t> id = id_of(text, group);
+        const Result<std::uint32_t> id = id_of(text, group, accounts);
         if (!id) {
             return id.error();
         }
@@ -85,7 +90,7 @@ Result<std::string> token_in(const std::string& path) {
     return text;
 }
 
-Result<router::TerminalRules> rules_of(const config::LocalRules& from) {
+Result<router::TerminalRules> rules_of(const config::LocalRules& from, const Accounts& accounts) {
     router::TerminalRules rules;
     rules.token = from.token;
     rules.attach = from.attach;
@@ -98,14 +103,14 @@ Result<router::TerminalRules> rules_of(const config::LocalRules& from) {
         rules.token = std::move(*token);
     }
     if (from.users) {
-        Result<Ids> users = ids_of(*from.users, false);
+        Result<Ids> users = ids_of(*from.users, false, accounts);
         if (!users) {
             return users.error();
         }
         rules.users = std::move(*users);
     }
     if (from.groups) {
-        Result<Ids> groups = ids_of(*from.groups, true);
+        Result<Ids> groups = ids_of(*from.groups, true, accounts);
         if (!groups) {
             return groups.error();
         }
@@ -121,12 +126,42 @@ Result<router::TerminalRules> rules_of(const config::LocalRules& from) {
 
 }  // namespace
 
-base::Result<void> look_up_rights(config::MachineConfig& machine) {
+Accounts named_accounts(const config::MachineConfig& machine) {
+    Accounts accounts;
+    const auto add = [](auto& to, const std::optional<std::vector<std::string>>& texts) {
+        for (const std::string& text : texts.value_or(std::vector<std::string>())) {
+            if (!text.empty() && !numeric_id(text)) {
+                to.try_emplace(text);
+            }
+        }
+    };
+    add(accounts.groups, std::vector<std::string>{machine.control_group});
+    add(accounts.users, machine.socket_rules.users);
+    add(accounts.groups, machine.socket_rules.groups);
+    for (const auto* terminals : {&machine.locals, &machine.debugs}) {
+        for (const config::LocalTerminalConfig& terminal : *terminals) {
+            add(accounts.users, terminal.rules.users);
+            add(accounts.groups, terminal.rules.groups);
+        }
+    }
+    return accounts;
+}
+
+Accounts look_up_accounts(Accounts accounts) {
+    for (auto& [name, id] : accounts.users) {
+        id = look_up(name, getpwnam_r, &::passwd::pw_uid);
+    }
+    for (auto& [name, id] : accounts.groups) {
+        id = look_up(name, getgrnam_r, &::group::gr_gid);
+    }
+    return accounts;
+}
+
+base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts) {
     std::vector<router::LocalTerminal> locals;
-    const auto add = [&locals](const std::string& name,
-                               const config::LocalRules& from) -> Result<void> {
+    const auto add = [&](const std::string& name, const config::LocalRules& from) -> Result<void> {
         if (from.any()) {
-            Result<router::TerminalRules> rules = rules_of(from);
+            Result<router::TerminalRules> rules = rules_of(from, accounts);
             if (!rules) {
                 return Error{"config", "terminal `" + (name.empty() ? "local" : name) +
                                            "`: " + rules.error().detail};
@@ -161,7 +196,7 @@ base::Result<void> look_up_rights(config::MachineConfig& machine) {
     control.remote = machine.router.control.remote;
     control.users.push_back(::geteuid());
     if (!machine.control_group.empty()) {
-        const Result<std::uint32_t> group = id_of(machine.control_group, true);
+        const Result<std::uint32_t> group = id_of(machine.control_group, true, accounts);
         if (!group) {
             return Error{"config", "control_group: " + group.error().detail};
         }

@@ -9,8 +9,10 @@
 #include <filesystem>
 #include <optional>
 
+#include "runtime/daemon/certificates.h"
 #include "runtime/daemon/log.h"
 #include "runtime/daemon/server.h"
+#include "runtime/io/background.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 #include "runtime/io/service_manager.h"
@@ -26,24 +28,29 @@ using Level = base::Report::Level;
 constexpr std::size_t max_file = std::size_t{8} << 20U;
 constexpr int invalid_configuration = 3;
 
+// Calls visit(path) for each token file. The path is empty where there is none.
+template <typename Visit>
+void for_each_token_file(config::MachineConfig& machine, const Visit& visit) {
+    visit(machine.socket_rules.token_file);
+    for (config::LocalTerminalConfig& local : machine.locals) {
+        visit(local.rules.token_file);
+    }
+    for (config::LocalTerminalConfig& debug : machine.debugs) {
+        visit(debug.rules.token_file);
+    }
+    for (config::Listener& http : machine.admin.listen) {
+        visit(http.token_file);
+    }
+}
+
 // Makes relative paths start at the deployment's folder.
 void resolve_token_files(const std::string& file, config::MachineConfig& machine) {
     const std::filesystem::path folder = std::filesystem::path(file).parent_path();
-    const auto resolve = [&folder](std::string& path) {
+    for_each_token_file(machine, [&folder](std::string& path) {
         if (!path.empty()) {
             path = (folder / path).string();
         }
-    };
-    resolve(machine.socket_rules.token_file);
-    for (config::LocalTerminalConfig& local : machine.locals) {
-        resolve(local.rules.token_file);
-    }
-    for (config::LocalTerminalConfig& debug : machine.debugs) {
-        resolve(debug.rules.token_file);
-    }
-    for (config::Listener& http : machine.admin.listen) {
-        resolve(http.token_file);
-    }
+    });
 }
 
 // Reads the machine's part of the deployment. An error lists all problems, one a line.
@@ -99,18 +106,70 @@ base::Result<std::string> socket_path(const RunOptions& options,
     return options.socket_directory + "/" + machine.name + ".sock";
 }
 
-void reload(Server& server, const RunOptions& options, const std::string& machine) {
+// Like load(), but the router runs, so it can't wait for the writer of a pipe.
+base::Result<config::MachineConfig> load_again(const RunOptions& options,
+                                               const std::string& machine) {
+    if (const base::Result<void> regular = io::refuse_special_file(options.file); !regular) {
+        return regular.error();
+    }
     base::Result<config::MachineConfig> fresh = load(options, machine);
-    const base::Result<void> applied =
-        fresh ? server.reload(std::move(*fresh)) : base::Result<void>(fresh.error());
     if (!fresh) {
-        server.reload_refused();
+        return fresh;
     }
-    if (!applied) {
-        server.report(
-            {Level::error, "reload refused, nothing changed", {{"why", applied.error().detail}}});
+    const io::TlsFiles tls = certificate_files(*fresh, io::folder_of(options.file));
+    std::vector<std::string> paths = {tls.ca, tls.certificate, tls.key};
+    for_each_token_file(*fresh, [&paths](const std::string& path) { paths.push_back(path); });
+    for (const std::string& path : paths) {
+        if (const base::Result<void> regular = io::refuse_special_file(path); !regular) {
+            return regular.error();
+        }
     }
+    return fresh;
 }
+
+// One reload. The router goes on while users and groups are looked up. The destructor cancels it.
+class PendingReload {
+public:
+    PendingReload(io::Loop& loop, Server& server, base::Result<config::MachineConfig> fresh)
+        : server_(server), fresh_(std::move(fresh)), deadline_(loop, [this] {
+              finish(base::Error{"timeout", "looking up users and groups takes too long"});
+          }) {
+        constexpr base::Duration lookup_timeout = std::chrono::seconds(30);
+        const Accounts named = fresh_ ? named_accounts(*fresh_) : Accounts();
+        if (!fresh_) {
+            finish(fresh_.error());
+        } else if (named.users.empty() && named.groups.empty()) {
+            finish(named);
+        } else {
+            deadline_.set(loop.now() + lookup_timeout);
+            lookup_.emplace(
+                loop, [named] { return look_up_accounts(named); },
+                [this](const base::Result<Accounts>& accounts) { finish(accounts); });
+        }
+    }
+
+private:
+    void finish(const base::Result<Accounts>& accounts) {
+        deadline_.cancel();
+        lookup_.reset();
+        const base::Result<void> applied =
+            accounts ? server_.reload(std::move(*fresh_), *accounts) : accounts.error();
+        if (!accounts) {
+            server_.reload_refused();
+        }
+        if (!applied) {
+            server_.report({Level::error,
+                            "reload refused, nothing changed",
+                            {{"why", applied.error().detail}}});
+        }
+        io::notify_manager("READY=1");
+    }
+
+    Server& server_;
+    base::Result<config::MachineConfig> fresh_;
+    std::optional<io::Background<Accounts>> lookup_;
+    io::Timer deadline_;
+};
 
 // Tells the service manager that the event loop runs. A router that hangs is restarted.
 class Heartbeat {
@@ -145,9 +204,9 @@ int run(const RunOptions& options) {
     }
     const bool text = options.log_format == "text" ||
                       (options.log_format == "auto" && isatty(STDERR_FILENO) == 1);
-    Log log(text ? Log::Format::text : Log::Format::json, options.log_level, machine);
     io::raise_most_open_files();
     io::Loop loop;
+    Log log(loop, text ? Log::Format::text : Log::Format::json, options.log_level, machine);
     Server::Options wanted;
     wanted.machine = *loaded;
     wanted.socket = *socket;
@@ -155,15 +214,17 @@ int run(const RunOptions& options) {
     wanted.insecure = options.insecure;
     wanted.admin = true;
     wanted.on_report = [&](const base::Report& report) { log.write(report, loop.now()); };
+    wanted.log_lines_dropped = [&log] { return log.dropped(); };
     std::unique_ptr<Server> server;
+    std::unique_ptr<PendingReload> reload;
     // Handles signals before a socket is open. So a program that sees the socket can stop us
     // cleanly.
     const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP}, [&](int number) {
         if (number == SIGHUP) {
             io::notify_manager("RELOADING=1");
-            reload(*server, options, machine);
-            io::notify_manager("READY=1");
+            reload = std::make_unique<PendingReload>(loop, *server, load_again(options, machine));
         } else {
+            reload = nullptr;
             io::notify_manager("STOPPING=1");
             server->report({Level::info, "shutting down", {{"signal", std::to_string(number)}}});
             server->shut_down([&loop] { loop.stop(); });

@@ -146,7 +146,8 @@ Server::~Server() {
 }
 
 base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options options) {
-    if (const base::Result<void> known = look_up_rights(options.machine); !known) {
+    const Accounts accounts = look_up_accounts(named_accounts(options.machine));
+    if (const base::Result<void> known = look_up_rights(options.machine, accounts); !known) {
         return known.error();
     }
     const std::size_t wanted = options.machine.router.terminals;
@@ -169,13 +170,15 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
         return tls.error();
     }
     server->use_certificates(std::move(*tls));
-    if (const base::Result<void> open = server->listen_as(machine); !open) {
+    if (const base::Result<void> open = server->listen_as(machine, ListenPhase::start); !open) {
         return open.error();
     }
-    if (const base::Result<void> named = server->names_.update(machine, server->options_.folder);
+    if (const base::Result<void> named =
+            server->names_.update(machine, server->options_.folder, ListenPhase::start);
         !named) {
         return named.error();
     }
+    loop.update();  // opening the listeners can take seconds
     server->containers_.follow(machine.containers);
     server->discovery_.update(machine);
     if (!server->options_.socket.empty()) {
@@ -196,12 +199,12 @@ void Server::keep_services() {
     services_timer_.set(loop_.now() + between_looks);
 }
 
-void Server::write_expected() const {
+void Server::write_expected() {
     std::string names;
     for (const std::string& name : router_.expected_names(loop_.now())) {
         names += name + "\n";
     }
-    static_cast<void>(io::write_file(services_file(), names, 0600, io::Durable::no));
+    expected_file_->save(std::move(names));
 }
 
 std::string Server::services_file() const {
@@ -213,7 +216,7 @@ std::string Server::services_file() const {
 // Lets envelopes wait for the destinations that the router before this one knew.
 void Server::expect_services() {
     constexpr std::size_t longest = std::size_t{4} << 20U;
-    if (const base::Result<std::string> text = io::read_file(services_file(), longest)) {
+    if (const base::Result<std::string> text = io::read_regular_file(services_file(), longest)) {
         std::istringstream lines(*text);
         std::vector<std::string> names;
         for (std::string name; std::getline(lines, name);) {
@@ -221,6 +224,12 @@ void Server::expect_services() {
         }
         router_.expect(names, loop_.now());
     }
+    expected_file_.emplace(loop_, io::StateFile::Options{.path = services_file()},
+                           [this](const base::Error& why) {
+                               report({base::Report::Level::warning,
+                                       "can't save the names of services",
+                                       {{"why", why.detail}}});
+                           });
     keep_services();
 }
 
@@ -232,6 +241,7 @@ base::Result<void> Server::check_listeners(const config::MachineConfig& machine)
 router::ProcessFigures Server::figures() const {
     router::ProcessFigures figures = process_figures();
     figures.started_unix_ms = started_unix_ms_;
+    figures.log_lines_dropped = options_.log_lines_dropped ? options_.log_lines_dropped() : 0;
     figures.configuration = configuration_;
     const transport::Admission::Counters& handshakes = admission_.counters();
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
@@ -263,8 +273,8 @@ void Server::report_validity() {
     }
 }
 
-base::Result<void> Server::listen_as(const config::MachineConfig& machine) {
-    return listeners_.update(wanted_listeners(machine, options_.socket, options_.admin));
+base::Result<void> Server::listen_as(const config::MachineConfig& machine, ListenPhase phase) {
+    return listeners_.update(wanted_listeners(machine, options_.socket, options_.admin), phase);
 }
 
 void Server::set_targets(const config::MachineConfig& machine) {
@@ -306,7 +316,12 @@ std::unique_ptr<InProcessClient> Server::attach(std::vector<envelope::ServiceEnt
 }
 
 base::Result<void> Server::reload(config::MachineConfig fresh) {
-    base::Result<void> applied = apply(std::move(fresh));
+    const Accounts accounts = look_up_accounts(named_accounts(fresh));
+    return reload(std::move(fresh), accounts);
+}
+
+base::Result<void> Server::reload(config::MachineConfig fresh, const Accounts& accounts) {
+    base::Result<void> applied = apply(std::move(fresh), accounts);
     if (applied) {
         ++configuration_.loaded;
         configuration_.last_loaded_unix_ms = io::wall_clock_ms();
@@ -321,13 +336,16 @@ void Server::reload_refused() {
     configuration_.last_failed_unix_ms = io::wall_clock_ms();
 }
 
-base::Result<void> Server::apply(config::MachineConfig fresh) {
+base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& accounts) {
+    if (on_shut_down_) {
+        return base::Error{"reload", "the router is shutting down"};
+    }
     fit_into_files(fresh);
     const config::Reload changes = config::compare(options_.machine, fresh);
     if (!changes.problems.empty()) {
         return base::Error{"reload", changes.problems.front()};
     }
-    if (const base::Result<void> known = look_up_rights(fresh); !known) {
+    if (const base::Result<void> known = look_up_rights(fresh, accounts); !known) {
         return known.error();
     }
     if (const base::Result<void> allowed = check_listeners(fresh); !allowed) {
@@ -338,13 +356,14 @@ base::Result<void> Server::apply(config::MachineConfig fresh) {
         return tls.error();
     }
     const auto before = std::exchange(tls_, *tls);  // new listeners use the new certificates
-    if (const base::Result<void> open = listen_as(fresh); !open) {
+    if (const base::Result<void> open = listen_as(fresh, ListenPhase::reload); !open) {
         tls_ = before;
         return open.error();
     }
-    if (const base::Result<void> named = names_.update(fresh, options_.folder); !named) {
+    if (const base::Result<void> named = names_.update(fresh, options_.folder, ListenPhase::reload);
+        !named) {
         tls_ = before;
-        static_cast<void>(listen_as(options_.machine));  // its listeners were open a moment ago
+        static_cast<void>(listen_as(options_.machine, ListenPhase::rollback));
         return named.error();
     }
     use_certificates(std::move(*tls));

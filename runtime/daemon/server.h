@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,9 @@
 #include "runtime/daemon/listeners.h"
 #include "runtime/daemon/name_server.h"
 #include "runtime/daemon/ninep_server.h"
+#include "runtime/daemon/rights.h"
 #include "runtime/io/loop.h"
+#include "runtime/io/state_file.h"
 
 namespace jetway::daemon {
 
@@ -36,9 +39,11 @@ public:
         bool insecure = false;  // may listen beyond loopback without TLS
         bool admin = false;     // serves HTTP at the default address
         std::function<void(const base::Report&)> on_report;
+        std::function<std::uint64_t()> log_lines_dropped{};  // for the metrics; may be empty
     };
 
-    // Opens all listeners or none. Errors: `insecure` for a listener that needs `insecure: true`,
+    // Opens all listeners or none, but those whose address is not there yet follow later.
+    // Errors: `insecure` for a listener that needs `insecure: true`,
     // `certificate` for files that can't be used, and those of the listeners. `loop` is borrowed
     // and outlives the server.
     static base::Result<std::unique_ptr<Server>> start(io::Loop& loop, Options options);
@@ -52,6 +57,8 @@ public:
     // Connections stay open unless the change concerns them. Certificates are read again and used
     // for new connections.
     base::Result<void> reload(config::MachineConfig fresh);
+    // The same without waiting for users and groups: the caller has looked them up.
+    base::Result<void> reload(config::MachineConfig fresh, const Accounts& accounts);
 
     // Drains all services, retracts all routes, empties the queues, sends GOODBYE, and then calls
     // `done` once. All of this takes about `shutdown_grace` at most, and draining at most half of
@@ -69,16 +76,16 @@ public:
 
 private:
     Server(io::Loop& loop, Options options);
-    base::Result<void> listen_as(const config::MachineConfig& machine);
+    base::Result<void> listen_as(const config::MachineConfig& machine, ListenPhase phase);
     base::Result<void> check_listeners(const config::MachineConfig& machine) const;
     void set_targets(const config::MachineConfig& machine);
-    base::Result<void> apply(config::MachineConfig fresh);
+    base::Result<void> apply(config::MachineConfig fresh, const Accounts& accounts);
     router::ProcessFigures figures() const;
     void use_certificates(std::shared_ptr<const io::TlsContext> tls);
     void report_validity();
     std::string services_file() const;
     void keep_services();
-    void write_expected() const;
+    void write_expected();
     void expect_services();
     void watch_shutdown();
     void accept(const WantedListener& at, std::unique_ptr<io::Stream> stream);
@@ -103,6 +110,7 @@ private:
     io::Timer validity_timer_;
     io::Timer shutdown_timer_;
     io::Timer services_timer_;
+    std::optional<io::StateFile> expected_file_;  // only with a Unix socket
     std::uint64_t kept_version_ = 0;  // of the services, in their file
     HeapTrimmer trimmer_;
     base::Instant answers_over_ = base::never;  // until then, answers can pass

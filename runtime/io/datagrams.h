@@ -1,4 +1,4 @@
-// Datagrams: a UDP socket that answers the datagrams that it gets.
+// Datagrams: a UDP socket that answers the datagrams that it gets, or that talks to one server.
 #pragma once
 
 #include <functional>
@@ -14,11 +14,21 @@ namespace jetway::io {
 
 class Datagrams {
 public:
-    using OnDatagram = std::function<void(base::ByteView bytes, const SocketAddress& from)>;
+    struct Path {
+        SocketAddress remote;
+        SocketAddress local;  // where the datagram went; a wildcard socket has many addresses
+    };
+    // Both may destroy this object. Nothing is received after an error.
+    using OnDatagram = std::function<void(base::ByteView bytes, const Path& from)>;
+    using OnError = std::function<void()>;
 
-    // The host must be written as a number. `on_datagram` must not destroy this object.
+    // The host must be written as a number.
     static base::Result<std::unique_ptr<Datagrams>> open(Loop& loop, const Endpoint& at,
                                                          OnDatagram on_datagram);
+    // A socket at a random port that only hears `server`. `on_error`: the server can't be reached.
+    static base::Result<std::unique_ptr<Datagrams>> connect(Loop& loop, const Endpoint& server,
+                                                            OnDatagram on_datagram,
+                                                            OnError on_error);
     ~Datagrams();
     Datagrams(const Datagrams&) = delete;
     Datagrams& operator=(const Datagrams&) = delete;
@@ -26,7 +36,9 @@ public:
     // Where it listens. If port 0 was asked for, this has the real one.
     const Endpoint& bound() const { return bound_; }
     // Sends a datagram, or drops it if the system has no room for it now.
-    void send(base::ByteView bytes, const SocketAddress& to) const;
+    void send(base::ByteView bytes, const Path& to) const;
+    // The same after connect().
+    void send(base::ByteView bytes) const;
 
 private:
     Datagrams(Loop& loop, int socket, Endpoint bound, OnDatagram on_datagram);
@@ -35,6 +47,8 @@ private:
     int socket_;
     Endpoint bound_;
     OnDatagram on_datagram_;
+    OnError on_error_;
+    std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // expires with this object
     Handle<uv_poll_s> poll_;
 };
 

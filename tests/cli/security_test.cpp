@@ -75,7 +75,8 @@ std::map<std::string, std::string> limits() {
         {"HTTP connections", count(AdminServer::client_limit) + " " +
                                  count(config::MachineConfig{}.debug_sessions) + " " +
                                  count(NinepServer::client_limit)},
-        {"DNS connections", count(NameServer::client_limit) + " " + count(io::DnsRelay::most)},
+        {"DNS connections",
+         count(NameServer::client_limit) + " " + count(DnsForwarder::pending_max)},
         {"address on this machine", count(names::AddressBook::most)},
         {"file descriptors", count(kept_for_neighbours)},
         {"unfinished before HELLO",

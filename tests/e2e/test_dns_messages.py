@@ -63,7 +63,11 @@ machines:
         last.id = struct.unpack(">H", message[:2])[0] ^ 1
         self.udp.send(message)
         self.udp.send(last.to_wire())  # the router answers in order
-        first = dns.message.from_wire(self.udp.recv(4096))
+        wire = bytearray(self.udp.recv(4096))
+        if wire[:2] == message[:2]:
+            self.assertEqual(wire[2] & 0x78, message[2] & 0x78, "an answer repeats the opcode")
+            wire[2] &= 0x87  # dnspython reads no message with an opcode that it doesn't know
+        first = dns.message.from_wire(bytes(wire))
         if first.id == last.id:
             return None
         self.assertEqual(dns.message.from_wire(self.udp.recv(4096)).id, last.id)

@@ -153,6 +153,16 @@ class Setup(TestCase):
             self.assertFalse((self.root / path).exists())
             shutil.rmtree(self.root)
 
+    def test_the_search_list_and_the_options_stay(self):
+        self.system("127.0.0.1:53")
+        self.file.write_text(self.file.read_text().replace("]}", "], upstream: [192.0.2.1:53]}"))
+        resolv = self.root / "etc/resolv.conf"
+        resolv.write_text("search corp.example\noptions edns0\n")
+        for _ in range(2):
+            self.names("--apply")
+            self.assertEqual(resolv.read_text().splitlines()[-2:],
+                             ["search mesh.internal corp.example", "options edns0"])
+
     def test_without_a_server_the_router_is_one(self):
         self.system("127.0.0.1:8600")
         self.assertIn("must listen at port 53", self.names(code=3))

@@ -10,6 +10,10 @@ namespace jetway::fuzz {
 namespace {
 
 struct Mesh : names::Directory {
+    names::ServiceIndex all;
+
+    Mesh() { all.add("a.b"); }
+    const names::ServiceIndex& index() override { return all; }
     bool is_complete() const override { return true; }
     std::string service_of(std::string_view domain) const override {
         return domain == "a.example" ? "db" : "";
@@ -28,6 +32,12 @@ struct Mesh : names::Directory {
 }  // namespace
 
 void names(base::ByteView bytes) {
+    const names::Query asked{.name = "m", .question = {1, 'M', 0, 0, 1, 0, 1}};
+    if (names::read_reply(bytes, asked)) {
+        base::Bytes reply(bytes.begin(), bytes.end());
+        names::address_reply(reply, asked);
+        ensure(names::read_reply(reply, asked).has_value(), "a forwarded reply fits its question");
+    }
     const std::optional<names::Query> query = names::read_query(bytes);
     if (!query) {
         return;

@@ -27,6 +27,14 @@ struct Mesh : Directory {
         {"gpu", {}},  // a program has attached
         {"web.local", {{.machine = "c", .healthy = true, .port = 80}}}};
 
+    ServiceIndex all;
+
+    const ServiceIndex& index() override {
+        for (const auto& [name, instances] : services) {
+            all.add(name);
+        }
+        return all;
+    }
     bool is_complete() const override { return complete; }
     std::string service_of(std::string_view domain) const override {
         return domain == "data.example" ? "db" : "";
@@ -37,7 +45,8 @@ struct Mesh : Directory {
     }
     std::optional<std::uint32_t> door(const std::string& destination) override {
         const std::map<std::string, std::uint32_t> doors = {
-            {"db", 1}, {"db@c", 2}, {"db@d", 3}, {"web.local", 4}, {"web.local@c", 5}};
+            {"db", 1},          {"db@c", 2}, {"db@d", 3},       {"web.local", 4},
+            {"web.local@c", 5}, {"Api", 6},  {"Api@GPU1.eu", 7}};
         return has_doors ? std::optional(doors.at(destination)) : std::nullopt;
     }
 };
@@ -115,6 +124,44 @@ TEST_SUITE("names.responder") {
         CHECK(ask(responder, "data.example", Type::srv) ==
               ask(responder, "db.mesh.internal", Type::srv));
         CHECK(ask(responder, "www.data.example", Type::a) == "not ours");
+    }
+
+    TEST_CASE("services and machines with capitals are found") {
+        Mesh mesh;
+        mesh.services["Api"] = {{.machine = "GPU1.eu", .healthy = true, .port = 80}};
+        mesh.services["DB"] = {};
+        Responder responder({}, mesh);
+        CHECK(ask(responder, "aPI.mesh.internal", Type::a) == "ok 6");
+        CHECK(ask(responder, "gpu1.EU.api.mesh.internal", Type::a) == "ok 7");
+        CHECK(ask(responder, "_api._tcp.mesh.internal", Type::srv) == "ok 256:80:g");
+        CHECK(ask(responder, "DB.mesh.internal", Type::a) == "ok 1");
+    }
+
+    TEST_CASE("a name with names below it is not unknown") {
+        Mesh mesh;
+        mesh.services["Api"] = {{.machine = "GPU1.eu", .healthy = true, .port = 80}};
+        Responder responder({}, mesh);
+        for (const std::string name : {"_tcp", "local", "local._tcp", "eu.api"}) {
+            CHECK(ask(responder, name + ".mesh.internal", Type::a) == "ok, SOA");
+        }
+        for (const std::string name : {"_udp", "ocal", "_x._tcp", "u.api", "eu.db"}) {
+            CHECK(ask(responder, name + ".mesh.internal", Type::a) == "unknown, SOA");
+        }
+    }
+
+    TEST_CASE("the domain of a service has its own SOA") {
+        Mesh mesh;
+        Responder responder({}, mesh);
+        CHECK(responder.ask({.name = "data.example", .type = Type::aaaa}).authority.at(0).name ==
+              "data.example");
+        CHECK(ask(responder, "data.example", Type::soa) == "ok type 6");
+    }
+
+    TEST_CASE("two instances at one address give one A record") {
+        Mesh mesh;
+        mesh.services["db"][0].ipv4 = mesh.services["db"][1].ipv4 = 9;
+        Responder responder({.endpoints = true}, mesh);
+        CHECK(ask(responder, "db.mesh.internal", Type::a) == "ok 9");
     }
 
     TEST_CASE("while the mesh is not known, no name is called unknown") {
