@@ -9,6 +9,7 @@
 
 #include "base/in_quotes.h"
 #include "base/near_miss.h"
+#include "base/spelling.h"
 #include "base/units.h"
 
 namespace jetway::base {
@@ -56,10 +57,7 @@ Result<std::string> parse_host(std::string_view written) {
     if (written == "*") {
         return bad_address("`*` is no host: expected `0.0.0.0` for every interface");
     }
-    std::string host(written);
-    std::transform(host.begin(), host.end(), host.begin(), [](char c) {
-        return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    });
+    std::string host = lower_case(written);
     if (host.find_first_not_of("0123456789.") == std::string::npos) {
         if (!is_ipv4(host)) {
             return bad_address(in_quotes(host) +
@@ -192,7 +190,7 @@ Result<Address> parse_address(std::string_view text, Address::Scheme unwritten) 
         }
         return parse_tcp(text, unwritten);
     }
-    const std::string_view scheme = text.substr(0, end);
+    const std::string scheme = lower_case(text.substr(0, end));
     const std::string_view rest = text.substr(end + 3);
     if (scheme == "tcp") {
         return parse_tcp(rest, Address::Scheme::tcp);

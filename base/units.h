@@ -1,7 +1,7 @@
-// Durations and sizes as people write them: a whole number and a unit, such as `20ms` or `16MiB`.
+// Durations and sizes as people write them: `20ms`, `1.5s`, `1m30s`, `16MiB`, `16MB`.
 //
-// A number without a unit is an error, so that nobody has to guess it. Fractions are errors too:
-// write `500ms`, not `0.5s`. The errors say what was expected, and what was probably meant.
+// Letter case doesn't matter. Fractions are rounded down to whole nanoseconds or bytes. Nothing is
+// guessed: a number without a unit is an error, and so is `16M`. The errors say what was expected.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@
 
 namespace jetway::base {
 
-Result<Duration> parse_duration(std::string_view text);    // ns us ms s m h
-Result<std::uint64_t> parse_size(std::string_view text);   // B KiB MiB GiB
+Result<Duration> parse_duration(std::string_view text);    // ns us ms s m h d
+Result<std::uint64_t> parse_size(std::string_view text);   // B KiB MiB GiB, kB MB GB
 Result<std::uint64_t> parse_count(std::string_view text);  // decimal digits
 
 // The shortest text that the parsers read as the same value: `1500ms`, `5s`, `16MiB`.

@@ -215,6 +215,7 @@ int run_bench(BenchOptions options) {
 void add_load_options(CLI::App& verb, BenchOptions& options) {
     verb.add_option("--size", options.load.size, "bytes of data in each message")
         ->capture_default_str()
+        ->transform(CLI::AsSizeValue(/*kb_is_1000=*/true).description(""))
         ->check(CLI::Range(0, 16'000'000));
     CLI::Option* seconds = verb.add_option("--seconds", options.seconds, "how long to send")
                                ->capture_default_str()

@@ -6,6 +6,7 @@
 #include "cli/verbs.h"
 #include "config/yaml.h"
 #include "faces/console/text.h"
+#include "ingress/routing.h"
 #include "runtime/daemon/certificates.h"
 #include "runtime/io/file.h"
 
@@ -131,41 +132,75 @@ private:
     std::string unseen_;
 };
 
-int check(const CheckOptions& options) {
-    int exit_code = exit_yes;
-    const auto deployment = read_deployment(options.file, exit_code);
-    if (!deployment) {
-        return exit_code;
+void print_valid(const std::string& file, const std::string& contents, std::size_t warnings) {
+    print(file + ": valid: " + contents +
+          (warnings > 0 ? "; " + console::format_plural(warnings, "warning") : "") + "\n");
+}
+
+int check_routing(const CheckOptions& options, std::string_view text) {
+    config::Problems problems;
+    const std::optional<ingress::Routing> routing = ingress::parse_routing(text, problems);
+    if (!routing) {
+        print_problems(problems.take(), options.file, "");
+        return exit_invalid;
     }
+    if (!options.quiet) {
+        const std::vector<config::Problem> warnings = problems.take_warnings();
+        print_problems(warnings, options.file, "warning: ");
+        print_valid(options.file,
+                    console::format_plural(routing->keys.size(), "routing key") + ", " +
+                        console::format_plural(routing->placements.size(), "placement"),
+                    warnings.size());
+    }
+    return exit_yes;
+}
+
+int check_deployment(const CheckOptions& options, const config::Deployment& deployment) {
     Check check(options);
     std::size_t services = 0;
     std::size_t links = 0;
-    for (const config::MachineConfig& machine : deployment->machines) {
+    for (const config::MachineConfig& machine : deployment.machines) {
         check.look_at(machine);
         services += machine.router.services.size();
         links += machine.links.size();
     }
-    if (deployment->others) {
-        check.look_at(*deployment->others);
+    if (deployment.others) {
+        check.look_at(*deployment.others);
     }
     const bool valid = check.valid();
     if (!valid || !options.quiet) {
         print_problems(check.problems(), options.file, "");
-        print_problems(deployment->warnings, options.file, "warning: ");
+        print_problems(deployment.warnings, options.file, "warning: ");
     }
     if (!valid) {
         return exit_invalid;
     }
     if (!options.quiet) {
-        const std::size_t warnings = deployment->warnings.size();
-        print(options.file +
-              ": valid: " + console::format_plural(deployment->machines.size(), "machine") + ", " +
-              console::format_plural(services, "service") + ", " +
-              console::format_plural(links, "network terminal") +
-              (warnings > 0 ? "; " + console::format_plural(warnings, "warning") : "") + "\n" +
-              check.unseen());
+        print_valid(options.file,
+                    console::format_plural(deployment.machines.size(), "machine") + ", " +
+                        console::format_plural(services, "service") + ", " +
+                        console::format_plural(links, "network terminal"),
+                    deployment.warnings.size());
+        print(check.unseen());
     }
     return exit_yes;
+}
+
+int check(const CheckOptions& options) {
+    const base::Result<std::string> text = io::read_file(options.file, config::max_yaml_bytes);
+    if (!text) {
+        complain("can't read the file: " + text.error().detail);
+        return exit_invalid;
+    }
+    const config::Checked checked = config::parse_deployment(*text);
+    if (checked.deployment) {
+        return check_deployment(options, *checked.deployment);
+    }
+    if (ingress::has_placements(*text)) {
+        return check_routing(options, *text);
+    }
+    print_problems(checked.problems, options.file, "");
+    return exit_invalid;
 }
 
 }  // namespace
@@ -175,12 +210,13 @@ void add_check(CLI::App& verb, Context& context) {
         "Prints every problem with its line, also those for which `jetway run` wouldn't start. "
         "The\n"
         "exit code is 3 if there is one. A warning is about links that can't work as they are\n"
-        "written.\n\n"
+        "written, or about keys and values that should be written in another way.\n\n"
         "Examples:\n"
         "  jetway check deployment.yml\n"
+        "  jetway check routing.yml\n"
         "  jetway check --quiet deployment.yml && systemctl reload jetway");
     const auto options = std::make_shared<CheckOptions>();
-    verb.add_option("FILE", options->file, "the deployment file")->required();
+    verb.add_option("FILE", options->file, "a deployment file, or a routing file")->required();
     verb.add_flag("-q,--quiet", options->quiet, "print nothing if the file is valid");
     verb.add_flag("--insecure", options->insecure,
                   "the routers will run with this option, too: see `jetway run --help`");

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "base/listen_address.h"
 #include "cli/find_router.h"
 #include "cli/forwards.h"
 #include "cli/output.h"
@@ -121,7 +122,7 @@ base::Result<io::Endpoint> listen_at(const std::string& text) {
         stop == end && error == std::errc()) {
         return io::Endpoint::tcp("127.0.0.1", port);
     }
-    const base::Result<base::Address> address = base::parse_address(text);
+    const base::Result<base::Address> address = base::parse_address(base::with_listen_host(text));
     if (!address || (address->scheme != base::Address::Scheme::tcp && !address->is_unix_socket())) {
         return base::Error{"usage", "expected a port, `host:port` or `unix:///path`, not `" + text +
                                         "`" + (address ? "" : ": " + address.error().detail)};

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "base/listen_address.h"
 #include "cli/file_watch.h"
 #include "cli/output.h"
 #include "cli/plane_link.h"
@@ -157,7 +158,8 @@ private:
 };
 
 int run_plane(const PlaneOptions& options) {
-    const base::Result<base::Address> address = base::parse_address(options.listen);
+    const base::Result<base::Address> address =
+        base::parse_address(base::with_listen_host(options.listen));
     if (!address || !address->is_websocket()) {
         complain("--listen: expected ws://HOST:PORT or wss://HOST:PORT, not " +
                  console::escaped(options.listen));

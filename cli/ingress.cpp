@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/listen_address.h"
 #include "cli/file_watch.h"
 #include "cli/find_router.h"
 #include "cli/http_messages.h"
@@ -127,6 +128,9 @@ private:
         config::Problems problems;
         std::optional<ingress::Routing> routing = ingress::parse_routing(text, problems);
         if (routing) {
+            for (const config::Problem& warning : problems.take_warnings()) {
+                complain("warning: " + config::format(warning, from));
+            }
             want({.routing = std::move(*routing),
                   .text = text,
                   .loaded = console::timestamp(std::chrono::system_clock::now()),
@@ -306,7 +310,7 @@ int run_ingress(const IngressOptions& options) {
     }
     for (const std::string& text : options.listen) {
         using Scheme = envelope::InstanceAddress::Scheme;
-        const auto address = envelope::parse_instance_address(text);
+        const auto address = envelope::parse_instance_address(base::with_listen_host(text));
         if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https)) {
             complain("--listen: expected an address such as http://0.0.0.0:8080, not " +
                      console::escaped(text));
@@ -325,7 +329,10 @@ int run_ingress(const IngressOptions& options) {
     // Whoever reaches its sockets reaches the mesh with our rights.
     std::filesystem::permissions(site.folder, std::filesystem::perms::owner_all);
     // https:// sorts last. If it is there, http:// only redirects.
-    const std::string& address = *std::max_element(options.listen.begin(), options.listen.end());
+    std::string address;
+    for (const envelope::InstanceAddress& listener : site.listen) {
+        address = std::max(address, listener.text());
+    }
     if (const auto kept = io::write_file(ingress_address_file(site.folder), address, 0600); !kept) {
         return fail("the folder for HAProxy", kept.error());
     }

@@ -32,6 +32,9 @@ std::optional<ingress::Routing> read_routing(const std::string& file) {
     for (const config::Problem& problem : problems.take()) {
         complain(config::format(problem, file));
     }
+    for (const config::Problem& warning : problems.take_warnings()) {
+        complain("warning: " + config::format(warning, file));
+    }
     return routing;
 }
 

@@ -12,6 +12,7 @@
 #include "cli/find_router.h"
 #include "config/deployment.h"
 #include "envelope/instance_address.h"
+#include "envelope/ninep_address.h"
 
 namespace jetway::cli {
 
@@ -35,14 +36,7 @@ ninep::File::Names names_of(std::string_view path) {
 }
 
 base::Result<envelope::InstanceAddress> read_address(const std::string& text) {
-    const auto address =
-        envelope::parse_instance_address(text.starts_with('/') ? "9p+unix://" + text : text);
-    if (address && !address->speaks_ninep()) {
-        return base::Error{"EINVAL", base::in_quotes(text) +
-                                         " isn't the address of a 9P server: expected 9p:// or "
-                                         "9p+unix://"};
-    }
-    return address;
+    return envelope::parse_ninep_address(text.starts_with('/') ? "9p+unix://" + text : text);
 }
 
 mounts::ConnectionOptions connection_options(const NinepOptions& options) {

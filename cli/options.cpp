@@ -34,10 +34,10 @@ CLI::Option* add_duration(CLI::App& app, const std::string& name, base::Duration
 void add_log_options(CLI::App& verb, std::string& format, std::string& level) {
     verb.add_option("--log-format", format, "auto means text on a terminal, and json elsewhere")
         ->capture_default_str()
-        ->check(CLI::IsMember({"auto", "text", "json"}));
+        ->transform(CLI::IsMember({"auto", "text", "json"}, CLI::ignore_case));
     verb.add_option("--log-level", level, "the lowest level to log")
         ->capture_default_str()
-        ->check(CLI::IsMember({"debug", "info", "warn", "error"}));
+        ->transform(CLI::IsMember({"debug", "info", "warn", "error"}, CLI::ignore_case));
 }
 
 void add_router_options(CLI::App& verb, RouterOptions& options) {

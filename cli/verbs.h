@@ -15,7 +15,7 @@
     ROW(ingress, "ingress", "Run routers", "Take HTTP requests from outside")                    \
     ROW(control_plane, "control-plane", "Run routers", "Give every ingress its rules")           \
     ROW(up, "up", "Run routers", "Run all machines of a deployment on this host, for trying")    \
-    ROW(check, "check", "Run routers", "Check a deployment file")                                \
+    ROW(check, "check", "Run routers", "Check a deployment or routing file")                     \
     ROW(certs, "certs", "Run routers", "Make certificates for all machines of a deployment")     \
     ROW(names, "names", "Run routers", "Let this machine's programs find services by name")      \
     ROW(plan, "plan", "Run routers", "Show who reaches whom, and what happens if one fails")     \

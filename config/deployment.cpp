@@ -9,6 +9,7 @@
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/warnings.h"
+#include "config/yaml_text.h"
 #include "envelope/address.h"
 
 namespace jetway::config {
@@ -22,6 +23,7 @@ public:
         for (std::size_t i = 0; i < machines_.size(); ++i) {
             by_name_.emplace(machines_[i].config.name, i);
         }
+        index_links();
     }
 
     void check() {
@@ -51,7 +53,7 @@ public:
 
     Deployment finish() {
         Deployment deployment;
-        deployment.warnings = warnings_of(machines_);
+        add_link_warnings(machines_, problems_);
         infer_listeners();
         const auto lists = service_lists();
         const auto deployed = deployed_mesh();
@@ -79,6 +81,21 @@ public:
     }
 
 private:
+    void index_links() {
+        neighbours_.resize(machines_.size());
+        for (std::size_t i = 0; i < machines_.size(); ++i) {
+            for (const LinkConfig& link : machines_[i].config.links) {
+                if (const auto peer = by_name_.find(link.peer); peer != by_name_.end()) {
+                    neighbours_[i].insert(peer->second);
+                    neighbours_[peer->second].insert(i);
+                }
+                if (link.has_address) {
+                    dials_.emplace(machines_[i].config.name, link.peer);
+                }
+            }
+        }
+    }
+
     const MachineDraft* find(const std::string& name) const {
         const auto found = by_name_.find(name);
         return found == by_name_.end() ? nullptr : &machines_[found->second];
@@ -106,8 +123,9 @@ private:
         }
     }
 
-    std::string near_machine(const std::string& written, const std::string& self) const {
-        if (problems_.full()) {
+    std::string near_machine(const std::string& written, const std::string& self) {
+        constexpr std::size_t suggestions_max = 20;  // each one looks at all machines
+        if (++suggestions_ > suggestions_max) {
             return "";
         }
         std::vector<std::string_view> others;
@@ -130,19 +148,13 @@ private:
             if (link.has_address) {
                 check_leads_to_one(link, *peer, at);
                 check_certificates(link, *peer, at);
-            } else if (!dials(*peer, machine.config.name)) {
+            } else if (!dials_.contains({link.peer, machine.config.name})) {
                 problems_.add(at,
                               in_quotes(link.name) + " has no `address`, and no terminal of " +
                                   in_quotes(link.peer) +
                                   " has one that leads here: expected `address` at one of the two");
             }
         }
-    }
-
-    static bool dials(const MachineDraft& machine, std::string_view peer) {
-        return std::any_of(
-            machine.config.links.begin(), machine.config.links.end(),
-            [&](const LinkConfig& link) { return link.has_address && link.peer == peer; });
     }
 
     // An address leads to one machine. Loopback addresses are the exception: they may be tunnels to
@@ -211,14 +223,8 @@ private:
     // All machines with a link to this one, whether the terminal is here or there.
     std::vector<std::string> neighbours_of(const std::string& name) const {
         std::vector<std::string> neighbours;
-        for (const MachineDraft& machine : machines_) {
-            const auto leads_to = [](const MachineDraft& from, const std::string& to) {
-                return std::any_of(from.config.links.begin(), from.config.links.end(),
-                                   [&to](const LinkConfig& link) { return link.peer == to; });
-            };
-            if (leads_to(machine, name) || leads_to(*find(name), machine.config.name)) {
-                neighbours.push_back(machine.config.name);
-            }
+        for (const std::size_t neighbour : neighbours_[by_name_.at(name)]) {
+            neighbours.push_back(machines_[neighbour].config.name);
         }
         return neighbours;
     }
@@ -235,12 +241,13 @@ private:
     }
 
     void infer_listeners() {
+        std::set<std::pair<std::string, std::string>> inferred;  // machine and address
         for (const MachineDraft& dialling : machines_) {
             for (const LinkConfig& link : dialling.config.links) {
                 MachineDraft& peer = machines_[by_name_.at(link.peer)];
                 std::vector<Address>& listen = peer.config.listen;
                 if (link.has_address && !peer.has_listen &&
-                    std::find(listen.begin(), listen.end(), link.address) == listen.end()) {
+                    inferred.emplace(link.peer, link.address.text()).second) {
                     listen.push_back(link.address);
                 }
             }
@@ -257,10 +264,28 @@ private:
     Problems& problems_;
     std::map<std::string, std::size_t> by_name_;
     std::map<std::string, Owner> owners_;  // by address: the machine that it leads to
+
+    std::vector<std::set<std::size_t>> neighbours_;        // of each machine
+    std::set<std::pair<std::string, std::string>> dials_;  // from and to
+    std::size_t suggestions_ = 0;
 };
 
-std::vector<MachineDraft> read_machines(const YamlNode& node, const MachineConfig& defaults,
-                                        Problems& problems) {
+// `security.network` holds for seeds, too. Each of the two can come from the top of the file or from
+// the machine, so this runs after both were read.
+void apply_network_scheme(const YamlNode* seeds, MachineConfig& machine, Problems& problems) {
+    if (seeds == nullptr || !machine.security.network_tls || !problems.empty()) {
+        return;
+    }
+    machine.seeds.clear();
+    for (const YamlNode& seed : one_or_list_of(*seeds, "a list of addresses", problems)) {
+        if (auto address = address_of(seed, problems, Address::Scheme::tls)) {
+            machine.seeds.push_back(std::move(*address));
+        }
+    }
+}
+
+std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* default_seeds,
+                                        const MachineConfig& defaults, Problems& problems) {
     std::vector<MachineDraft> machines;
     const Section section(node, "a map of machines, each under its name", problems);
     if (node.keys.empty() && (section.is_map() || node.kind == YamlNode::Kind::null)) {
@@ -272,6 +297,9 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const MachineConfi
             check_name(name.text, name.place, "a machine", problems);
         }
         machines.push_back(read_machine(name, node.items[i], defaults, problems));
+        const YamlNode* seeds = node.items[i].find("seeds");
+        apply_network_scheme(seeds != nullptr ? seeds : default_seeds, machines.back().config,
+                             problems);
     }
     return machines;
 }
@@ -301,18 +329,19 @@ std::optional<MachineConfig> Deployment::machine(const std::string& name) const 
 Checked parse_deployment(std::string_view text) {
     Problems problems;
     Checked checked;
-    const std::optional<YamlNode> root = parse_yaml(text, problems);
+    std::optional<YamlNode> root = parse_yaml(text, problems);
     if (!root) {
         checked.problems = problems.take();
         return checked;
     }
+    remove_extension_keys(*root);
     const Section section(*root, "a map with `machines`", problems);
     check_settings_keys(section, "file");
     MachineConfig defaults;
     read_settings(section, defaults);
     std::vector<MachineDraft> machines;
     if (const YamlNode* node = section.find("machines")) {
-        machines = read_machines(*node, defaults, problems);
+        machines = read_machines(*node, section.find("seeds"), defaults, problems);
     } else if (section.is_map() || root->kind == YamlNode::Kind::null) {
         problems.add(root->place, "expected `machines:`, a map of the machines of the mesh");
     }
@@ -327,13 +356,11 @@ Checked parse_deployment(std::string_view text) {
     if (const YamlNode* node = section.find("expect")) {
         expectations = read_expectations(*node, problems);
     }
+    report_lookalikes(text, problems);
     if (problems.empty()) {
         Deployment deployment = mesh.finish();
-        for (const Expectation& expectation : expectations) {
-            if (const std::optional<std::string> why = broken(expectation, deployment)) {
-                problems.add(expectation.place, "this expectation isn't kept: " + *why);
-            }
-        }
+        check_expectations(expectations, deployment, problems);
+        deployment.warnings = problems.take_warnings();
         deployment.expectations = std::move(expectations);
         checked.deployment = std::move(deployment);
     }

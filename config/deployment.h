@@ -201,7 +201,7 @@ struct Deployment {
     std::vector<MachineConfig> machines;    // in the order of the file, without `*`
     std::optional<MachineConfig> others;    // the machine `*`
     std::vector<Expectation> expectations;  // all of them hold
-    std::vector<Problem> warnings;          // what can't work all the same: config/warnings.h
+    std::vector<Problem> warnings;          // such as deprecated keys, and config/warnings.h
 
     const MachineConfig* find(std::string_view name) const;
     // The same, or what the machine `*` says, which stands for all machines that the file doesn't

@@ -1,12 +1,13 @@
 #include "config/expect.h"
 
 #include <algorithm>
-#include <queue>
+#include <map>
 
 #include "base/near_miss.h"
 #include "config/deployment.h"
 #include "config/section.h"
 #include "config/settings.h"
+#include "config/shortest_paths.h"
 #include "envelope/address.h"
 
 namespace jetway::config {
@@ -15,125 +16,14 @@ namespace {
 constexpr std::uint64_t most_hops = 255;
 constexpr std::uint64_t most_cost = 65'534;
 
-struct Reached {
-    std::uint64_t cost = 0;
-    std::uint64_t hops = 0;
-
-    auto operator<=>(const Reached&) const = default;
-};
-
-// The machines and links of a deployment. One machine or one link can be left out.
-class Graph {
-public:
-    explicit Graph(const Deployment& deployment)
-        : machines_(deployment.machines), ways_(machines_.size()) {
-        for (std::size_t here = 0; here < machines_.size(); ++here) {
-            for (const LinkConfig& link : machines_[here].links) {
-                const std::size_t there = index_of(link.peer);
-                add(here, there, link.cost);
-                const auto& back = machines_[there].links;
-                if (std::none_of(back.begin(), back.end(), [&](const LinkConfig& other) {
-                        return other.peer == machines_[here].name;
-                    })) {
-                    add(there, here, 1);  // the machine has no terminal for this link: cost 1
-                }
-            }
-        }
-    }
-
-    std::size_t size() const { return machines_.size(); }
-    const std::string& name(std::size_t machine) const { return machines_[machine].name; }
-
-    std::size_t index_of(std::string_view name) const {
-        std::size_t index = 0;
-        while (index < machines_.size() && machines_[index].name != name) {
-            ++index;
-        }
-        return index;
-    }
-
-    bool has(std::size_t machine, const envelope::Address& to) const {
-        const auto& services = machines_[machine].router.services;
-        return (to.machine.empty() || to.machine == machines_[machine].name) &&
-               std::any_of(services.begin(), services.end(),
-                           [&](const router::ConfiguredService& service) {
-                               return service.name == to.service;
-                           });
-    }
-
-    // Each pair of machines that a link joins, once.
-    std::vector<std::pair<std::size_t, std::size_t>> links() const {
-        std::vector<std::pair<std::size_t, std::size_t>> all;
-        for (std::size_t a = 0; a < ways_.size(); ++a) {
-            for (const Way& way : ways_[a]) {
-                if (a < way.to) {
-                    all.emplace_back(a, way.to);
-                }
-            }
-        }
-        return all;
-    }
-
-    void leave_out_link(std::pair<std::size_t, std::size_t> link) { link_ = link; }
-    void leave_out_machine(std::size_t machine) { machine_ = machine; }
-
-    // The cost and the hops to the nearest machine that has `to`.
-    std::optional<Reached> nearest(std::size_t from, const envelope::Address& to) const {
-        std::vector<std::optional<Reached>> best(size());
-        using Step = std::pair<Reached, std::size_t>;
-        std::priority_queue<Step, std::vector<Step>, std::greater<>> queue;
-        queue.push({{}, from});
-        best[from] = Reached{};
-        while (!queue.empty()) {
-            const auto [reached, at] = queue.top();
-            queue.pop();
-            if (reached > *best[at]) {
-                continue;
-            }
-            if (has(at, to)) {
-                return reached;
-            }
-            for (const Way& way : ways_[at]) {
-                const Reached next{reached.cost + way.cost, reached.hops + 1};
-                if (!left_out(at, way.to) && (!best[way.to] || next < *best[way.to])) {
-                    best[way.to] = next;
-                    queue.push({next, way.to});
-                }
-            }
-        }
-        return std::nullopt;
-    }
-
-private:
-    struct Way {
-        std::size_t to;
-        std::uint64_t cost;
-    };
-
-    void add(std::size_t from, std::size_t to, std::uint64_t cost) {
-        ways_[from].push_back({to, cost});
-    }
-
-    bool left_out(std::size_t from, std::size_t to) const {
-        return (machine_ && (from == *machine_ || to == *machine_)) ||
-               (link_ && std::minmax(from, to) == std::minmax(link_->first, link_->second));
-    }
-
-    const std::vector<MachineConfig>& machines_;
-    std::vector<std::vector<Way>> ways_;
-    std::optional<std::pair<std::size_t, std::size_t>> link_;
-    std::optional<std::size_t> machine_;
-};
-
 std::string count(std::uint64_t number, const char* noun) {
     return std::to_string(number) + " " + noun + (number == 1 ? "" : "s");
 }
 
 // Says how the best way from one machine breaks the expectation. Empty if it doesn't.
-std::string wrong(const Graph& graph, const Expectation& expectation, std::size_t from) {
-    const std::optional<Reached> reached =
-        graph.nearest(from, envelope::split_address(expectation.to));
-    const std::string start = in_quotes(graph.name(from)) + " ";
+std::string wrong(const Expectation& expectation, const std::string& from,
+                  const std::optional<Distance>& reached) {
+    const std::string start = in_quotes(from) + " ";
     if (!reached) {
         return start + "doesn't reach " + in_quotes(expectation.to);
     }
@@ -150,34 +40,134 @@ std::string wrong(const Graph& graph, const Expectation& expectation, std::size_
     return {};
 }
 
-// The same, and also during each failure that the expectation must survive.
-std::string wrong_from(Graph graph, const Expectation& expectation, std::size_t from) {
-    std::string found = wrong(graph, expectation, from);
-    if (!found.empty() || expectation.survive == Expectation::Survive::nothing) {
-        return found;
+class ExpectationChecker {
+public:
+    explicit ExpectationChecker(const Deployment& deployment)
+        : machines_(deployment.machines), graph_(machines_.size()) {
+        for (std::size_t here = 0; here < machines_.size(); ++here) {
+            numbers_.emplace(name(here), here);
+            for (const router::ConfiguredService& service : machines_[here].router.services) {
+                hosts_[service.name].push_back(here);
+            }
+        }
+        for (std::size_t here = 0; here < machines_.size(); ++here) {
+            for (const LinkConfig& link : machines_[here].links) {
+                if (const auto there = numbers_.find(link.peer); there != numbers_.end()) {
+                    graph_[here][there->second].cost_out = link.cost;
+                    graph_[there->second][here].cost_in = link.cost;
+                }
+            }
+        }
     }
-    if (expectation.survive == Expectation::Survive::any_one_link) {
-        for (const auto& link : graph.links()) {
-            graph.leave_out_link(link);
-            found = wrong(graph, expectation, from);
-            if (!found.empty()) {
-                return "without the link " + graph.name(link.first) + "-" +
-                       graph.name(link.second) + " " + found;
+
+    // All of `expectations` have the destination `to`.
+    void check(std::string_view to, const std::vector<const Expectation*>& expectations,
+               Problems& problems) {
+        const envelope::Address address = envelope::split_address(to);
+        const std::vector<std::size_t> targets = hosts_of(address);
+        const ShortestPaths paths(graph_, targets);
+        for (const Expectation* expectation : expectations) {
+            const std::string& from = expectation->from;
+            std::string why;
+            if (!from.empty() && !numbers_.contains(from)) {
+                why = in_quotes(from) + " is no machine of this file" + suggest(from, numbers_);
+            } else if (targets.empty()) {
+                why = "no machine of this file has the service " + in_quotes(to) +
+                      suggest(address.service, hosts_);
+            } else {
+                why = from.empty() ? wrong_anywhere(*expectation, paths)
+                                   : wrong_from(*expectation, paths, numbers_.at(from));
+            }
+            if (!why.empty()) {
+                problems.add(expectation->place, "this expectation isn't kept: " + why);
+            }
+        }
+    }
+
+private:
+    using Failure = ShortestPaths::Failure;
+
+    const std::string& name(std::size_t machine) const { return machines_[machine].name; }
+
+    template <typename Map>
+    std::string suggest(std::string_view written, const Map& known) {
+        constexpr std::size_t suggestions_max = 20;  // each one looks at all names
+        if (++suggestions_ > suggestions_max) {
+            return "";
+        }
+        std::vector<std::string_view> names;
+        names.reserve(known.size());
+        for (const auto& entry : known) {
+            names.push_back(entry.first);
+        }
+        return base::suggestion(written, names);
+    }
+
+    std::vector<std::size_t> hosts_of(const envelope::Address& to) const {
+        const auto found = hosts_.find(to.service);
+        auto hosts = found == hosts_.end() ? std::vector<std::size_t>() : found->second;
+        std::erase_if(hosts, [&](std::size_t host) {
+            return !to.machine.empty() && name(host) != to.machine;
+        });
+        return hosts;
+    }
+
+    std::string wrong_anywhere(const Expectation& expectation, const ShortestPaths& paths) const {
+        std::string why;
+        for (std::size_t from = 0; from < machines_.size() && why.empty(); ++from) {
+            why = wrong(expectation, name(from), paths.from(from).distance);
+        }
+        for (std::size_t at = 0; at < machines_.size() && why.empty(); ++at) {
+            why = wrong_in_failure(expectation, paths, at);
+        }
+        return why;
+    }
+
+    // Only a failure on the best path can change that path.
+    std::string wrong_from(const Expectation& expectation, const ShortestPaths& paths,
+                           std::size_t from) const {
+        std::string why = wrong(expectation, name(from), paths.from(from).distance);
+        for (std::optional<std::size_t> at = from; at && why.empty();
+             at = paths.from(*at).next_hop) {
+            why = wrong_in_failure(expectation, paths, *at);
+        }
+        return why;
+    }
+
+    // The machine `at` fails, or the link to its next hop.
+    std::string wrong_in_failure(const Expectation& expectation, const ShortestPaths& paths,
+                                 std::size_t at) const {
+        const bool link = expectation.survive == Expectation::Survive::any_one_link;
+        const Failure failure{at, link ? paths.from(at).next_hop : std::nullopt};
+        if (expectation.survive == Expectation::Survive::nothing || (link && !failure.link_to)) {
+            return {};
+        }
+        for (const auto& [from, path] : paths.detours(failure)) {
+            if (!expectation.from.empty() && name(from) != expectation.from) {
+                continue;
+            }
+            if (const std::string why = wrong(expectation, name(from), path.distance);
+                !why.empty()) {
+                return "without " + text_of(failure) + " " + why;
             }
         }
         return {};
     }
-    for (std::size_t machine = 0; machine < graph.size(); ++machine) {
-        if (machine != from) {
-            graph.leave_out_machine(machine);
-            found = wrong(graph, expectation, from);
-            if (!found.empty()) {
-                return "without the machine " + graph.name(machine) + " " + found;
-            }
+
+    std::string text_of(const Failure& failure) const {
+        if (!failure.link_to) {
+            return "the machine " + name(failure.machine);
         }
+        const auto [first, second] = std::minmax(failure.machine, *failure.link_to);
+        return "the link " + name(first) + "-" + name(second);
     }
-    return {};
-}
+
+    const std::vector<MachineConfig>& machines_;
+    LinkGraph graph_;
+    std::map<std::string_view, std::size_t> numbers_;             // of the machines
+    std::map<std::string_view, std::vector<std::size_t>> hosts_;  // of each service
+    std::size_t suggestions_ = 0;
+};
 
 Expectation read_expectation(const YamlNode& node, Problems& problems) {
     Expectation expectation;
@@ -214,6 +204,9 @@ Expectation read_expectation(const YamlNode& node, Problems& problems) {
 std::vector<Expectation> read_expectations(const YamlNode& node, Problems& problems) {
     std::vector<Expectation> expectations;
     for (const YamlNode& item : list_of(node, "a list of expectations", problems)) {
+        if (item.kind == YamlNode::Kind::null) {
+            problems.warn(node.place, "expect: an empty item checks nothing");
+        }
         Expectation expectation = read_expectation(item, problems);
         if (!expectation.to.empty()) {
             expectations.push_back(std::move(expectation));
@@ -222,45 +215,19 @@ std::vector<Expectation> read_expectations(const YamlNode& node, Problems& probl
     return expectations;
 }
 
-std::optional<std::string> broken(const Expectation& expectation, const Deployment& deployment) {
-    const Graph graph(deployment);
-    const auto names = [&](const auto& of) {
-        std::vector<std::string_view> all;
-        for (const MachineConfig& machine : deployment.machines) {
-            of(machine, all);
-        }
-        return all;
-    };
-    if (!expectation.from.empty() && graph.index_of(expectation.from) == graph.size()) {
-        return in_quotes(expectation.from) + " is no machine of this file" +
-               base::suggestion(expectation.from,
-                                names([](const MachineConfig& machine, auto& all) {
-                                    all.push_back(machine.name);
-                                }));
+void check_expectations(const std::vector<Expectation>& expectations, const Deployment& deployment,
+                        Problems& problems) {
+    if (expectations.empty()) {
+        return;
     }
-    const envelope::Address to = envelope::split_address(expectation.to);
-    bool given = false;
-    for (std::size_t machine = 0; machine < graph.size(); ++machine) {
-        given = given || graph.has(machine, to);
+    std::map<std::string_view, std::vector<const Expectation*>> by_destination;
+    for (const Expectation& expectation : expectations) {
+        by_destination[expectation.to].push_back(&expectation);
     }
-    if (!given) {
-        return "no machine of this file has the service " + in_quotes(expectation.to) +
-               base::suggestion(
-                   to.service, names([](const MachineConfig& machine, auto& all) {
-                       for (const router::ConfiguredService& service : machine.router.services) {
-                           all.push_back(service.name);
-                       }
-                   }));
+    ExpectationChecker checker(deployment);
+    for (const auto& [to, group] : by_destination) {
+        checker.check(to, group, problems);
     }
-    for (std::size_t from = 0; from < graph.size(); ++from) {
-        if (expectation.from.empty() || graph.name(from) == expectation.from) {
-            std::string found = wrong_from(graph, expectation, from);
-            if (!found.empty()) {
-                return found;
-            }
-        }
-    }
-    return std::nullopt;
 }
 
 }  // namespace jetway::config

@@ -33,8 +33,9 @@ struct Expectation {
 // The list under `expect:`.
 std::vector<Expectation> read_expectations(const YamlNode& node, Problems& problems);
 
-// Says why the deployment breaks the expectation; nothing if it keeps it. Like routers, this takes
-// the way with the least cost, and among equal ones the way with the fewest hops.
-std::optional<std::string> broken(const Expectation& expectation, const Deployment& deployment);
+// Adds a problem for each expectation that the deployment breaks. Like routers, this takes the way
+// with the least cost, and among equal ones the way with the fewest hops.
+void check_expectations(const std::vector<Expectation>& expectations, const Deployment& deployment,
+                        Problems& problems);
 
 }  // namespace jetway::config

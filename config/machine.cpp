@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/units.h"
 #include "config/settings.h"
 #include "envelope/address.h"
 
@@ -63,7 +64,8 @@ private:
     }
 
     void read_listen_address(const YamlNode& node) {
-        auto address = read_network_address(node);
+        auto address =
+            check_network_address(listen_address_of(node, problems_, network_scheme()), node);
         if (address && listeners_.add(address->place(), node.place, "the address")) {
             config().listen.push_back(std::move(*address));
             draft_.listen.push_back(node.place);
@@ -78,7 +80,7 @@ private:
             problems_.add(item.place, "expected `listen`, an address here, and `to`, a service");
             return;
         }
-        auto address = address_of(*listen, problems_);
+        auto address = read_forward_address(*listen);
         if (address && (address->is_encrypted() || address->is_websocket())) {
             problems_.add(listen->place,
                           "programs connect here without a layer of Jetway: expected "
@@ -97,11 +99,21 @@ private:
         }
     }
 
+    // A port alone is one of loopback, as for `jetway forward`.
+    std::optional<Address> read_forward_address(YamlNode node) {
+        if (base::parse_count(node.text)) {
+            node.text.insert(0, "127.0.0.1:");
+        }
+        return listen_address_of(std::move(node), problems_);
+    }
+
+    Address::Scheme network_scheme() {
+        return config().security.network_tls ? Address::Scheme::tls : Address::Scheme::tcp;
+    }
+
     // An address for links between machines.
-    std::optional<Address> read_network_address(const YamlNode& node) {
-        auto address =
-            address_of(node, problems_,
-                       config().security.network_tls ? Address::Scheme::tls : Address::Scheme::tcp);
+    std::optional<Address> check_network_address(const std::optional<Address>& address,
+                                                 const YamlNode& node) {
         if (address && address->is_unix_socket()) {
             problems_.add(node.place,
                           "other machines can't reach a Unix socket: expected "
@@ -230,7 +242,7 @@ private:
     void read_link_address(const YamlNode& node, LinkConfig& link) {
         // Also for a wrong address, which must not be reported as missing too.
         link.has_address = true;
-        auto address = read_network_address(node);
+        auto address = check_network_address(address_of(node, problems_, network_scheme()), node);
         if (address && is_wildcard_host(address->host)) {
             problems_.add(node.place, in_quotes(address->host) +
                                           " is for listening only: expected the address of the "
@@ -255,7 +267,7 @@ private:
             }
             return;
         }
-        auto address = address_of(*node, problems_);
+        auto address = listen_address_of(*node, problems_);
         if (address && check_certificates(*address, node->place) && !name.empty() &&
             listeners_.add(address->place(), node->place, "the address")) {
             std::vector<std::string> origins = read_origins(section, address->scheme);
@@ -273,7 +285,7 @@ private:
                           "`host:port`");
             return;
         }
-        auto address = address_of(*node, problems_);
+        auto address = listen_address_of(*node, problems_);
         if (!address || !check_certificates(*address, node->place)) {
             return;
         }

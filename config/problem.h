@@ -53,7 +53,12 @@ public:
     // one says how many.
     std::vector<Problem> take();
 
+    // A warning doesn't make the file invalid. The first max_kept are kept.
+    void warn(Place at, std::string text);
+    std::vector<Problem> take_warnings();  // in the order of their lines, without duplicates
+
 private:
+    std::vector<Problem> warnings_;
     std::vector<Problem> kept_;
     std::size_t dropped_ = 0;
 };

@@ -1,54 +1,59 @@
 #include "config/reload.h"
 
-#include <algorithm>
+#include <map>
 
 #include "config/settings.h"
 
 namespace jetway::config {
 namespace {
 
-bool same_thing(const LinkConfig& a, const LinkConfig& b) {
-    return a.name == b.name && a.peer == b.peer;
+// Things with the same identity are one thing, before and after a change.
+std::string identity_of(const LinkConfig& link) {
+    return link.name + " " + link.peer;
 }
 // A terminal with a new address counts as another terminal, because a listener can't move.
-bool same_thing(const LocalTerminalConfig& a, const LocalTerminalConfig& b) {
-    return a.name == b.name && a.address == b.address;
+std::string identity_of(const LocalTerminalConfig& local) {
+    return local.name + " " + local.address.text();
 }
-bool same_thing(const router::ConfiguredService& a, const router::ConfiguredService& b) {
-    return a.name == b.name;
+std::string identity_of(const router::ConfiguredService& service) {
+    return service.name;
 }
-bool same_thing(const Forward& a, const Forward& b) {
-    return a.listen == b.listen;
+std::string identity_of(const Forward& forward) {
+    return forward.listen.text();
 }
-bool same_thing(const Address& a, const Address& b) {
-    return a == b;
+std::string identity_of(const Address& address) {
+    return address.text();
 }
-bool same_thing(const std::string& a, const std::string& b) {
-    return a == b;
+std::string identity_of(const std::string& name) {
+    return name;
 }
 
 template <typename T>
-const T* find_same(const std::vector<T>& all, const T& wanted) {
-    const auto found =
-        std::find_if(all.begin(), all.end(), [&](const T& one) { return same_thing(one, wanted); });
-    return found == all.end() ? nullptr : &*found;
+std::map<std::string, const T*> by_identity(const std::vector<T>& all) {
+    std::map<std::string, const T*> index;
+    for (const T& one : all) {
+        index.emplace(identity_of(one), &one);
+    }
+    return index;
 }
 
 // `removed` has the order of the old file; `added` and `changed` have that of the new one.
 template <typename T>
 Changes<T> difference(const std::vector<T>& old, const std::vector<T>& fresh) {
+    const auto old_index = by_identity(old);
+    const auto fresh_index = by_identity(fresh);
     Changes<T> changes;
     for (const T& one : old) {
-        if (find_same(fresh, one) == nullptr) {
+        if (!fresh_index.contains(identity_of(one))) {
             changes.removed.push_back(one);
         }
     }
     for (const T& one : fresh) {
-        const T* before = find_same(old, one);
-        if (before == nullptr) {
+        const auto before = old_index.find(identity_of(one));
+        if (before == old_index.end()) {
             changes.added.push_back(one);
-        } else if (!(*before == one)) {
-            changes.changed.push_back({*before, one});
+        } else if (!(*before->second == one)) {
+            changes.changed.push_back({*before->second, one});
         }
     }
     return changes;

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <array>
 
+#include "base/listen_address.h"
 #include "base/near_miss.h"
+#include "base/spelling.h"
 #include "base/units.h"
 #include "envelope/address.h"
 
@@ -20,6 +22,19 @@ bool contains(const All& all, std::string_view name) {
     return std::find(all.begin(), all.end(), name) != all.end();
 }
 
+// Finds `gossip.hello` for `hello`.
+std::string_view home_of(std::string_view key, const std::vector<std::string_view>& paths) {
+    for (const std::string_view path : paths) {
+        if (path.size() > key.size() && path.ends_with(key) &&
+            path[path.size() - key.size() - 1] == '.') {
+            return path;
+        }
+    }
+    return {};
+}
+
+}  // namespace
+
 std::string expected_not(std::string_view expected, const YamlNode& node) {
     const std::string text = "expected " + std::string(expected) + ", not ";
     switch (node.kind) {
@@ -33,19 +48,6 @@ std::string expected_not(std::string_view expected, const YamlNode& node) {
             return text + "a map";
     }
 }
-
-// Finds `gossip.hello` for `hello`.
-std::string_view home_of(std::string_view key, const std::vector<std::string_view>& paths) {
-    for (const std::string_view path : paths) {
-        if (path.size() > key.size() && path.ends_with(key) &&
-            path[path.size() - key.size() - 1] == '.') {
-            return path;
-        }
-    }
-    return {};
-}
-
-}  // namespace
 
 std::string any_of(const std::vector<std::string_view>& choices) {
     std::string text;
@@ -154,7 +156,7 @@ std::optional<std::size_t> Section::read_choice(
     if (node == nullptr) {
         return std::nullopt;
     }
-    const auto found = std::find(choices.begin(), choices.end(), node->text);
+    const auto found = std::find(choices.begin(), choices.end(), base::lower_case(node->text));
     if (found == choices.end()) {
         add_problem(key, *node, any_of(choices));
         return std::nullopt;
@@ -163,8 +165,16 @@ std::optional<std::size_t> Section::read_choice(
 }
 
 std::optional<bool> Section::read_bool(std::string_view key) const {
-    const std::optional<std::size_t> choice = read_choice(key, {"false", "true"});
-    return choice ? std::optional<bool>(*choice == 1) : std::nullopt;
+    constexpr std::string_view expected = "`false` or `true`";
+    const YamlNode* node = scalar(key, expected);
+    if (node == nullptr) {
+        return std::nullopt;
+    }
+    const std::optional<bool> value = base::parse_bool(node->text);
+    if (!value) {
+        add_problem(key, *node, expected);
+    }
+    return value;
 }
 
 std::optional<std::string> Section::read_text(std::string_view key, std::string_view expected,
@@ -234,6 +244,27 @@ std::optional<Address> address_of(const YamlNode& node, Problems& problems,
         return std::nullopt;
     }
     return std::move(*address);
+}
+
+std::optional<Address> listen_address_of(YamlNode node, Problems& problems,
+                                         Address::Scheme unwritten) {
+    if (base::parse_count(node.text)) {
+        problems.add(node.place, in_quotes(node.text) + " has no host: write " +
+                                     in_quotes("127.0.0.1:" + node.text) +
+                                     " for this machine only, or " + in_quotes(":" + node.text) +
+                                     " for every interface");
+        return std::nullopt;
+    }
+    node.text = base::with_listen_host(node.text);
+    return address_of(node, problems, unwritten);
+}
+
+std::span<const YamlNode> one_or_list_of(const YamlNode& node, std::string_view expected,
+                                         Problems& problems) {
+    if (node.kind == YamlNode::Kind::scalar) {
+        return {&node, 1};
+    }
+    return list_of(node, expected, problems);
 }
 
 const std::vector<YamlNode>& list_of(const YamlNode& node, std::string_view expected,

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -52,7 +53,7 @@ public:
     std::optional<std::uint64_t> read_count(std::string_view key, CountRange range) const;
     std::optional<std::uint64_t> read_size(std::string_view key, CountRange range) const;
     std::optional<base::Duration> read_duration(std::string_view key, DurationRange range) const;
-    // The position of the value in `choices`.
+    // The position of the value in `choices`, which are in lower case. The value's case doesn't matter.
     std::optional<std::size_t> read_choice(std::string_view key,
                                            const std::vector<std::string_view>& choices) const;
     std::optional<bool> read_bool(std::string_view key) const;
@@ -72,6 +73,9 @@ private:
     Problems* problems_;
 };
 
+// "expected `expected`, not a list"
+std::string expected_not(std::string_view expected, const YamlNode& node);
+
 // "`a`, `b` or `c`"
 std::string any_of(const std::vector<std::string_view>& choices);
 
@@ -82,6 +86,14 @@ std::optional<std::string> text_of(const YamlNode& node, std::string_view expect
 // `unwritten`: the scheme to use if the address has none.
 std::optional<Address> address_of(const YamlNode& node, Problems& problems,
                                   Address::Scheme unwritten = Address::Scheme::tcp);
+
+// The same for an address to listen at, which may leave out its host: `:9001`.
+std::optional<Address> listen_address_of(YamlNode node, Problems& problems,
+                                         Address::Scheme unwritten = Address::Scheme::tcp);
+
+// Like list_of, but a scalar counts as a list of one.
+std::span<const YamlNode> one_or_list_of(const YamlNode& node, std::string_view expected,
+                                         Problems& problems);
 
 // The items of a list. Any other value has none, and adds a problem unless it is empty
 // (`services:`).

@@ -1,54 +1,104 @@
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "base/units.h"
+#include "config/deprecated.h"
 #include "config/machine.h"
 #include "config/settings.h"
 #include "envelope/address.h"
+#include "envelope/ninep_address.h"
 
 namespace jetway::config {
 
 namespace {
 
-// `address` is one address, or a list of them.
+base::Result<envelope::InstanceAddress> service_address(std::string_view key,
+                                                        const YamlNode& item) {
+    if (item.kind != YamlNode::Kind::scalar) {
+        return base::Error{"EINVAL", "expected an address, or a list of them"};
+    }
+    if (key == "9p") {
+        return envelope::parse_ninep_address(item.text);
+    }
+    auto address = envelope::parse_instance_address(item.text);
+    if (address && item.text.find('/') == std::string::npos) {  // `db:5432` is rarely meant as 9P
+        return base::Error{"EINVAL", in_quotes(item.text) + " has no scheme: write " +
+                                         in_quotes("9p://" + item.text) +
+                                         " if it is a 9P server, or else " +
+                                         in_quotes("tcp://" + item.text)};
+    }
+    return address;
+}
+
+// `address` is one address, or a list of them. So is the deprecated `9p`.
 void read_addresses(const Section& section, router::ConfiguredService& service) {
-    const YamlNode* node = section.find("address");
-    if (node == nullptr) {
-        return;
-    }
-    UniqueNames addresses(section.problems());
-    const auto read_one = [&](const YamlNode& item) {
-        if (item.kind != YamlNode::Kind::scalar) {
-            section.problems().add(item.place, "address: expected an address, or a list of them");
-            return;
+    Problems& problems = section.problems();
+    UniqueNames addresses(problems);
+    for (const std::string_view key : {"address", "9p"}) {
+        const YamlNode* node = section.find(key);
+        if (node == nullptr) {
+            continue;
         }
-        const auto address = envelope::parse_instance_address(item.text);
-        if (!address) {
-            section.problems().add(item.place, "address: " + address.error().detail);
-        } else if (addresses.add(address->text(), item.place, "the address")) {
-            service.addresses.push_back(*address);
+        const bool is_list = node->kind == YamlNode::Kind::sequence;
+        for (const YamlNode& item : is_list ? std::span(node->items) : std::span(node, 1)) {
+            const auto address = service_address(key, item);
+            if (!address) {
+                problems.add(item.place, std::string(key) + ": " + address.error().detail);
+            } else if (addresses.add(address->text(), item.place, "the address")) {
+                service.addresses.push_back(*address);
+            }
         }
-    };
-    if (node->kind != YamlNode::Kind::sequence) {
-        read_one(*node);
-        return;
     }
-    for (const YamlNode& item : node->items) {
-        read_one(item);
+    if (section.find("9p") != nullptr) {
+        problems.warn(section.place_of("9p"),
+                      "`9p` is deprecated: write `address` with `9p://` or `9p+unix://` instead");
+    }
+    if (section.find("check") != nullptr && service.addresses.empty()) {
+        problems.warn(section.place_of("check"), "`check` has no effect without `address`");
     }
 }
 
+struct PolicyOption {
+    std::string_view name;
+    YamlNode::Kind shape;  // each option can also be one text, as on the command line
+    std::string_view expected;
+};
+
+constexpr std::array<PolicyOption, 6> policy_options{{
+    {"split", YamlNode::Kind::map, "a map such as `{v1: 80, v2: 20}`"},
+    {"rules", YamlNode::Kind::sequence, "a list such as `[\"x-beta=yes:version=v2\"]`"},
+    {"breaker", YamlNode::Kind::map, "a map such as `{errors: 5}`"},
+    {"retry", YamlNode::Kind::map, "a map such as `{attempts: 3}`"},
+    {"timeout", YamlNode::Kind::scalar, "a duration such as `5s`"},
+    {"domain", YamlNode::Kind::scalar, "a domain such as `web.example`"},
+}};
+
 // The value of an option of the policy as its text has it: `v1:80,v2:20` for a map.
-std::string option_text(const YamlNode& node, Problems& problems) {
+std::string option_text(const PolicyOption& option, const YamlNode& node, Problems& problems) {
+    const std::string start = std::string(option.name) + ": ";
+    const std::string expected = start + "expected " + std::string(option.expected);
     std::string text = node.text;
     for (std::size_t i = 0; i < node.items.size(); ++i) {
+        if (node.items[i].kind != YamlNode::Kind::scalar) {
+            problems.add(node.items[i].place, expected + ", without nested or empty values");
+            return "";
+        }
+        std::string value = node.items[i].text;
+        if (base::parse_duration(value)) {
+            std::erase(value, ' ');  // in this text, a blank would end the value
+        }
         text += text.empty() ? "" : ",";
         text += node.keys.empty() ? "" : node.keys[i].text + ":";
-        text += node.items[i].text;
+        text += value;
     }
     if (text.empty()) {
-        problems.add(node.place, "expected a value, such as `{v1: 80, v2: 20}`");
+        problems.add(node.place, expected);
+    } else if (node.kind != option.shape && node.kind != YamlNode::Kind::scalar) {
+        problems.warn(node.place, start + expected_not(option.expected, node) + "; it is read as " +
+                                      in_quotes(text));
     }
     return text;
 }
@@ -63,9 +113,8 @@ void read_policy(const Section& section, router::ConfiguredService& service) {
             problems.add(node->place, "policy: " + policy.error().detail);
         }
     }
-    for (const std::string_view option :
-         {"split", "rules", "breaker", "retry", "timeout", "domain"}) {
-        const YamlNode* node = section.find(option);
+    for (const PolicyOption& option : policy_options) {
+        const YamlNode* node = section.find(option.name);
         if (node == nullptr) {
             continue;
         }
@@ -76,8 +125,9 @@ void read_policy(const Section& section, router::ConfiguredService& service) {
             usual.kind = services::Policy::Kind::round_robin;
         }
         services::Policy policy = service.policy.value_or(usual);
-        if (const auto done = policy.set(option, option_text(*node, problems)); !done) {
-            problems.add(node->place, std::string(option) + ": " + done.error().detail);
+        if (const auto done = policy.set(option.name, option_text(option, *node, problems));
+            !done) {
+            problems.add(node->place, std::string(option.name) + ": " + done.error().detail);
         }
         service.policy = std::move(policy);
     }
@@ -109,7 +159,7 @@ std::optional<router::ConfiguredService> read_service(const YamlNode& item,
     Place at = item.place;
     if (item.kind == YamlNode::Kind::map) {
         const Section section(item, expected, problems);
-        section.check_keys(names_of(keys_of("service")));
+        section.check_keys(with_deprecated_keys(names_of(keys_of("service")), "service", section));
         if (section.find("name") == nullptr) {
             problems.add(item.place, "a service without a name: expected `name`");
         } else {

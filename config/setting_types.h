@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "base/ipv4.h"
+#include "base/listen_address.h"
+#include "base/spelling.h"
 #include "base/units.h"
 #include "config/machine.h"
 #include "config/settings.h"
@@ -53,10 +55,18 @@ struct Time {
     }
 };
 
+struct Boolean {
+    static std::string values() { return "`false` or `true`"; }
+    static std::string text(bool value) { return value ? "true" : "false"; }
+    static auto read(const Section& section, std::string_view name) {
+        return section.read_bool(name);
+    }
+};
+
 // One of two words; the second one means true.
 struct Choice {
-    std::string_view no = "false";
-    std::string_view yes = "true";
+    std::string_view no;
+    std::string_view yes;
 
     std::string values() const { return any_of({no, yes}); }
     std::string text(bool value) const { return std::string(value ? yes : no); }
@@ -110,6 +120,8 @@ struct Names {
 
 // Where to listen or to ask without a layer of Jetway.
 struct Addresses {
+    bool listens = false;
+
     static std::string values() { return "list of `host:port`"; }
     static std::string text(const std::vector<Address>& value) {
         std::vector<std::string> texts;
@@ -118,14 +130,16 @@ struct Addresses {
         }
         return joined(texts);
     }
-    static std::optional<std::vector<Address>> read(const Section& section, std::string_view name) {
+    std::optional<std::vector<Address>> read(const Section& section, std::string_view name) const {
         const YamlNode* list = section.find(name);
         if (list == nullptr) {
             return std::nullopt;
         }
         std::vector<Address> addresses;
-        for (const YamlNode& item : list_of(*list, "a list of addresses", section.problems())) {
-            auto address = address_of(item, section.problems());
+        for (const YamlNode& item :
+             one_or_list_of(*list, "a list of addresses", section.problems())) {
+            auto address = listens ? listen_address_of(item, section.problems())
+                                   : address_of(item, section.problems());
             if (address && address->scheme != Address::Scheme::tcp) {
                 section.problems().add(item.place, "expected `host:port`");
             } else if (address) {
@@ -147,15 +161,20 @@ struct WebAddresses {
         return joined(texts);
     }
     static std::optional<std::vector<Address>> read(const Section& section, std::string_view name) {
-        const auto texts = section.read_list(
-            name, {"an address such as `http://0.0.0.0:8080`",
-                   [](std::string_view text) { return parse(text).has_value(); }});
-        if (!texts) {
+        const YamlNode* list = section.find(name);
+        if (list == nullptr) {
             return std::nullopt;
         }
         std::vector<Address> addresses;
-        for (const std::string& text : *texts) {
-            addresses.push_back(*parse(text));
+        const bool is_list = list->kind == YamlNode::Kind::sequence;
+        for (const YamlNode& item : is_list ? std::span(list->items) : std::span(list, 1)) {
+            if (std::optional<Address> address = parse(base::with_listen_host(item.text))) {
+                addresses.push_back(std::move(*address));
+            } else {
+                section.problems().add(
+                    item.place, std::string(name) + ": " +
+                                    expected_not("an address such as `http://0.0.0.0:8080`", item));
+            }
         }
         return addresses;
     }
@@ -163,7 +182,7 @@ struct WebAddresses {
 private:
     static std::optional<Address> parse(std::string_view text) {
         for (const auto& [web, scheme] : {std::pair("http://", "tcp://"), {"https://", "tls://"}}) {
-            if (text.starts_with(web)) {
+            if (base::lower_case(text).starts_with(web)) {
                 const auto address = base::parse_address(
                     std::string(scheme).append(text.substr(std::string_view(web).size())));
                 return address ? std::optional(*address) : std::nullopt;
@@ -214,7 +233,8 @@ struct Seeds {
             return std::nullopt;
         }
         std::vector<Address> addresses;
-        for (const YamlNode& item : list_of(*list, "a list of addresses", section.problems())) {
+        for (const YamlNode& item :
+             one_or_list_of(*list, "a list of addresses", section.problems())) {
             auto address = address_of(item, section.problems());
             if (address && (address->is_unix_socket() || is_wildcard_host(address->host))) {
                 section.problems().add(item.place, "expected the address of another machine");
@@ -290,7 +310,7 @@ inline std::optional<Listener> read_listener(const YamlNode& item, std::string_v
             return std::nullopt;
         }
     }
-    std::optional<Address> where = address_of(*address, problems);
+    std::optional<Address> where = listen_address_of(*address, problems);
     if (where && where->is_websocket()) {
         problems.add(address->place, "expected unix://, tcp:// or tls:// for " +
                                          std::string(protocol) + ", not " +
@@ -334,7 +354,8 @@ struct Listeners {
         }
         std::vector<Listener> listeners;
         UniqueNames addresses(section.problems());
-        for (const YamlNode& item : list_of(*list, "a list of addresses", section.problems())) {
+        for (const YamlNode& item :
+             one_or_list_of(*list, "a list of addresses", section.problems())) {
             auto listener = read_listener(item, protocol, section.problems());
             if (listener && addresses.add(listener->address.place(), item.place, "the address")) {
                 listeners.push_back(std::move(*listener));

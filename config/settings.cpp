@@ -6,6 +6,7 @@
 
 #include "base/ipv4.h"
 #include "base/units.h"
+#include "config/deprecated.h"
 #include "config/setting_types.h"
 
 namespace jetway::config {
@@ -57,7 +58,7 @@ Setting setting(std::string path, Type type, Field field, std::string help) {
 std::vector<Setting> make_settings() {
     constexpr Count many{1, 1'000'000};
     return {
-        setting("insecure", Choice{}, FIELD(insecure),
+        setting("insecure", Boolean{}, FIELD(insecure),
                 "The router may listen beyond loopback without encryption and authentication. "
                 "Otherwise it does not start there. `run --insecure` does the same."),
         setting(
@@ -72,7 +73,7 @@ std::vector<Setting> make_settings() {
                 "The file that takes the place of `MACHINE.key`."),
         setting("security.network", Choice{"tcp", "tls"}, FIELD(security.network_tls),
                 "What an address between machines means when it has no scheme."),
-        setting("strict_services", Choice{}, FIELD(strict_services),
+        setting("strict_services", Boolean{}, FIELD(strict_services),
                 "A machine can have only the services that this file lists for it."),
         setting("unknown_neighbours", Choice{"allow", "refuse"}, FIELD(refuse_unknown_neighbours),
                 "Whether a router may connect that has no link to this one in this file."),
@@ -87,7 +88,7 @@ std::vector<Setting> make_settings() {
                 "Machines whose users may change this router, over links with TLS."),
         setting("ninep.listen", Listeners{"9P"}, FIELD(ninep),
                 "Where the router serves the [`/svc` tree](svc.md), besides its own Unix socket."),
-        setting("names.listen", Addresses{}, FIELD(names.listen),
+        setting("names.listen", Addresses{.listens = true}, FIELD(names.listen),
                 "Where this machine answers [DNS questions](names.md) about services."),
         setting("names.domain", Domain{}, FIELD(names.domain),
                 "The domain of the services: `db` is `db.mesh.internal`."),
@@ -342,13 +343,14 @@ void check_settings_keys(const Section& section, std::string_view map) {
 }
 
 void read_settings(const Section& section, MachineConfig& machine) {
+    read_deprecated_settings(section, machine.router.check);  // first, so that `check` wins
     for (const auto& [group, names] : groups()) {
         if (group.empty()) {
             read_group(section, group, machine);
         } else if (const YamlNode* node = section.find(group)) {
             const Section inner(*node, "a map of " + std::string(group) + " settings",
                                 section.problems());
-            inner.check_keys(names, paths());
+            inner.check_keys(with_deprecated_keys(names, group, inner), paths());
             read_group(inner, group, machine);
         }
     }

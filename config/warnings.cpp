@@ -1,7 +1,7 @@
 #include "config/warnings.h"
 
-#include <algorithm>
 #include <map>
+#include <set>
 #include <string_view>
 
 namespace jetway::config {
@@ -9,14 +9,16 @@ namespace {
 
 class Review {
 public:
-    explicit Review(const std::vector<MachineDraft>& machines) : machines_(machines) {
+    Review(const std::vector<MachineDraft>& machines, Problems& found)
+        : machines_(machines), found_(found) {
         for (const MachineDraft& machine : machines_) {
             by_name_.emplace(machine.config.name, &machine);
             discovery_ = discovery_ || finds_others(machine);
+            index_ports(machine.config);
         }
     }
 
-    std::vector<Problem> warnings() {
+    void warn() {
         for (const MachineDraft& machine : machines_) {
             for (std::size_t i = 0; i < machine.config.links.size(); ++i) {
                 look_at_link(machine.config, machine.config.links[i], machine.links[i].address);
@@ -28,43 +30,46 @@ public:
             }
             look_for_islands();
         }
-        return found_.take();
     }
 
 private:
-    static bool listens_at(const MachineDraft& machine, std::uint16_t port) {
-        const std::vector<Address>& listen = machine.config.listen;
-        return std::any_of(listen.begin(), listen.end(),
-                           [port](const Address& address) { return address.port == port; });
+    using Ports = std::set<std::pair<std::string_view, std::uint16_t>>;  // machine and port
+
+    static constexpr std::uint16_t any_port = 0;  // where a tunnel ends
+
+    void index_ports(const MachineConfig& machine) {
+        for (const Address& address : machine.listen) {
+            listening_.emplace(machine.name, address.port);
+        }
+        for (const LinkConfig& link : machine.links) {
+            if (link.has_address) {
+                dialled_.emplace(
+                    link.peer, is_loopback_host(link.address.host) ? any_port : link.address.port);
+            }
+        }
     }
 
     // Loopback addresses are left out: tunnels begin there, and end at any port.
     void look_at_link(const MachineConfig& from, const LinkConfig& link, Place at) {
         const MachineDraft& peer = *by_name_.at(link.peer);
         if (!link.has_address || !peer.has_listen || is_loopback_host(link.address.host) ||
-            listens_at(peer, link.address.port)) {
+            listening_.contains({link.peer, link.address.port})) {
             return;
         }
         std::string ports;
         for (const Address& address : peer.config.listen) {
             ports += (ports.empty() ? "" : ", ") + in_quotes(address.text());
         }
-        found_.add(at, in_quotes(from.name) + " connects to " + in_quotes(link.peer) + " at " +
-                           in_quotes(link.address.text()) + ", but " + in_quotes(link.peer) +
-                           " listens " + (ports.empty() ? "nowhere" : "only at " + ports) +
-                           ": change one of them, unless port " +
-                           std::to_string(link.address.port) + " is forwarded");
+        found_.warn(at, in_quotes(from.name) + " connects to " + in_quotes(link.peer) + " at " +
+                            in_quotes(link.address.text()) + ", but " + in_quotes(link.peer) +
+                            " listens " + (ports.empty() ? "nowhere" : "only at " + ports) +
+                            ": change one of them, unless port " +
+                            std::to_string(link.address.port) + " is forwarded");
         misdialled_[link.peer] = true;
     }
 
     bool is_dialled(const std::string& machine, std::uint16_t port) const {
-        return std::any_of(machines_.begin(), machines_.end(), [&](const MachineDraft& other) {
-            const std::vector<LinkConfig>& links = other.config.links;
-            return std::any_of(links.begin(), links.end(), [&](const LinkConfig& link) {
-                return link.has_address && link.peer == machine &&
-                       (link.address.port == port || is_loopback_host(link.address.host));
-            });
-        });
+        return dialled_.contains({machine, port}) || dialled_.contains({machine, any_port});
     }
 
     void look_at_listeners(const MachineDraft& machine) {
@@ -72,11 +77,11 @@ private:
         for (std::size_t i = 0; i < machine.listen.size() && !misdialled_[name]; ++i) {
             const Address& address = machine.config.listen[i];
             if (!is_dialled(name, address.port)) {
-                found_.add(machine.listen[i],
-                           in_quotes(name) + " listens at " + in_quotes(address.text()) +
-                               ", but no machine of this file connects there: give one a terminal "
-                               "with `type: network`, `peer: " +
-                               name + "` and this port in its `address`");
+                found_.warn(machine.listen[i],
+                            in_quotes(name) + " listens at " + in_quotes(address.text()) +
+                                ", but no machine of this file connects there: give one a terminal "
+                                "with `type: network`, `peer: " +
+                                name + "` and this port in its `address`");
             }
         }
     }
@@ -97,10 +102,10 @@ private:
                 continue;
             }
             if (&machine != &machines_.front()) {
-                found_.add(machine.config.place,
-                           in_quotes(name) + " can't reach " +
-                               in_quotes(machines_.front().config.name) +
-                               ": no links lead there. Add a terminal with `type: network`");
+                found_.warn(machine.config.place,
+                            in_quotes(name) + " can't reach " +
+                                in_quotes(machines_.front().config.name) +
+                                ": no links lead there. Add a terminal with `type: network`");
             }
             std::vector<std::string_view> next{name};
             while (!next.empty()) {
@@ -117,13 +122,15 @@ private:
     std::map<std::string_view, const MachineDraft*> by_name_;
     std::map<std::string_view, bool> misdialled_;  // a warning says already where it listens
     bool discovery_ = false;
-    Problems found_;
+    Ports listening_;
+    Ports dialled_;
+    Problems& found_;
 };
 
 }  // namespace
 
-std::vector<Problem> warnings_of(const std::vector<MachineDraft>& machines) {
-    return Review(machines).warnings();
+void add_link_warnings(const std::vector<MachineDraft>& machines, Problems& problems) {
+    Review(machines, problems).warn();
 }
 
 }  // namespace jetway::config

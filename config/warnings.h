@@ -10,7 +10,7 @@
 
 namespace jetway::config {
 
-// In the order of their lines. The machines have no problems.
-std::vector<Problem> warnings_of(const std::vector<MachineDraft>& machines);
+// The machines have no problems.
+void add_link_warnings(const std::vector<MachineDraft>& machines, Problems& problems);
 
 }  // namespace jetway::config

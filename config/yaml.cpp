@@ -7,10 +7,13 @@
 #include <yaml-cpp/parser.h>
 
 #include <algorithm>
+#include <cctype>
 #include <exception>
 #include <map>
 #include <sstream>
 #include <utility>
+
+#include "config/yaml_text.h"
 
 namespace jetway::config {
 namespace {
@@ -35,11 +38,34 @@ std::size_t depth_of(const YamlNode& node) {
     return deepest + 1;
 }
 
+// `!!str` for `tag:yaml.org,2002:str`.
+std::string short_tag(const std::string& tag) {
+    constexpr std::string_view prefix = "tag:yaml.org,2002:";
+    return tag.starts_with(prefix) ? "!!" + tag.substr(prefix.size()) : tag;
+}
+
+// yaml-cpp ends a text between brackets at `?`, as in `{http: /health?full=1}`. YAML 1.2 doesn't
+// (7.3.3). So a `?` inside a word passes the parser as a byte that UTF-8 never has. Returns the byte
+// that stands for `?` now.
+char mask_question_marks(std::string& text) {
+    constexpr char mask = '\xff';
+    if (text.find(mask) != std::string::npos) {
+        return '?';
+    }
+    for (std::size_t at = text.find('?', 1); at != std::string::npos; at = text.find('?', at + 1)) {
+        if (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '/') {
+            text[at] = mask;
+        }
+    }
+    return mask;
+}
+
 // Builds the tree from yaml-cpp's events. To refuse the text, it throws a ParserException, because
 // a handler can't stop the parser in another way.
 class TreeBuilder : public YAML::EventHandler {
 public:
-    explicit TreeBuilder(Problems& problems) : problems_(problems) {}
+    TreeBuilder(Problems& problems, char question_mark)
+        : problems_(problems), question_mark_(question_mark) {}
 
     YamlNode take() { return std::move(root_); }
 
@@ -55,10 +81,16 @@ public:
         finish(start(YamlNode::Kind::null, mark), anchor);
     }
 
-    void OnScalar(const YAML::Mark& mark, const std::string& /*tag*/, YAML::anchor_t anchor,
+    void OnScalar(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
                   const std::string& value) override {
+        if (short_tag(tag) == "!!null" && (value.empty() || value == "null" || value == "~")) {
+            OnNull(mark, anchor);
+            return;
+        }
+        check_tag(tag, {"!!str", "!!int", "!!float", "!!bool", "!!merge"}, mark);
         YamlNode node = start(YamlNode::Kind::scalar, mark);
         node.text = value;
+        std::replace(node.text.begin(), node.text.end(), question_mark_, '?');
         finish(std::move(node), anchor);
     }
 
@@ -76,14 +108,16 @@ public:
         finish(std::move(copy), 0);
     }
 
-    void OnSequenceStart(const YAML::Mark& mark, const std::string& /*tag*/, YAML::anchor_t anchor,
+    void OnSequenceStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
                          YAML::EmitterStyle::value /*style*/) override {
+        check_tag(tag, {"!!seq"}, mark);
         open(YamlNode::Kind::sequence, mark, anchor);
     }
     void OnSequenceEnd() override { close(); }
 
-    void OnMapStart(const YAML::Mark& mark, const std::string& /*tag*/, YAML::anchor_t anchor,
+    void OnMapStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
                     YAML::EmitterStyle::value /*style*/) override {
+        check_tag(tag, {"!!map"}, mark);
         open(YamlNode::Kind::map, mark, anchor);
     }
     void OnMapEnd() override { close(); }
@@ -94,7 +128,33 @@ private:
         YAML::anchor_t anchor = 0;
         std::optional<YamlNode> key;  // of a map: the key whose value comes next
         std::map<std::string, int> lines_of_keys;
+        std::vector<YamlNode> merged;  // of a map: the values of `<<`
     };
+
+    // A value without a tag has `?`, or `!` if it is in quotes.
+    void check_tag(const std::string& tag, std::initializer_list<std::string_view> known,
+                   const YAML::Mark& mark) {
+        if (!tag.empty() && tag != "?" && tag != "!" &&
+            std::find(known.begin(), known.end(), short_tag(tag)) == known.end()) {
+            problems_.add(place_at(mark), "the tag " + in_quotes(short_tag(tag)) +
+                                              " isn't supported here: write the value itself, in "
+                                              "quotes if it starts with `!`");
+        }
+    }
+
+    // Keys that the map has already win: its own, and those that were merged before.
+    void merge(Open& map, YamlNode source) {
+        if (source.kind != YamlNode::Kind::map) {
+            problems_.add(source.place,
+                          "`<<` merges maps: expected a map such as `*anchor`, or a list of them");
+        }
+        for (std::size_t i = 0; i < source.keys.size(); ++i) {
+            if (map.lines_of_keys.emplace(source.keys[i].text, source.keys[i].place.line).second) {
+                map.node.keys.push_back(std::move(source.keys[i]));
+                map.node.items.push_back(std::move(source.items[i]));
+            }
+        }
+    }
 
     static std::string too_deep() {
         return "nested deeper than " + std::to_string(max_yaml_depth) + " levels";
@@ -129,6 +189,9 @@ private:
     void close() {
         Open closed = std::move(open_.back());
         open_.pop_back();
+        for (YamlNode& source : closed.merged) {
+            merge(closed, std::move(source));
+        }
         finish(std::move(closed.node), closed.anchor);
     }
 
@@ -158,7 +221,10 @@ private:
         YamlNode key = std::move(*parent.key);
         parent.key.reset();
         if (key.kind != YamlNode::Kind::scalar) {
-            problems_.add(key.place, "expected a name as the key");
+            problems_.add(key.place,
+                          key.kind == YamlNode::Kind::null
+                              ? "expected a name as the key: the name `null` needs quotes"
+                              : "expected a name as the key");
             return;
         }
         const auto [first, fresh] = parent.lines_of_keys.emplace(key.text, key.place.line);
@@ -170,11 +236,18 @@ private:
         if (value.kind == YamlNode::Kind::null) {
             value.place = key.place;  // yaml-cpp gives an empty value no place
         }
-        parent.node.keys.push_back(std::move(key));
-        parent.node.items.push_back(std::move(value));
+        if (key.text != "<<") {
+            parent.node.keys.push_back(std::move(key));
+            parent.node.items.push_back(std::move(value));
+        } else if (value.kind == YamlNode::Kind::sequence) {
+            parent.merged = std::move(value.items);
+        } else {
+            parent.merged.push_back(std::move(value));
+        }
     }
 
     Problems& problems_;
+    char question_mark_;  // from mask_question_marks
     std::vector<Open> open_;
     std::map<YAML::anchor_t, YamlNode> anchors_;
     YamlNode root_;
@@ -187,7 +260,7 @@ bool has_control_characters(std::string_view text, Problems& problems) {
     Place place;
     for (const char c : text) {
         const auto byte = static_cast<unsigned char>(c);
-        if (byte == 0x7f || (byte < 0x20 && c != '\n' && c != '\r' && c != '\t')) {
+        if (byte == 0x7f || (byte < 0x20 && c != '\n' && c != '\t')) {
             problems.add(place, "a control character (byte " + std::to_string(byte) +
                                     "): expected a text file in UTF-8");
             return true;
@@ -222,24 +295,41 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems) {
         problems.add({}, "the file is larger than " + std::to_string(max_yaml_bytes) + " bytes");
         return std::nullopt;
     }
-    if (has_control_characters(text, problems)) {
+    std::string source = normalize_text(text);
+    if (has_control_characters(source, problems)) {
         return std::nullopt;
     }
     // yaml-cpp overlooks a quote that is never closed if the text ends with a line break.
-    const std::string_view trimmed = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
+    source.resize(source.find_last_not_of(" \t\n") + 1);
+    const char question_mark = mask_question_marks(source);
     try {
-        std::istringstream stream{std::string(trimmed)};
+        std::istringstream stream(source);
         YAML::Parser parser(stream);
-        TreeBuilder builder(problems);
+        TreeBuilder builder(problems, question_mark);
         while (parser.HandleNextDocument(builder)) {
         }
         return builder.take();
     } catch (const YAML::Exception& error) {
-        problems.add(place_at(error.mark), "not valid YAML: " + error.msg);
+        report_syntax_error(source, place_at(error.mark), error.msg, problems);
+        report_lookalikes(source, problems);
     } catch (const std::exception& error) {
         problems.add({}, std::string("not valid YAML: ") + error.what());
     }
     return std::nullopt;
+}
+
+void remove_extension_keys(YamlNode& map) {
+    if (map.kind != YamlNode::Kind::map) {
+        return;
+    }
+    std::vector<YamlNode> keys = std::exchange(map.keys, {});
+    std::vector<YamlNode> items = std::exchange(map.items, {});
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        if (!keys[i].text.starts_with("x-")) {
+            map.keys.push_back(std::move(keys[i]));
+            map.items.push_back(std::move(items[i]));
+        }
+    }
 }
 
 }  // namespace jetway::config

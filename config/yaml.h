@@ -2,7 +2,8 @@
 //
 // parse_yaml never throws. It limits the size, the depth and the number of nodes, and counts each
 // alias as if its text were written out. If a map has the same key twice, the second one is a
-// problem, and the first one counts. Callers interpret the values.
+// problem, and the first one counts. Merge keys (`<<: *anchor`) are resolved. A tag that isn't of
+// YAML's core schema is a problem. Callers interpret the values.
 #pragma once
 
 #include <cstddef>
@@ -37,5 +38,9 @@ inline constexpr std::size_t max_yaml_depth = 32;
 // The tree of the document in `text`, or nothing and a problem. Duplicate keys give a tree and
 // problems. An empty text is a null node.
 std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems);
+
+// Removes the keys of a map that start with `x-`. At the top of a file, they hold anchors, or data
+// for other programs.
+void remove_extension_keys(YamlNode& map);
 
 }  // namespace jetway::config

@@ -6,6 +6,7 @@
 
 #include "base/address.h"
 #include "base/in_quotes.h"
+#include "base/spelling.h"
 
 namespace jetway::envelope {
 
@@ -110,6 +111,30 @@ Result<void> read_host(std::string_view place, InstanceAddress& address) {
     return {};
 }
 
+struct SchemeAndPlace {
+    std::string scheme;  // empty: the text doesn't tell
+    std::string_view place;
+};
+
+// The short forms `host:port` and `unix:/socket` mean 9P. So does a directory after tcp:// or
+// unix://, because only a 9P server has one.
+SchemeAndPlace split_scheme(std::string_view text) {
+    constexpr std::size_t none = std::string_view::npos;
+    const std::size_t end = text.find("://");
+    if (end == none && text.starts_with("unix:/")) {
+        return {"9p+unix", text.substr(text.find('/'))};
+    }
+    if (end == none) {
+        return {text.find(':') < text.find('/') ? "9p" : "", text};
+    }
+    const std::string scheme = base::lower_case(text.substr(0, end));
+    const std::string_view place = text.substr(end + 3);
+    if (scheme == "tcp" && place.find('/') != none) {
+        return {"9p", place};
+    }
+    return {scheme == "unix" && place.find("!/") != none ? "9p+unix" : scheme, place};
+}
+
 }  // namespace
 
 std::string InstanceAddress::text() const {
@@ -134,20 +159,20 @@ Result<InstanceAddress> parse_instance_address(std::string_view text) {
     if (!std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; })) {
         return refuse("an address is printable ASCII without blanks");
     }
-    const std::size_t end = text.find("://");
-    if (end == std::string_view::npos) {
+    const SchemeAndPlace written = split_scheme(text);
+    if (written.scheme.empty()) {
         return no_scheme(text);
     }
     const auto* const scheme =
         std::find_if(schemes.begin(), schemes.end(),
-                     [&](const KnownScheme& one) { return one.name == text.substr(0, end); });
+                     [&](const KnownScheme& one) { return one.name == written.scheme; });
     if (scheme == schemes.end()) {
-        return refuse("unknown scheme " + in_quotes(text.substr(0, end)) +
+        return refuse("unknown scheme " + in_quotes(written.scheme) +
                       ": expected tcp, http, https, unix, 9p or 9p+unix");
     }
     InstanceAddress address;
     address.scheme = static_cast<Scheme>(scheme - schemes.begin());
-    std::string_view place = text.substr(end + 3);
+    std::string_view place = written.place;
     if (address.speaks_ninep()) {
         Result<std::string> path = take_path(place, address.is_unix_socket());
         if (!path) {

@@ -5,8 +5,8 @@
 //   http://web.lan:8080                HTTP; port 80 unless another one is written
 //   https://web.lan                    HTTPS; port 443 unless another one is written
 //   unix:///run/db.sock                any protocol, over a Unix socket
-//   9p://10.0.0.2:564/srv/web          9P, with the service's directory on the server
-//   9p+unix:///run/web.sock!/srv/web   the same over a Unix socket
+//   9p://10.0.0.2:564/srv/web          9P, with the service's directory; `9p://` is optional
+//   9p+unix:///run/web.sock!/srv/web   the same over a Unix socket; with `!/`, `9p+` is optional
 //
 // IPv6 addresses need brackets: `tcp://[fd00::2]:5432`. Host names aren't looked up. Two addresses
 // with the same text() are the same instance.

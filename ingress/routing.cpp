@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "base/spelling.h"
 #include "base/units.h"
 #include "config/section.h"
+#include "config/yaml_text.h"
 #include "envelope/address.h"
 
 namespace jetway::ingress {
@@ -43,6 +45,9 @@ void read_endpoints(const Section& section, Placement& placement) {
                      "endpoints: expected a list such as `[\"http://cell:9001\"]`");
         return;
     }
+    if (list->kind == YamlNode::Kind::map) {
+        problems.warn(list->place, "endpoints: expected a list, not a map; its keys are ignored");
+    }
     for (const YamlNode& item : list->items) {
         constexpr std::string_view mesh = "mesh:";
         const std::string_view service =
@@ -56,8 +61,8 @@ void read_endpoints(const Section& section, Placement& placement) {
         using Scheme = envelope::InstanceAddress::Scheme;
         if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https)) {
             problems.add(item.place,
-                         "expected an endpoint such as `http://cell:9001` or `mesh:SERVICE`, not " +
-                             in_quotes(item.text));
+                         config::expected_not(
+                             "an endpoint such as `http://cell:9001` or `mesh:SERVICE`", item));
         } else {
             placement.endpoints.push_back(*address);
         }
@@ -101,15 +106,12 @@ void read_rules(const Section& section, Placement& placement) {
                   .header = read_plain(one, "header"),
                   .value = {},
                   .to = one.read_text("to", "the name of a placement").value_or("")};
-        if (!rule.header.empty()) {
+        const bool header = !rule.header.empty();
+        if (header) {
             const std::size_t end = std::min(rule.header.find('='), rule.header.size());
             rule.value = rule.header.substr(std::min(end + 1, rule.header.size()));
-            rule.header.resize(end);
-            std::transform(rule.header.begin(), rule.header.end(), rule.header.begin(), [](char c) {
-                return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-            });
+            rule.header = base::lower_case(rule.header.substr(0, end));
         }
-        const bool header = !rule.header.empty() || !rule.value.empty();
         if (header ? !is_name(rule.header) || rule.value.empty()
                    : rule.host.empty() && rule.path.empty()) {
             problems.add(item.place,
@@ -254,6 +256,11 @@ private:
 
     void read_keys() {
         const YamlNode* keys = section_.find("keys");
+        if (keys != nullptr && keys->kind != YamlNode::Kind::map &&
+            (!keys->items.empty() || !keys->text.empty())) {
+            problems().add(keys->place,
+                           "keys: " + config::expected_not("a map such as `{acme: tier1}`", *keys));
+        }
         for (std::size_t i = 0; keys != nullptr && i < keys->keys.size(); ++i) {
             const YamlNode& key = keys->keys[i];
             if (!is_name(key.text)) {
@@ -261,7 +268,9 @@ private:
                                               ": a routing key has up to 128 letters, digits and "
                                               ". _ -");
             }
-            check_target(keys->items[i].text, keys->items[i].place);
+            if (config::text_of(keys->items[i], "the name of a placement", problems())) {
+                check_target(keys->items[i].text, keys->items[i].place);
+            }
             routing_.keys.emplace(key.text, keys->items[i].text);
         }
     }
@@ -275,17 +284,20 @@ private:
 bool has_placements(std::string_view text) {
     config::Problems ignored;
     const std::optional<YamlNode> root = config::parse_yaml(text, ignored);
-    return root && root->find("placements") != nullptr;
+    const auto has = [&root](std::string_view key) { return root && root->find(key) != nullptr; };
+    return !has("machines") && (has("placements") || has("keys") || has("default"));
 }
 
 std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems) {
-    const std::optional<YamlNode> root = config::parse_yaml(text, problems);
+    std::optional<YamlNode> root = config::parse_yaml(text, problems);
     if (!root) {
         return std::nullopt;
     }
+    config::remove_extension_keys(*root);
     Routing routing;
     const Section section(*root, "a map with `keys`, `default` and `placements`", problems);
     Reader(section, routing).read();
+    config::report_lookalikes(text, problems);
     if (!problems.empty()) {
         return std::nullopt;
     }

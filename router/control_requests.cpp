@@ -5,6 +5,7 @@
 
 #include "base/in_quotes.h"
 #include "base/near_miss.h"
+#include "base/spelling.h"
 #include "envelope/cursor.h"
 #include "router/answers.h"
 
@@ -243,9 +244,9 @@ base::Result<void> add_argument(ControlRequest& request, std::string_view name,
         return {};
     }
     if (argument->type == RequestArgument::Type::flag) {
-        const bool yes = value.empty() || value == "true";
-        request.flags.insert_or_assign(std::string(name), yes);
-        return yes || value == "false" ? base::Result<void>() : expected("true or false");
+        const std::optional<bool> flag = value.empty() ? true : base::parse_bool(value);
+        request.flags.insert_or_assign(std::string(name), flag.value_or(false));
+        return flag.has_value() ? base::Result<void>() : expected("true or false");
     }
     std::uint64_t number = 0;
     const char* end = value.data() + value.size();

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/in_quotes.h"
+#include "base/spelling.h"
 #include "base/units.h"
 #include "services/words.h"
 
@@ -67,7 +68,7 @@ Result<void> Check::set(std::string_view name, std::string_view value) {
                          base::in_quotes(name)};
     }
     const Kind wanted = static_cast<Kind>(found - kinds.begin());
-    if (wanted == Kind::tcp && !value.empty()) {
+    if (wanted == Kind::tcp && !value.empty() && !base::parse_bool(value).value_or(false)) {
         return expected(name, "no value", value);
     }
     if (wanted == Kind::command && (value.empty() || value.size() > max_command)) {
@@ -81,7 +82,7 @@ Result<void> Check::set(std::string_view name, std::string_view value) {
         return expected(name, "a path such as `/health`", value);
     }
     kind = wanted;
-    what = value;
+    what = wanted == Kind::tcp ? "" : value;
     return {};
 }
 

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/in_quotes.h"
+#include "base/spelling.h"
 #include "base/units.h"
 #include "services/words.h"
 
@@ -66,11 +67,12 @@ bool printable(std::string_view text) {
 }
 
 bool read_key(std::string_view word, Policy& policy) {
-    if (word == "uname" || word == "source") {
-        policy.key = word == "uname" ? Policy::Key::uname : Policy::Key::source;
+    const std::string key = base::lower_case(word);
+    if (key == "uname" || key == "source") {
+        policy.key = key == "uname" ? Policy::Key::uname : Policy::Key::source;
         return true;
     }
-    if (!word.starts_with(header_prefix)) {
+    if (!key.starts_with(header_prefix)) {
         return false;
     }
     policy.key = Policy::Key::header;
@@ -164,7 +166,7 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         return bad(text);
     }
     if (word.find('=') == std::string_view::npos) {
-        const auto* const name = std::find(names.begin(), names.end(), word);
+        const auto* const name = std::find(names.begin(), names.end(), base::lower_case(word));
         if (name == names.end()) {
             return bad(text);
         }

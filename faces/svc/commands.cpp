@@ -101,6 +101,7 @@ base::Result<ControlRequest> read_command(std::string_view line, const Words& wo
         std::string_view value;
         if (name.starts_with("--")) {
             name.remove_prefix(2);
+            value = equals == std::string_view::npos ? "" : words[i].substr(equals + 1);
         } else if (equals != std::string_view::npos && kind->argument(name) != nullptr) {
             value = words[i].substr(equals + 1);
         } else if (next != kind->arguments.end() && is_word(*kind, *next)) {

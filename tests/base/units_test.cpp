@@ -6,7 +6,7 @@ using namespace jetway;
 using namespace jetway::base;
 
 TEST_SUITE("base.units") {
-    TEST_CASE("a duration is a whole number and a unit") {
+    TEST_CASE("a duration is one or more numbers with units") {
         struct Case {
             const char* text;
             std::int64_t nanoseconds;
@@ -18,6 +18,12 @@ TEST_SUITE("base.units") {
                               {"5s", 5'000'000'000},
                               {"5 s", 5'000'000'000},
                               {"1m", 60'000'000'000},
+                              {"1.5s", 1'500'000'000},
+                              {".3s", 300'000'000},
+                              {"0.0000000019s", 1},
+                              {"1m30s", 90'000'000'000},
+                              {"1 min 30.5 Seconds", 90'500'000'000},
+                              {"1d", 86'400'000'000'000},
                               {"2h", 7'200'000'000'000},
                               {"9223372036854775807ns", INT64_MAX}};
         for (const Case& c : cases) {
@@ -41,11 +47,13 @@ TEST_SUITE("base.units") {
                               {"+5s", "expected a duration"},
                               {" 5s", "expected a duration"},
                               {"5s ", "not `5s `"},
-                              {"0.5s", "a whole number and a unit"},
-                              {"5S", "did you mean `5s`?"},
-                              {"5sec", "did you mean `5s`?"},
-                              {"5 minutes", "did you mean `5m`?"},
-                              {"1m30s", "expected a duration"},
+                              {"0,5s", "has a comma"},
+                              {".s", "expected a duration"},
+                              {"1.2.3s", "expected a duration"},
+                              {"1m30", "has no unit"},
+                              {"30s1m", "larger units first"},
+                              {"2562047h48m", "too large"},
+                              {"2562047.9h", "too large"},
                               {"5MiB", "expected a duration"},
                               {"9223372036854775808ns", "too large"},
                               {"2562048h", "too large"},
@@ -59,7 +67,7 @@ TEST_SUITE("base.units") {
         }
     }
 
-    TEST_CASE("a size is a whole number and a binary unit") {
+    TEST_CASE("a size is a number with a binary or a decimal unit") {
         struct Case {
             const char* text;
             std::uint64_t bytes;
@@ -67,6 +75,10 @@ TEST_SUITE("base.units") {
         const Case cases[] = {{"0B", 0},
                               {"512B", 512},
                               {"8KiB", 8192},
+                              {"8kib", 8192},
+                              {"8Ki", 8192},
+                              {"1.5KiB", 1536},
+                              {"16MB", 16'000'000},
                               {"16MiB", 16'777'216},
                               {"1GiB", 1'073'741'824},
                               {"18446744073709551615B", UINT64_MAX}};
@@ -83,9 +95,9 @@ TEST_SUITE("base.units") {
             const char* text;
             const char* says;
         };
-        const Case cases[] = {{"16MB", "did you mean `16MiB`?"},  {"16m", "did you mean `16MiB`?"},
-                              {"8kib", "did you mean `8KiB`?"},   {"512", "has no unit"},
-                              {"1.5MiB", "a whole number"},       {"5s", "expected a size"},
+        const Case cases[] = {{"16M", "did you mean `16MiB`?"},   {"16m", "did you mean `16MiB`?"},
+                              {"8k", "did you mean `8KiB`?"},     {"512", "has no unit"},
+                              {"1,5MiB", "has a comma"},          {"5s", "expected a size"},
                               {"17179869184GiB", "is too large"}, {"MiB", "expected a size"}};
         for (const Case& c : cases) {
             CAPTURE(c.text);

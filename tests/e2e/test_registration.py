@@ -87,7 +87,7 @@ machines:
         return server
 
     def test_what_is_wrong_is_said(self):
-        self.assertIn("no scheme", self.jetway("register", "web", "10.0.0.2:564", code=2))
+        self.assertIn("no scheme", self.jetway("register", "web", "/run/web.sock", code=2))
         self.assertIn("route", self.jetway("register", "route", WEB[1], code=6))
         self.assertIn("admin", self.jetway("register", "web", WEB[1], "--at", "b", code=6))
         self.assertIn("least-conn", self.jetway("policy", "web", "quickest", code=2))

@@ -67,13 +67,20 @@ TEST_SUITE("envelope.instance_address") {
         }
     }
 
-    TEST_CASE("an address without a scheme is refused, and the error says what to write") {
+    TEST_CASE("the short forms, and an address with a directory, mean 9P") {
+        CHECK(parsed("10.0.0.2:564/srv/web").text() == "9p://10.0.0.2:564/srv/web");
+        CHECK(parsed("[fd00::2]:564").text() == "9p://[fd00::2]:564");
+        CHECK(parsed("tcp://web:564/srv").text() == "9p://web:564/srv");
+        CHECK(parsed("unix:///run/w!/srv/web").text() == "9p+unix:///run/w!/srv/web");
+        CHECK(parsed("unix:/run/w").text() == "9p+unix:///run/w");
+        CHECK(parsed("TCP://web:564").text() == "tcp://web:564");
+        CHECK(parsed("unix:///run/w!x").text() == "unix:///run/w!x");
+    }
+
+    TEST_CASE("a path without a scheme is refused, and the error says what to write") {
         const auto why = [](std::string_view text) {
             return parse_instance_address(text).error().detail;
         };
-        CHECK(why("10.0.0.2:564/srv") ==
-              "`10.0.0.2:564/srv` has no scheme: write `9p://10.0.0.2:564/srv` if it is a 9P "
-              "server, or else `tcp://10.0.0.2:564/srv`");
         CHECK(why("/run/x.sock") ==
               "`/run/x.sock` has no scheme: write `9p+unix:///run/x.sock` if it is a 9P server, "
               "or else `unix:///run/x.sock`");
@@ -92,7 +99,6 @@ TEST_SUITE("envelope.instance_address") {
               std::string("tcp://web:0"),
               std::string("tcp://web:65536"),
               std::string("tcp://web:x"),
-              std::string("tcp://web:1/a"),
               std::string("tcp://tls://web:1"),
               std::string("http://"),
               std::string("http://web/a"),
@@ -109,7 +115,7 @@ TEST_SUITE("envelope.instance_address") {
               std::string("9p://[::1]564"),
               std::string("9p://[web]:564"),
               std::string("9p://-web:564"),
-              std::string("unix:/run/w"),
+              std::string("unix:run/w"),
               std::string("unix://web.sock"),
               std::string("unix:///run/"),
               std::string("unix:///"),

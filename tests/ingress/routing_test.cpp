@@ -48,6 +48,25 @@ const ingress::Site site{.folder = "/run/x",
 }  // namespace
 
 TEST_SUITE("ingress.routing") {
+    TEST_CASE("a routing file takes the spellings of deployment.yml") {
+        const auto routing = routing_of(
+            "x-usual: &usual {kind: Dedicated, timeout: 1m30s}\rdefault: p\r"
+            "placements: {p: {<<: *usual, endpoints: ['HTTP://h']}}\r");
+        CHECK(routing.placements.at("p").kind == Placement::Kind::dedicated);
+        CHECK(routing.placements.at("p").timeout == std::chrono::seconds(90));
+    }
+
+    TEST_CASE("keys in a wrong shape are refused, and not left out") {
+        const std::string start = "default: p\nplacements: {p: {endpoints: ['http://h']}}\nkeys: ";
+        CHECK(problems_of(start + "[shop: p]") ==
+              "3: keys: expected a map such as `{acme: tier1}`, not a list\n");
+        CHECK(problems_of(start + "shop:p").ends_with("not `shop:p`\n"));
+        CHECK(problems_of(start + "{shop: [p]}") ==
+              "3: expected the name of a placement, not a list\n");
+        CHECK(problems_of(start + "{shop:\u00A0p}").find("no-break space") != std::string::npos);
+        CHECK(problems_of(start + "[]").empty());
+    }
+
     TEST_CASE("a routing file says where each key leads") {
         const ingress::Routing routing = routing_of(example);
         CHECK(routing.version == "7");

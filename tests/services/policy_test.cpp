@@ -53,7 +53,7 @@ TEST_SUITE("balance.policy") {
     }
 
     TEST_CASE("anything else is refused with the policies there are") {
-        for (const std::string text : {"", " ", "quickest", "Nearest", "nearest 2", "sticky",
+        for (const std::string text : {"", " ", "quickest", "nearest.", "nearest 2", "sticky",
                                        "sticky key", "sticky header:", "sticky uname source",
                                        "sticky header:a b", "weighted\t", "sticky header:\x01"}) {
             INFO(text);
