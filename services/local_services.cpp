@@ -30,6 +30,14 @@ bool is_quiet(const Drains::Drain& drain, base::Instant last, base::Instant now)
     return now - std::max(drain.since, last) >= drain.quiet;
 }
 
+// The services of `deployment` are sorted by name.
+const ConfiguredService* find_configured(const Deployment& deployment, std::string_view service) {
+    const auto found = std::lower_bound(
+        deployment.services.begin(), deployment.services.end(), service,
+        [](const ConfiguredService& one, std::string_view name) { return one.name < name; });
+    return found != deployment.services.end() && found->name == service ? &*found : nullptr;
+}
+
 }  // namespace
 
 Error malformed(std::string detail) {
@@ -145,10 +153,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
 }
 
 const ConfiguredService* LocalServices::configured(std::string_view service) const {
-    const auto found = std::lower_bound(
-        deployment_.services.begin(), deployment_.services.end(), service,
-        [](const ConfiguredService& one, std::string_view name) { return one.name < name; });
-    return found != deployment_.services.end() && found->name == service ? &*found : nullptr;
+    return find_configured(deployment_, service);
 }
 
 std::optional<ServiceState> LocalServices::state_of(std::string_view service) const {
@@ -204,7 +209,11 @@ void LocalServices::report(std::string event,
 void LocalServices::deploy(
     Deployment deployment,
     const std::function<std::uint64_t(std::string_view service)>& revision_of) {
+    const std::vector<ConfiguredService> in_file_order = deployment.services;
     const Deployment before = std::exchange(deployment_, std::move(deployment));
+    std::stable_sort(
+        deployment_.services.begin(), deployment_.services.end(),
+        [](const ConfiguredService& a, const ConfiguredService& b) { return a.name < b.name; });
     ping_ = deployment_.check;
     ping_.interval = std::min(ping_.interval, most_ping_interval);
     ping_.timeout = std::min(ping_.timeout, most_ping_timeout);
@@ -215,10 +224,10 @@ void LocalServices::deploy(
             }
         }
     }
-    for (const ConfiguredService& service : deployment_.services) {
+    for (const ConfiguredService& service : in_file_order) {
         // If the deployment of a service didn't change, the changes that operators made to it stay.
-        if (std::find(before.services.begin(), before.services.end(), service) !=
-            before.services.end()) {
+        const ConfiguredService* old = find_configured(before, service.name);
+        if (old != nullptr && *old == service) {
             continue;
         }
         for (const envelope::InstanceAddress& address : service.addresses) {
@@ -231,9 +240,6 @@ void LocalServices::deploy(
         }
     }
     policies_.deploy(deployment_.services, revision_of);
-    std::stable_sort(
-        deployment_.services.begin(), deployment_.services.end(),
-        [](const ConfiguredService& a, const ConfiguredService& b) { return a.name < b.name; });
     for (const Deployment* deployed : {&before, &std::as_const(deployment_)}) {
         for (const ConfiguredService& service : deployed->services) {
             entries_changed(service.name);

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/in_quotes.h"
+#include "base/spelling.h"
 #include "envelope/instance_address.h"
 #include "services/local_services.h"
 
@@ -28,11 +29,9 @@ Check with_grace(Check check) {
 
 bool LocalServices::is_deployed(std::string_view service,
                                 const envelope::InstanceAddress& address) const {
-    const std::vector<ConfiguredService>& all = deployment_.services;
-    return std::any_of(all.begin(), all.end(), [&](const ConfiguredService& one) {
-        return one.name == service && std::find(one.addresses.begin(), one.addresses.end(),
-                                                address) != one.addresses.end();
-    });
+    const ConfiguredService* listed = configured(service);
+    return listed != nullptr && std::find(listed->addresses.begin(), listed->addresses.end(),
+                                          address) != listed->addresses.end();
 }
 
 // A new instance is probed at once.
@@ -144,11 +143,12 @@ Result<Registration> LocalServices::set_health(std::string_view service, std::st
     if (!found) {
         return found.error();
     }
-    if (health != "up" && health != "unhealthy") {
+    const std::string state = base::lower_case(health);
+    if (state != "up" && state != "unhealthy") {
         return malformed("`health` must be `up` or `unhealthy`");
     }
     Registration& one = **found;
-    one.set_unhealthy = health == "unhealthy";
+    one.set_unhealthy = state == "unhealthy";
     one.reason.clear();
     instance_prober_.remove({one.service.name, one.address});
     instance_prober_.add({one.service.name, one.address}, with_grace(one.check), {},
