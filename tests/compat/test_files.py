@@ -65,7 +65,9 @@ class Check(TestCase):
         files = [HERE / "178577a" / name for name in ("routing.yml", "routing.json")]
         for file in files:
             self.assertIn("valid: 2 routing keys, 2 placements\n", self.check(file).stdout)
-        self.assertEqual(run_jetway("plan", files[0], "--against", files[1]).stdout, "no key goes to another endpoint\n")
+        self.assertEqual(
+            run_jetway("plan", files[0], "--against", files[1]).stdout, "no key goes to another endpoint\n"
+        )
 
     def test_a_mistake_in_a_routing_file_is_reported_with_its_line(self):
         text = (HERE / "178577a/routing.yml").read_text().replace("placements:", "placments:")
@@ -94,9 +96,7 @@ class Run(TestCase):
         """Reloads a file without settings. The router then reports the value that each one had."""
         self.router.file.write_text("machines: {machine-a: {terminals: [{name: apps, type: local}]}}")
         self.router.signal(signal.SIGHUP)
-        events = until(
-            lambda: re.findall(r"change=\"(\S+) changed from (.*) to ", self.event_log()), what="the reload"
-        )
+        events = until(lambda: re.findall(r"change=\"(\S+) changed from (.*) to ", self.event_log()), what="the reload")
         self.assertEqual({name: value for name, value in events if name in expected}, expected)
 
     def event_log(self):
