@@ -95,7 +95,7 @@ TEST_SUITE("router.registering") {
         CHECK(refusal("", web_1)["code"] == "bad-envelope");
         CHECK(refusal("a b", web_1)["code"] == "bad-envelope");
         CHECK(refusal("web", "")["code"] == "bad-envelope");
-        CHECK(refusal("web", "10.0.0.2:1")["detail"].get<std::string>().find("scheme") !=
+        CHECK(refusal("web", "/run/web")["detail"].get<std::string>().find("scheme") !=
               std::string::npos);
         ControlRequest heavy = asking("register", {{"service", "web"}, {"address", web_1}});
         heavy.numbers["weight"] = 65'536;
