@@ -5,6 +5,7 @@
 #pragma once
 
 #include <deque>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -34,12 +35,10 @@ struct Peer {
     std::uint64_t full_turn = 0;  // the last turn in which the carrier was full
     bool may_send() const { return !few.empty() || (!many.empty() && under_way < budget.bytes()); }
 
-    // When we sent the first message that is still unanswered, or `never`.
+    // When we sent the first message after the last one that came, or `never`. Its stream may be
+    // gone, so this alone proves nothing: see Streams::give_up_at().
     base::Instant silent_since = base::never;
     bool no_way = false;  // the carrier knew no way for the last message
-    bool is_silent(base::Instant now, base::Duration patience) const {
-        return silent_since != base::never && now - silent_since >= patience;
-    }
 
     // Measures a round trip: it ends when all bytes before `place` have arrived.
     struct Measure {
@@ -61,6 +60,19 @@ struct Stream {
     std::optional<base::Error> broken{};  // why the stream broke. The program will be told
     bool is_gone = false;                 // it is removed at the end of the turn
     bool had_no_room = false;             // the program waits for on_room()
+
+    // When it sent the first message that is still unanswered, or `never`.
+    base::Instant unanswered_since = base::never;
+
+    // A program has reset its connection, and the bytes that it sent before are still on their way:
+    // to the other end, or, if the stream is `broken`, to our program.
+    struct PendingReset {
+        base::Error why;
+        base::Instant checked_at{};
+        base::Instant progress_at{};
+        std::size_t undelivered = SIZE_MAX;  // at the last check
+    };
+    std::unique_ptr<PendingReset> pending_reset{};
 
     // Its part of Peer::under_way, and of the memory of all streams.
     std::size_t under_way = 0;

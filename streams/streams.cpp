@@ -186,13 +186,14 @@ void Streams::on_message(base::ByteView body, const std::shared_ptr<base::Bytes>
         return;
     }
     stream->peer->silent_since = base::never;
+    stream->unanswered_since = base::never;
     switch (message->kind) {
         case Message::Kind::data:
             on_data(*stream, *message);
             return;
         case Message::Kind::reset: {
             envelope::Goodbye why = envelope::read_goodbye(message->bytes);
-            break_off(*stream, {std::move(why.code), std::move(why.message)});
+            on_reset(*stream, {std::move(why.code), std::move(why.message)});
             return;
         }
         case Message::Kind::wait:
@@ -231,7 +232,12 @@ void Streams::on_open(const Message& message) {
     on_open_(id, message.machine, message.bytes);
 }
 
-void Streams::on_data(Stream& stream, const Message& message) {
+void Streams::on_data(Stream& stream, Message message) {
+    if (stream.pending_reset) {  // our program is gone, so only the acknowledgement counts
+        message.sequence = 0;
+        message.bytes = {};
+        message.flags &= static_cast<std::uint8_t>(~Message::end);
+    }
     const std::size_t unread = stream.end.in().unread();
     const std::size_t room = std::max(least_window - std::min(least_window, unread), free());
     const std::optional<End::News> news = stream.end.on_data(message, room, now_);
@@ -281,7 +287,8 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now) {
 }
 
 void Streams::break_off(Stream& stream, base::Error why) {
-    if (stream.end.on_gone()) {
+    if (!stream.broken && stream.end.on_gone()) {
+        stream.pending_reset = nullptr;
         ++counters_.broken;
         stream.broken = std::move(why);
     }

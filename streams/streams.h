@@ -148,6 +148,10 @@ public:
     // Refuses the stream, or breaks it at once. The other program sees a broken connection, and its
     // router gets the error. This handler isn't called any more.
     void reset(StreamId stream, const base::Error& why);
+    // The program has reset its connection. As with TCP, the other program first gets the bytes
+    // that were sent before, unless it has stopped reading. Then both handlers get on_broken(), or
+    // on_finished() if nothing was missing. No more bytes come for this one.
+    void reset_after_sent(StreamId stream, const base::Error& why);
 
     // A message has come from another router. `owner` owns it, or is null.
     void on_message(base::ByteView body, const std::shared_ptr<base::Bytes>* owner,
@@ -178,6 +182,7 @@ public:
     std::vector<View> list() const;
     std::size_t size() const { return streams_.size(); }
     std::size_t held() const { return held_; }  // bytes that count for Options::memory
+    bool has_memory() const { return free() > 0; }
     const Counters& counters() const { return counters_; }
 
 private:
@@ -215,14 +220,20 @@ private:
     void list_turn(Peer& peer);
 
     void on_open(const Message& message);
-    void on_data(Stream& stream, const Message& message);
+    void on_data(Stream& stream, Message message);
     void break_off(Stream& stream, base::Error why);
     void send_reset(std::string_view machine, std::uint64_t to, std::uint64_t from,
                     const base::Error& why);
 
+    // pending_reset.cpp
+    void on_reset(Stream& stream, base::Error why);
+    void settle_pending_reset(Stream& stream);
+    void check_progress(Stream& stream) const;
+
     // The parts of turn().
     void meet_deadlines();
     void on_deadline(Stream& stream);
+    base::Instant give_up_at(const Stream& stream) const;
     void give_up(Peer& peer);
     void send_resets();
     void send_answers();

@@ -45,7 +45,14 @@ void Streams::meet_deadlines() {
 void Streams::on_deadline(Stream& stream) {
     Peer& peer = *stream.peer;
     const bool expects = stream.end.expects();
-    if (expects && peer.is_silent(now_, options_.patience)) {
+    if (stream.pending_reset) {
+        check_progress(stream);
+    }
+    if (stream.broken) {
+        settle(stream);
+        return;
+    }
+    if (give_up_at(stream) <= now_) {
         give_up(peer);
         return;
     }
@@ -56,6 +63,17 @@ void Streams::on_deadline(Stream& stream) {
         expects ? stream.end.ask_again(now_) : stream.end.ask(now_);
     }
     settle(stream);
+}
+
+// A machine counts as gone when a stream has waited that long for an answer, and no other stream
+// has got one meanwhile.
+base::Instant Streams::give_up_at(const Stream& stream) const {
+#ifdef JETWAY_WITHOUT_STREAM_TIMEOUTS  // a test build with this bug: the simulator must find it
+    const base::Instant since = stream.peer->silent_since;
+#else
+    const base::Instant since = std::max(stream.peer->silent_since, stream.unanswered_since);
+#endif
+    return stream.end.expects() && since != base::never ? since + options_.patience : base::never;
 }
 
 void Streams::give_up(Peer& peer) {
@@ -150,8 +168,9 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
     }
     stream.end.on_sent(message, now_);
     peer.no_way = sent == Carrier::Sent::no_way;
-    if (peer.silent_since == base::never && stream.end.expects()) {
-        peer.silent_since = now_;
+    if (stream.end.expects()) {
+        peer.silent_since = std::min(peer.silent_since, now_);
+        stream.unanswered_since = std::min(stream.unanswered_since, now_);
     }
     if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask)) {
         peer.measure = {.stream = stream.end.number(),
@@ -175,6 +194,9 @@ void Streams::tell_programs() {
 
 void Streams::tell(Stream& stream) {
     Handler* const handler = stream.handler;
+    if (stream.pending_reset) {
+        return;
+    }
     if (stream.broken) {
         const base::Error why = std::move(*stream.broken);
         forget(stream);
@@ -202,10 +224,14 @@ void Streams::settle(Stream& stream) {
     if (stream.is_gone) {
         return;
     }
+    if (stream.pending_reset) {
+        settle_pending_reset(stream);
+    }
     const End& end = stream.end;
     Peer& peer = *stream.peer;
+    const bool is_over = stream.broken && !stream.pending_reset;
     const std::size_t under_way = stream.broken ? 0 : end.out().under_way();
-    const std::size_t held = stream.broken ? 0 : end.out().kept() + end.in().unread();
+    const std::size_t held = is_over ? 0 : end.out().kept() + end.in().unread();
     peer.under_way += under_way - stream.under_way;
     held_ += held - stream.held;
     stream.under_way = under_way;
@@ -217,7 +243,7 @@ void Streams::settle(Stream& stream) {
     const bool finished = end.state() == End::State::finished && end.in().unread() == 0 &&
                           (stream.handler != nullptr || end.is_over());
     const bool has_room = stream.handler != nullptr && stream.had_no_room && unsent <= most / 2;
-    if (stream.broken || finished || has_room) {
+    if (!stream.pending_reset && (stream.broken || finished || has_room)) {
         enlist(news_, &Stream::in_news, stream);
     }
     if (!stream.broken) {
@@ -239,9 +265,7 @@ void Streams::set_deadline(Stream& stream) {
     if (!end.owes(now_)) {
         next = std::min(next, end.answer_at());
     }
-    if (end.expects() && peer.silent_since != base::never) {
-        next = std::min(next, peer.silent_since + options_.patience);
-    }
+    next = std::min(next, give_up_at(stream));
     if (next < stream.deadline) {  // a later one is set when this one has come
         deadlines_.set(end.number(), stream.deadline, next);
     }

@@ -51,6 +51,7 @@ public:
             mesh_.run(random_.below(10) * 1ms);
         }
         mesh_.run(Options{}.patience + End::idle + 5s);
+        act(false);  // a program whose reset was lost has ended only now
         return {.wrong = wrong(), .finished = programs_.finished(), .broken = programs_.broken()};
     }
 
