@@ -105,6 +105,7 @@ int run_connect(const ConnectOptions& options) {
             progress.end();
         }
     }
+    runtime.wait_until([&runtime] { return runtime.loop().lingering() == 0; }, base::never);
     return broken ? fail(about, *broken) : exit_yes;
 }
 

@@ -16,6 +16,7 @@ void Forwards::add(std::unique_ptr<io::Stream> program) {
     const std::uint64_t id = ++last_;
     Connection& connection = connections_[id];
     connection.program = std::move(program);
+    connection.program->reset_unless_ended();
     connection.dialler = std::make_unique<client::ServiceDialler>(
         loop_, access_.router, access_.options, service_,
         [this, id](auto service) { on_dialled(id, std::move(service)); });

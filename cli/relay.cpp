@@ -15,6 +15,7 @@ Relay::Relay(std::unique_ptr<io::Stream> one, std::unique_ptr<io::Stream> other,
 Relay::Side::Side(Relay& owner, Side& opposite, std::unique_ptr<io::Stream> own)
     : relay(owner), to(opposite), stream(std::move(own)) {
     stream->set_handler(this);
+    stream->reset_unless_ended();
 }
 
 void Relay::Side::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
@@ -55,7 +56,14 @@ bool Relay::Side::on_end() {
 }
 
 void Relay::Side::on_closed(const base::Error& why) {
-    to.stream->reset(why);
+    if (!relay.on_done_) {
+        return;  // both directions have ended
+    }
+    base::Bytes rest;
+    for (const io::WriteChunk& chunk : std::exchange(to.waiting, {})) {
+        base::append(rest, chunk.view());
+    }
+    to.stream->reset_after(rest, why);
     relay.finish(&why);
 }
 

@@ -1,7 +1,8 @@
 // Relay: passes on the bytes of two Streams to each other.
 //
 // Promises: when one direction has ended, the other one goes on. If one stream breaks, the other is
-// reset. A slow reader stops the sender: at most one read of each direction waits here.
+// reset after the bytes that came before. A slow reader stops the sender: at most one read of each
+// direction waits here.
 #pragma once
 
 #include <functional>
@@ -31,6 +32,7 @@ private:
         void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
         void on_writable() override;
         bool on_end() override;
+        bool takes_last_bytes() const override { return true; }
         void on_closed(const base::Error& why) override;
         void write();
         bool is_done() const { return said_end && !stream->busy(); }

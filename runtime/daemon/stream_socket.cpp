@@ -21,6 +21,7 @@ StreamSocket::StreamSocket(Owner& owner, streams::Streams& streams,
       on_opened_(std::move(on_opened)),
       socket_(std::move(socket)) {
     socket_->set_handler(&program_);
+    socket_->reset_unless_ended();
 }
 
 void StreamSocket::join(streams::StreamId stream, bool reached) {
@@ -83,8 +84,9 @@ void StreamSocket::Program::on_closed(const base::Error& why) {
     if (why.code == "EOF") {
         return;  // after both directions have ended
     }
-    of.streams_.reset(of.stream_, why);
-    of.owner_.on_gone(of, &why);
+    of.can_repeat_ = false;
+    of.to_write_.clear();
+    of.streams_.reset_after_sent(of.stream_, why);
 }
 
 // --- From the other end of the stream
@@ -169,7 +171,12 @@ void StreamSocket::on_broken(const base::Error& why) {
     if (!reached_ && can_repeat_ && owner_.on_refused(*this, why)) {
         return;
     }
-    socket_->reset(why);
+    if (socket_->busy()) {  // the stream has waited for this program long enough
+        socket_->reset(why);
+    } else {
+        flush();
+        socket_->reset_after({}, why);
+    }
     owner_.on_gone(*this, &why);
 }
 

@@ -55,6 +55,7 @@ private:
         void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
         void on_writable() override;
         bool on_end() override;
+        bool takes_last_bytes() const override { return of.streams_.has_memory(); }
         void on_closed(const base::Error& why) override;
 
         StreamSocket& of;

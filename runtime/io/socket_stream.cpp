@@ -5,18 +5,18 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include <algorithm>
-#include <array>
 #include <cerrno>
+#include <utility>
 
 #include "base/ensure.h"
-#include "runtime/io/file.h"
 #include "runtime/io/loop_state.h"
 
 namespace jetway::io {
 namespace {
 
 constexpr int unix_buffer_bytes = 1 << 20;
+constexpr int keepalive_idle_seconds = 60;
+constexpr int keepalive_interval_seconds = 15;
 
 void enlarge_buffers(int fd) {
     const auto set = [fd](int forced, int plain) {
@@ -29,6 +29,22 @@ void enlarge_buffers(int fd) {
     };
     set(SO_SNDBUFFORCE, SO_SNDBUF);
     set(SO_RCVBUFFORCE, SO_RCVBUF);
+}
+
+// Finds peers that have vanished. Behind a proxy, a server's own keepalive only reaches the proxy.
+// Shorter times of the system are kept.
+void enable_keepalive(int fd) {
+    const auto at_most = [fd](int option, int seconds) {
+        int present = 0;
+        socklen_t length = sizeof(present);
+        if (getsockopt(fd, IPPROTO_TCP, option, &present, &length) != 0 || present > seconds) {
+            static_cast<void>(setsockopt(fd, IPPROTO_TCP, option, &seconds, sizeof(seconds)));
+        }
+    };
+    at_most(TCP_KEEPIDLE, keepalive_idle_seconds);
+    at_most(TCP_KEEPINTVL, keepalive_interval_seconds);
+    const int on = 1;
+    static_cast<void>(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on)));
 }
 
 PeerCredentials credentials_of(int fd) {
@@ -75,13 +91,15 @@ struct SocketStream::WriteRequest {
         if (stream == nullptr) {
             return;
         }
+        if (status < 0) {
+            stream->on_write_failed(status);
+            return;
+        }
         stream->unfinished_ = nullptr;
         if (stream->ending_) {
             stream->end_writing();
         }
-        if (status < 0) {
-            stream->fail(status, "writing to ");
-        } else if (stream->handler() != nullptr) {
+        if (stream->handler() != nullptr) {
             stream->handler()->on_writable();
         }
     }
@@ -120,6 +138,7 @@ SocketStream::SocketStream(Loop& loop, Handle<uv_stream_s> handle, Endpoint::Kin
     const int fd = descriptor();
     if (kind == Endpoint::Kind::tcp) {
         uv_tcp_nodelay(reinterpret_cast<uv_tcp_t*>(handle_.get()), 1);
+        enable_keepalive(fd);
         peer_name_ = name_of(fd, getpeername, "gone");
         local_name_ = name_of(fd, getsockname, "gone");
     } else {
@@ -166,8 +185,8 @@ void SocketStream::start_reading() {
         if (self == nullptr || count == 0 || count == UV_ENOBUFS) {
             return;
         }
-        if (count == UV_EOF && self->handler()->on_end()) {
-            self->stop_reading();
+        if (count == UV_EOF) {
+            self->on_eof();
             return;
         }
         if (count < 0) {
@@ -182,9 +201,56 @@ void SocketStream::start_reading() {
     };
     const int status = uv_read_start(handle_.get(), allocate, got);
     ensure(status == 0 || status == UV_EALREADY, "an open stream can be read");
+    reading_ = true;
+}
+
+// libuv also reports an end if a reset has come together with the last bytes, or if a write has
+// taken the error.
+void SocketStream::on_eof() {
+    int error = -write_error_;
+    socklen_t length = sizeof(error);
+    if (error == 0) {
+        static_cast<void>(getsockopt(descriptor(), SOL_SOCKET, SO_ERROR, &error, &length));
+    }
+    if (error != 0 && error != EPIPE) {  // EPIPE: the reset came after the end
+        fail(-error, "reading from ");
+        return;
+    }
+    heard_end_ = true;
+    stop_reading();
+    if (!handler()->on_end()) {
+        fail(UV_EOF, "reading from ");
+    }
+}
+
+// The peer may have said why it has closed. The stream stays busy while the handler gets that.
+void SocketStream::on_write_failed(int uv_status) {
+    const int error = write_error_ != 0 ? write_error_ : uv_status;
+    const WriteRequest& request = *unfinished_;  // it shows if the handler closes or destroys this
+    ReadBuffer& shared = loop_.state().read_buffer;
+    if (handle_->type != UV_TCP) {  // its peer may only have stopped reading, and go on sending
+        static_cast<void>(::shutdown(descriptor(), SHUT_RD));
+    }
+    while (request.stream != nullptr && handler() != nullptr && !heard_end_ &&
+           (reading_ || handler()->takes_last_bytes())) {
+        const auto space = shared.space();
+        const ssize_t count = ::recv(descriptor(), space.data(), space.size(), MSG_DONTWAIT);
+        if (count == 0 && error == UV_EPIPE && handle_->type == UV_TCP) {
+            static_cast<void>(handler()->on_end());
+        }
+        if (count <= 0) {
+            break;
+        }
+        handler()->on_read({space.data(), static_cast<std::size_t>(count)}, shared.owner());
+        shared.shown(static_cast<std::size_t>(count));
+    }
+    if (request.stream != nullptr) {
+        fail(error, "writing to ");
+    }
 }
 
 void SocketStream::stop_reading() {
+    reading_ = false;
     if (handle_) {
         uv_read_stop(handle_.get());
     }
@@ -230,6 +296,7 @@ std::size_t SocketStream::write(std::vector<WriteChunk>&& chunks) {
     views[first].len -= skip;
 
     // If uv_try_write failed, this fails in the same way, and the callback gets the error.
+    write_error_ = tried < 0 && tried != UV_EAGAIN ? tried : 0;
     auto request = std::make_unique<WriteRequest>();
     request->uv.data = request.get();
     request->stream = this;
@@ -269,24 +336,40 @@ void SocketStream::limit_unsent(int bytes) {
 void SocketStream::end_writing() {
     ending_ = busy();
     if (handle_ && !ending_) {
+        set_reset_on_close(false);
         static_cast<void>(::shutdown(descriptor(), SHUT_WR));
     }
 }
 
-void SocketStream::reset(const base::Error& /*why*/) {
-    if (handle_) {
-        // With this option, closing a TCP socket sends a reset and drops what is unsent.
-        const linger at_once{.l_onoff = 1, .l_linger = 0};
+// With this option, closing a TCP socket sends a reset and drops what is unsent.
+void SocketStream::set_reset_on_close(bool resets) {
+    if (handle_ && std::exchange(resets_on_close_, resets) != resets) {
+        const linger option{.l_onoff = resets ? 1 : 0, .l_linger = 0};
         static_cast<void>(
-            ::setsockopt(descriptor(), SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once)));
+            ::setsockopt(descriptor(), SOL_SOCKET, SO_LINGER, &option, sizeof(option)));
     }
+}
+
+void SocketStream::reset(const base::Error& /*why*/) {
+    set_reset_on_close(true);
     close();
+}
+
+void SocketStream::reset_after(base::ByteView last_words, const base::Error& /*why*/) {
+    if (!handle_) {
+        return;
+    }
+    set_reset_on_close(true);
+    forget_write();
+    uv_read_stop(handle_.get());
+    Linger::deliver(loop_, std::move(handle_), last_words);
 }
 
 void SocketStream::end_with(base::Bytes last_words, base::Duration at_most) {
     if (!handle_) {
         return;
     }
+    set_reset_on_close(false);
     forget_write();
     uv_read_stop(handle_.get());
     Linger::start(loop_, std::move(handle_), std::move(last_words), at_most);
@@ -300,92 +383,6 @@ void SocketStream::fail(int uv_status, const char* doing) {
     if (handler() != nullptr) {
         handler()->on_closed(why);  // may destroy this
     }
-}
-
-void Linger::start(Loop& loop, Handle<uv_stream_s> stream, base::Bytes last_words,
-                   base::Duration at_most) {
-    auto linger = std::make_unique<Linger>(loop, std::move(stream));
-    make_room(loop.state());
-    if (linger->begin(std::move(last_words), loop.now() + at_most)) {
-        Linger* key = linger.get();
-        loop.state().lingering.emplace(key, std::move(linger));
-    }
-}
-
-void Linger::make_room(LoopState& state) {
-    const std::size_t most = std::clamp<std::size_t>(most_open_files() / 16, 4, 256);
-    if (state.lingering.size() >= most) {
-        state.lingering.erase(std::min_element(state.lingering.begin(), state.lingering.end(),
-                                               [](const auto& one, const auto& other) {
-                                                   return one.second->until_ < other.second->until_;
-                                               }));
-    }
-}
-
-Linger::Linger(Loop& loop, Handle<uv_stream_s> stream)
-    : loop_(loop), stream_(std::move(stream)), deadline_(loop, [this] { finish(); }) {}
-
-// Errors show in the shutdown that follows.
-void Linger::write(base::Bytes last_words) {
-    struct Request {
-        uv_write_t uv{};
-        base::Bytes bytes;
-    };
-    auto request = std::make_unique<Request>();
-    request->bytes = std::move(last_words);
-    request->uv.data = request.get();
-    const uv_buf_t view = uv_buf_init(reinterpret_cast<char*>(request->bytes.data()),
-                                      static_cast<unsigned>(request->bytes.size()));
-    const int status = uv_write(&request->uv, stream_.get(), &view, 1, [](uv_write_t* done, int) {
-        delete static_cast<Request*>(done->data);
-    });
-    if (status == 0) {
-        static_cast<void>(request.release());
-    }
-}
-
-bool Linger::begin(base::Bytes last_words, base::Instant deadline) {
-    stream_->data = this;
-    if (!last_words.empty()) {
-        write(std::move(last_words));
-    }
-    auto request = std::make_unique<uv_shutdown_t>();
-    const int status = uv_shutdown(request.get(), stream_.get(), [](uv_shutdown_t* done, int how) {
-        auto* self = static_cast<Linger*>(done->handle->data);
-        delete done;
-        if (self != nullptr && how < 0) {
-            self->finish();
-        }
-    });
-    if (status < 0) {
-        return false;
-    }
-    static_cast<void>(request.release());
-
-    const auto discard = [](uv_handle_t* handle, std::size_t, uv_buf_t* into) {
-        static std::array<char, 16384> nowhere;
-        auto* self = static_cast<Linger*>(handle->data);
-        if (self == nullptr || self->last_read_turn_ == self->loop_.state().turn) {
-            *into = uv_buf_init(nullptr, 0);  // it has read in this turn already
-            return;
-        }
-        self->last_read_turn_ = self->loop_.state().turn;
-        *into = uv_buf_init(nowhere.data(), nowhere.size());
-    };
-    const int reading = uv_read_start(stream_.get(), discard,
-                                      [](uv_stream_t* stream, ssize_t got, const uv_buf_t*) {
-                                          auto* self = static_cast<Linger*>(stream->data);
-                                          if (self != nullptr && got < 0 && got != UV_ENOBUFS) {
-                                              self->finish();
-                                          }
-                                      });
-    deadline_.set(deadline);
-    until_ = deadline;
-    return reading == 0;
-}
-
-void Linger::finish() {
-    loop_.state().lingering.erase(this);
 }
 
 }  // namespace jetway::io

@@ -1,12 +1,13 @@
 // SocketStream: the Stream of a TCP or Unix socket. Only for io/; others get it as a Stream from a
 // Listener or a Dialler.
 //
-// TCP sockets send without delay. Unix sockets have buffers of 1 MiB if the system allows it. A
-// write is one system call if the socket takes everything.
+// TCP sockets send without delay, and have keepalive. Unix sockets have buffers of 1 MiB if the
+// system allows it. A write is one system call if the socket takes everything.
 #pragma once
 
 #include "runtime/io/endpoint.h"
 #include "runtime/io/handle.h"
+#include "runtime/io/linger.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/stream.h"
 #include "runtime/io/timer.h"
@@ -32,6 +33,8 @@ public:
     bool is_open() const override { return handle_ != nullptr; }
     void close() override;
     void reset(const base::Error& why) override;
+    void reset_after(base::ByteView last_words, const base::Error& why) override;
+    void reset_unless_ended() override { set_reset_on_close(true); }
     void end_with(base::Bytes last_words, base::Duration at_most) override;
     PeerCredentials peer_credentials() const override { return credentials_; }
     const std::string& peer_name() const override { return peer_name_; }
@@ -44,6 +47,9 @@ private:
 
     SocketStream(Loop& loop, Handle<uv_stream_s> handle, Endpoint::Kind kind);
     void fail(int uv_status, const char* doing);
+    void on_write_failed(int uv_status);
+    void on_eof();
+    void set_reset_on_close(bool resets);
     void forget_write();
     int descriptor() const;
 
@@ -51,38 +57,15 @@ private:
     Handle<uv_stream_s> handle_;
     WriteRequest* unfinished_ = nullptr;  // owned by libuv until its callback
     bool ending_ = false;                 // our direction ends after the unfinished write
+    bool reading_ = false;
+    bool heard_end_ = false;
+    bool resets_on_close_ = false;
+    int write_error_ = 0;  // the system reports a reset only once, to a read or to a write
     std::uint64_t last_read_turn_ = 0;
     PeerCredentials credentials_;
     std::string peer_name_;
     std::string local_name_;
     std::vector<std::string> nobody_;
-};
-
-// Linger: ends a connection for Stream::end_with after its owner has let it go. It writes the rest,
-// closes our direction, and discards what comes until the peer closes too, or the time is over. If
-// it closed the socket with unread bytes in it, the peer might get a reset before our last bytes.
-// It reads once in each turn, so that many peers that still send don't block the loop. The loop
-// owns it. When there are too many, the one that has the least time left is closed at once.
-class Linger {
-public:
-    // The stream is no longer read. If it has an unfinished write, `last_words` come after
-    // that.
-    static void start(Loop& loop, Handle<uv_stream_s> stream, base::Bytes last_words,
-                      base::Duration at_most);
-
-    Linger(Loop& loop, Handle<uv_stream_s> stream);
-
-private:
-    static void make_room(LoopState& state);
-    bool begin(base::Bytes last_words, base::Instant deadline);
-    void write(base::Bytes last_words);
-    void finish();  // destroys this
-
-    Loop& loop_;
-    Handle<uv_stream_s> stream_;
-    Timer deadline_;
-    base::Instant until_{};
-    std::uint64_t last_read_turn_ = 0;
 };
 
 }  // namespace jetway::io

@@ -54,6 +54,9 @@ public:
     // The peer of a socket will send no more. If this returns true, the stream stays open for
     // writing, and the handler must close it. If false, it is closed now.
     virtual bool on_end() { return false; }
+    // A write has failed, and the socket may still have bytes from the peer. They come before
+    // on_closed() while the stream is read, or while this returns true.
+    virtual bool takes_last_bytes() const { return false; }
     // The peer or an error has closed the stream. Called once, and not after a close by us.
     virtual void on_closed(const base::Error& why) = 0;
 };
@@ -96,6 +99,11 @@ public:
     // The same, but the peer sees a broken connection instead of an end, if the stream can show
     // that. A Unix socket can't. Some streams tell the peer `why`.
     virtual void reset(const base::Error& /*why*/) { close(); }
+    // The same after the peer has got what was written, and `last_words`. The Stream can be
+    // destroyed at once: the loop does the rest, unless the peer takes nothing for 2 s.
+    virtual void reset_after(base::ByteView /*last_words*/, const base::Error& why) { reset(why); }
+    // Until end_writing(), the peer sees every close as a reset, even if this process is killed.
+    virtual void reset_unless_ended() {}
     // Writes what is unfinished, then `last_words`, and then closes the stream. The Stream can be
     // destroyed at once: the loop does the rest, waits for the peer to close too, and gives up
     // after `at_most`.

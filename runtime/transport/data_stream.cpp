@@ -84,10 +84,15 @@ void DataStream::end_writing() {
     }
 }
 
-void DataStream::reset(const base::Error& why) {
+void DataStream::reset_after(base::ByteView last_words, const base::Error& why) {
+    base::Bytes frames = last_words.empty() ? base::Bytes() : frame_of(Kind::data, last_words);
+    if (to_end_) {
+        base::append(frames, end_frame());
+    }
     base::Bytes body;
     envelope::append_goodbye(body, {why.code, why.detail});
-    below_->end_with(frame_of(Kind::goodbye, body), last_words_time);
+    base::append(frames, frame_of(Kind::goodbye, body));
+    below_->end_with(std::move(frames), last_words_time);
 }
 
 void DataStream::end_with(base::Bytes last_words, base::Duration at_most) {

@@ -41,7 +41,8 @@ public:
     void end_writing() override;
     bool is_open() const override { return below_->is_open(); }
     void close() override { below_->close(); }
-    void reset(const base::Error& why) override;
+    void reset(const base::Error& why) override { reset_after({}, why); }
+    void reset_after(base::ByteView last_words, const base::Error& why) override;
     void end_with(base::Bytes last_words, base::Duration at_most) override;
     io::PeerCredentials peer_credentials() const override { return below_->peer_credentials(); }
     const std::string& peer_name() const override { return below_->peer_name(); }
@@ -52,6 +53,9 @@ public:
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
     void on_writable() override;
+    bool takes_last_bytes() const override {
+        return handler() != nullptr && handler()->takes_last_bytes();
+    }
     void on_closed(const base::Error& why) override;
 
     base::ByteView read_other(base::ByteView bytes);
