@@ -217,16 +217,25 @@ base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOpti
     return data;
 }
 
-// Runs the command for one envelope, and answers with its output.
+// Runs the command for one envelope, and answers with its output. An answer gets no answer.
 ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
                           client::Client& client, const ServeOptions& options) {
     const std::string input = show_exactly(view.data);
     const std::string asker(view.answer_to());
+    const bool is_answer = view.is_answer();
     return {.input = {input.begin(), input.end()},
             .environment = {{"JETWAY_SOURCE", std::string(view.source)},
                             {"JETWAY_DESTINATION", std::string(view.destination)},
                             {"JETWAY_REPLY_TO", asker}},
-            .on_done = [&client, &options, job, asker](const base::Result<base::Bytes>& output) {
+            .on_done = [&client, &options, job, asker,
+                        is_answer](const base::Result<base::Bytes>& output) {
+                if (is_answer) {
+                    if (!output) {
+                        fail("the command for an answer from " + asker, output.error());
+                    }
+                    client.skip(job);
+                    return;
+                }
                 const auto data = output ? pack_output(*output, options) : output;
                 if (data) {
                     client.answer(job, base::ByteView(*data));
@@ -248,7 +257,7 @@ int run_serve(const ServeOptions& options) {
         if (!view.error.empty()) {
             fail("an error came from " + std::string(view.source), envelope::error_of(view));
         }
-        if (view.is_answer()) {
+        if (!view.error.empty() || (options.echo && view.is_answer())) {
             service.client().skip(job);
         } else if (options.echo) {
             service.client().answer(job, view.data);
@@ -265,7 +274,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "--exec runs `/bin/sh -c CMD` for each envelope. The command reads the data from\n"
         "stdin and writes the answer to stdout. JETWAY_SOURCE, JETWAY_DESTINATION and\n"
         "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
-        "the sender gets the error failed.\n\n"
+        "the sender gets the error failed. The command also runs for an answer that comes by\n"
+        "--reply-to; its output is then discarded.\n\n"
         "The service waits for its router, and connects again when the router restarts.\n"
         "After SIGTERM or Ctrl-C, it first answers what has come.\n\n"
         "Examples:\n"

@@ -216,6 +216,16 @@ class PythonClient(OneMachine):
 
 
 class Verbs(OneMachine):
+    def test_exec_runs_for_the_answer_of_a_hairpin_and_does_not_answer_it(self):
+        seen = self.world.folder / "seen"
+        self.verb("serve", "encoder", "--exec", f"tee -a {seen}")
+        worker = self.router.client("gpu")
+        self.jetway("send", "gpu", "frame", "--reply-to", "encoder@alpha")
+        worker.reply(worker.receive(), "FRAME")
+        worker.send("encoder", " next", id=7)
+        self.assertEqual(worker.receive().data, " next")
+        self.assertEqual(seen.read_text(), "FRAME next")
+
     def test_serve_and_listen_connect_again(self):
         served = self.world.process("served", BINARY, "serve", "upper", "--exec", "tr a-z A-Z", "--socket", self.router.socket)
         heard = self.world.process("heard", BINARY, "listen", "ear", "--count", 2, "--socket", self.router.socket)
