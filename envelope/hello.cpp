@@ -16,10 +16,10 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 15> hello_keys = {
-    "protocol",     "role",    "machineId", "incarnation", "services",
-    "token",        "session", "received",  "address",     "limits",
-    "catalogParts", "streams", "carries",   "connect",     "introduction"};
+constexpr std::array<std::string_view, 16> hello_keys = {
+    "protocol", "role",     "machineId",    "incarnation", "services",     "token",
+    "session",  "received", "address",      "limits",      "catalogParts", "streams",
+    "carries",  "connect",  "introduction", "to"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -118,6 +118,9 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "introduction") {
         return cursor.read_boolean(hello.introduction);
+    }
+    if (key == "to") {
+        return read_short_text(cursor, hello.dialled_for);
     }
     if (key == "carries") {
         std::string_view what;
@@ -250,7 +253,7 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.address.empty() ? 0U : 1U) + (hello.max_frame == 0 ? 0U : 1U) +
                (hello.catalog_parts ? 1U : 0U) + (hello.streams ? 1U : 0U) +
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
-               (hello.introduction ? 1U : 0U));
+               (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -288,6 +291,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.for_streams) {
         packer.text("carries").text("streams");
+    }
+    if (!hello.dialled_for.empty()) {
+        packer.text("to").text(hello.dialled_for);
     }
     if (hello.introduction) {
         packer.text("introduction").boolean(true);

@@ -40,6 +40,7 @@ struct Hello {
     bool streams = false;         // this router carries byte streams
     bool for_streams = false;     // this connection carries nothing but byte streams
     bool introduction = false;    // this router only wants to know who the other one is
+    std::string dialled_for{};    // the machine that this router wants to reach
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

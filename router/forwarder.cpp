@@ -191,7 +191,11 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     in_flight_.note_answer(transit.view, now);
     const Destination to = find(transit);
-    const bool may_rebind = transit.reroutable() && transit.hops > 1;
+    // Other routers don't see our breakers. If theirs are open, too, they send the envelope back.
+    // So stop early enough for the caller to learn that reason, and not `hop-limit`.
+    const bool has_instance = to.service != nullptr && !to.service->here.empty();
+    const int hops_reserved = has_instance ? std::max(1, options_.hop_limit / 2) : 1;
+    const bool may_rebind = transit.reroutable() && transit.hops > hops_reserved;
     const Decision decision =
         decider(transit.view, now).here(to, transit.view.destination, may_rebind, 0);
     if (decision.bound) {  // no instance is up here, but one is elsewhere

@@ -18,7 +18,6 @@ constexpr base::Duration short_connection = std::chrono::milliseconds(100);
 constexpr base::Duration redial_delay = std::chrono::milliseconds(10);
 constexpr base::Duration other_end_delay = std::chrono::milliseconds(50);
 
-constexpr std::string_view other_kept = "the other connection is kept";
 constexpr std::string_view deployment_changed = "the deployment has changed";
 
 // True if the link can stay. A change of what the neighbour may announce needs no new connection.
@@ -83,6 +82,7 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     const TerminalId id = connection->terminal.id();
     of_.limits.on_dialled(*connection);
     envelope::Hello hello = our_hello(of_.options);
+    hello.dialled_for = configured.peer;
     Dialled& dialled = dialled_[id] = {.link = link, .for_streams = for_streams};
     if (for_streams) {
         offer_streams(*neighbour, *connection, hello);
@@ -167,7 +167,10 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         refuse(connection, "forbidden", "routers connect at a network listener");
         return;
     }
-    if (hello.introduction) {
+    // Private addresses repeat. A dial for another machine must not replace our link to the dialler.
+    const bool is_misdialled =
+        !hello.dialled_for.empty() && hello.dialled_for != of_.options.machine;
+    if (hello.introduction || is_misdialled) {
         connection.terminal.say_hello(our_hello(of_.options), now);
         listener_.close(connection, "introduced", "that was all you asked for");
         return;
@@ -211,6 +214,11 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         refuse(connection, "silent", "the link that it goes on with is dead here");
         return;
     }
+    if (neighbour == nullptr && ours == nullptr && listener_.next_hop_to_namesake(hello)) {
+        settle_with_namesake({.newcomer = connection.terminal.id(), .since = now, .hello = hello},
+                             connection, now);
+        return;
+    }
     Connection* incumbent =
         neighbour != nullptr ? of_.connections.find(neighbour->terminal) : nullptr;
     NeighbourEnd present;
@@ -240,30 +248,6 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
                                  .since = now,
                                  .until = now + of_.options.terminal.hello,
                                  .hello = hello});
-    }
-}
-
-void Peering::settle_contests(base::Instant now) {
-    for (Contest& contest : std::exchange(contests_, {})) {
-        Connection* newcomer = of_.connections.find(contest.newcomer);
-        Connection* incumbent = of_.connections.find(contest.incumbent);
-        if (newcomer == nullptr || newcomer->terminal.state() != terminal::State::greeted) {
-            continue;
-        }
-        if (incumbent == nullptr || !incumbent->terminal.up()) {
-            on_hello(*newcomer, contest.hello, now);
-        } else if (incumbent->terminal.last_heard() > contest.since) {
-            const bool restarted =
-                contest.hello.incarnation != incumbent->terminal.peer_incarnation();
-            refuse(*newcomer, restarted ? "duplicate-machine" : "duplicate",
-                   restarted ? "another router with that machineId is connected and answers"
-                             : std::string(other_kept));
-        } else if (now >= contest.until) {
-            refuse(*incumbent, "silent", "replaced by a newer connection");
-            accept(*newcomer, contest.hello, now);
-        } else {
-            contests_.push_back(std::move(contest));
-        }
     }
 }
 

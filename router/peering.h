@@ -51,6 +51,11 @@ public:
         // a changed deployment ended the link.
         virtual void on_link_down(Neighbour neighbour, const std::string& code,
                                   bool by_deployment) = 0;
+        // If the mesh still reaches a router with that name which started earlier: the neighbour
+        // that leads there.
+        virtual std::optional<std::string> next_hop_to_namesake(const envelope::Hello&) const {
+            return std::nullopt;
+        }
     };
 
     // The parts of the router that Peering uses. They must outlive it.
@@ -118,6 +123,8 @@ public:
     const DialSchedule& dials() const { return dials_; }
 
 private:
+    static constexpr std::string_view other_kept = "the other connection is kept";
+
     // A connection that we dialled, and the session that our HELLO offered there.
     struct Dialled {
         std::size_t link = 0;  // the configured link
@@ -126,7 +133,8 @@ private:
         // If the HELLO offered to resume a session: the peer's incarnation.
         std::optional<std::uint64_t> resumes{};
     };
-    // A new connection that waits until the present one has answered a PING, or hasn't.
+    // A new connection that waits until the present one has answered a PING, or hasn't. Without an
+    // `incumbent`, it waits until the mesh has lost its route to another router with that name.
     struct Contest {
         TerminalId newcomer = 0;
         TerminalId incumbent = 0;
@@ -154,6 +162,8 @@ private:
     void end_by_deployment(Neighbour& neighbour, base::Instant now);
     void send_ack(Neighbour& neighbour, base::Instant now);
     void retry_dial(std::size_t link, base::Instant now);
+    // contests.cpp
+    void settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now);
     // stream_connections.cpp
     bool lacks_streams(const Neighbour& neighbour) const;
     void offer_streams(Neighbour& neighbour, Connection& connection, envelope::Hello& hello);

@@ -6,6 +6,10 @@ namespace jetway::router {
 
 void Returning::note_changes(const RouteTable& table, const gossip::Gossip& gossip,
                              base::Instant now) {
+    seen_version_ = gossip.selected_version();
+    if (!links_change_ && !watches(now)) {
+        return;
+    }
     for (const std::string& name : table.changed()) {
         const MachineEntry* before = table.machine(name);
         if (before != nullptr && before->self) {
@@ -14,7 +18,11 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
         const auto after = gossip.find(name);
         const bool is_lost = before != nullptr && before->reachable() &&
                              before->catalog != nullptr && (!after || after->selected == nullptr);
-        if (after && after->catalog != nullptr && after->catalog->stopping) {
+        if (!watches(now)) {
+            if (is_lost) {
+                note(*before->catalog, now, relink_timeout);
+            }
+        } else if (after && after->catalog != nullptr && after->catalog->stopping) {
             if (is_lost || before == nullptr || before->catalog != after->catalog) {
                 note(*after->catalog, now);
             }
@@ -33,25 +41,26 @@ void Returning::note_all(const RouteTable& table, const gossip::Gossip& gossip, 
     names_.erase("@" + table.self().name);
 }
 
-void Returning::note(const envelope::Catalog& catalog, base::Instant now) {
-    note("@" + catalog.machine_id, now);
+void Returning::note(const envelope::Catalog& catalog, base::Instant now, base::Duration timeout) {
+    note("@" + catalog.machine_id, now, timeout);
     for (const envelope::CatalogService& entry : catalog.services) {
         if (entry.health != envelope::Health::detached) {
-            note(entry.service.name, now);
+            note(entry.service.name, now, timeout);
             for (const std::string& capability : entry.service.capabilities) {
-                note("?" + capability, now);
+                note("?" + capability, now, timeout);
             }
         }
     }
 }
 
-void Returning::note(const std::string& name, base::Instant now) {
+void Returning::note(const std::string& name, base::Instant now, base::Duration timeout) {
     if (now >= next_sweep_) {
         next_sweep_ = now + std::chrono::seconds(1);
         std::erase_if(names_, [now](const auto& one) { return one.second <= now; });
     }
     if (names_.size() < most || names_.contains(name)) {
-        names_[name] = now + patience;
+        base::Instant& until = names_[name];
+        until = std::max(until, now + timeout);
     }
 }
 

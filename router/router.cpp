@@ -247,6 +247,16 @@ void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_
     }
 }
 
+// A router's catalogs never have a lower incarnation than its HELLO.
+std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& hello) const {
+    const auto known = gossip_.find(hello.machine_id);
+    if (!known || known->routes.empty() || known->catalog == nullptr || known->catalog->stopping ||
+        known->catalog->incarnation >= hello.incarnation) {
+        return std::nullopt;
+    }
+    return neighbours().find(known->routes.front().link)->machine;
+}
+
 // --- Frames
 
 void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
@@ -379,9 +389,7 @@ void Router::refresh() {
     if (table_.behind(gossip_, services_) == 0) {
         return;
     }
-    if (forwarder_.returning().watches(now_)) {
-        forwarder_.returning().note_changes(table_, gossip_, now_);
-    }
+    forwarder_.returning().note_changes(table_, gossip_, now_);
     for (const ServiceEntry* service : table_.update(gossip_, services_)) {
         if (service->policy_revision > 0 && service->policy_machine != options_.machine) {
             services_.forget_policy(service->name);
@@ -481,7 +489,8 @@ void Router::end_turn(base::Instant now) {
     }
     peering_.send_acks(now);
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() ||
-        forwarder_.returning().watches(now) || table_.behind(gossip_, services_) > most_changes) {
+        forwarder_.returning().needs_update(gossip_, now) ||
+        table_.behind(gossip_, services_) > most_changes) {
         refresh();
     }
     forwarder_.flow_turn(now);
@@ -553,6 +562,7 @@ void Router::reconfigure(Options options, base::Instant now) {
 void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
     now_ = now;
     options_.links = std::move(links);
+    forwarder_.returning().on_links_chosen();
     peering_.reconfigure(now);
     record({Event::reconfigure, {}, {}});
 }

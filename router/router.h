@@ -242,6 +242,7 @@ private:
     void on_link_up(const Neighbour& neighbour, std::uint16_t cost) override;
     void on_link_resumed(const Neighbour& neighbour) override;
     void on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) override;
+    std::optional<std::string> next_hop_to_namesake(const envelope::Hello& hello) const override;
 
     void greet_service(Connection& connection, const envelope::Hello& hello);
     std::vector<Connect> take_connects();
