@@ -18,6 +18,12 @@ std::string seconds_text(const World& world) {
     return std::to_string(microseconds / 1'000'000) + "." + digits + " s";
 }
 
+// In a mesh with seeds, the routers use only some of the network's links.
+bool is_used(const World& world, const Link& link) {
+    return world.topology().seeds.empty() ||
+           world.host(link.a).router->neighbours().to(world.host(link.b).name) != nullptr;
+}
+
 }  // namespace
 
 void Checker::violate(const World& world, const std::string& what) {
@@ -265,7 +271,7 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
         const Link& link = world.topology().links[i];
         const LinkState& state = world.link_state(i);
         if (!state.cut && !state.stalled[0] && !state.stalled[1] && world.runs(link.a) &&
-            world.runs(link.b)) {
+            world.runs(link.b) && is_used(world, link)) {
             next[link.a].emplace_back(link.b, link.cost_at_a);
             next[link.b].emplace_back(link.a, link.cost_at_b);
         }

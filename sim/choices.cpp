@@ -30,6 +30,9 @@ void Choices::on_received(const World& world, HostId host, const envelope::Frame
             }
         }
     }
+    if (world.host(host).router->is_stopping()) {  // it goes on using its own instances
+        known.machines.emplace(world.host(host).name);
+    }
     known_.insert_or_assign(number, std::move(known));
 }
 

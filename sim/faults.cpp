@@ -256,6 +256,9 @@ void Faults::inject(Fault fault, base::Instant until) {
         case Fault::echo:
             echo(until);
             break;
+        case Fault::restart:
+            restart(until);
+            break;
     }
 }
 
@@ -280,6 +283,25 @@ void Faults::crash(base::Instant until) {
                          back ? last - std::min<std::uint64_t>(last - 1, 1 + random_.below(1000))
                               : ++incarnation_);
         }
+    });
+}
+
+void Faults::restart(base::Instant until) {
+    const HostId host = any_host();
+    if (!world_.runs(host) || world_.host(host).router->is_stopping()) {
+        return;
+    }
+    world_.announce_stop(host);
+    end_after(until, [this, host, until, life = world_.host(host).life] {
+        if (world_.host(host).life != life) {
+            return;
+        }
+        world_.stop(host);
+        end_after(until, [this, host] {
+            if (!world_.host(host).router) {
+                world_.start(host, ++incarnation_);
+            }
+        });
     });
 }
 

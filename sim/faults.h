@@ -31,10 +31,11 @@ enum class Fault : std::uint8_t {
     forger,     // two neighbours announce false catalogs of other machines
     greedy,     // a program asks and attaches without a pause
     echo,       // two programs answer each other's answers
+    restart,    // a router announces its end, stops, and starts again
 };
-inline constexpr std::array<std::string_view, 14> fault_names = {
-    "cut",  "half-open", "reset",   "crash", "pause",  "partition", "slow",
-    "flap", "twin",      "corrupt", "liar",  "forger", "greedy",    "echo"};
+inline constexpr std::array<std::string_view, 15> fault_names = {
+    "cut",  "half-open", "reset", "crash",  "pause",  "partition", "slow",   "flap",
+    "twin", "corrupt",   "liar",  "forger", "greedy", "echo",      "restart"};
 
 // Liar: a neighbour that speaks the protocol, but announces nonsense: machines that don't exist,
 // invented costs and sequence numbers, wrong digests, and sometimes random bytes.
@@ -97,6 +98,7 @@ public:
 private:
     void end_after(base::Instant until, std::function<void()> end);
     void crash(base::Instant until);
+    void restart(base::Instant until);
     void partition(base::Instant until);
     void twin(base::Instant until);
     void liar(base::Instant until, bool forges);

@@ -128,6 +128,9 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
     // Damaged or invented catalogs say anything about servers.
     plan.servers = !plan.has(Fault::corrupt) && !plan.has(Fault::liar) &&
                    !plan.has(Fault::forger) && more.next() % 4 == 0;
+    if (more.next() % 8 == 0) {
+        plan.kinds.push_back(Fault::restart);
+    }
     if (plan.has(Fault::greedy)) {
         // A greedy program would fill slow links for minutes, as any long transfer does.
         for (Link& link : plan.topology.links) {

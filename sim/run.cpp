@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "sim/liveness.h"
 #include "sim/plan.h"
+#include "sim/seeded_run.h"
 #include "sim/servers.h"
 
 namespace jetway::sim {
@@ -55,6 +57,9 @@ public:
         schedule(world, faults, faults_begin, faults_end);
         schedule_traffic(world, services, begin, faults_end + seconds(1));
         schedule_policies(world, begin, faults_end + seconds(1));
+        if (is_harmless(plan_)) {
+            world.at(begin + links_up, [&] { expect_no_failures(plan_, load, ledger_); });
+        }
         run_while_good(world, checker, faults_end);
         faults.end_all();
         load.programs.allow_resets(false);
@@ -71,6 +76,12 @@ public:
         outcome_.connections = servers.connections();
         if (outcome_.violation.empty() && plan_.servers) {
             outcome_.violation = wrong_with_servers(world, servers);
+        }
+        if (outcome_.violation.empty()) {
+            outcome_.violation = wrong_without_faults(world, plan_, load, services, ledger_);
+        }
+        if (outcome_.violation.empty() && plan_.streams) {
+            outcome_.violation = wrong_with_streams(world, load);
         }
         outcome_.streams = load.programs.opened();
         finish(world, checker, faults, begin);
@@ -347,24 +358,15 @@ private:
 
     void finish(const World& world, const Checker& checker, const Faults& faults,
                 base::Instant begin) {
-        outcome_.simulated = world.now() - begin;
-        outcome_.events = world.events();
-        outcome_.states = checker.states();
-        outcome_.followed = checker.routes_followed();
+        outcome_.note_totals(world, checker, faults, begin);
         outcome_.sent = ledger_.entries().size();
         outcome_.answered = ledger_.answers();
-        outcome_.choices = checker.choices();
-        outcome_.fingerprint = world.fingerprint();
-        outcome_.story = checker.lines();
         if (options_.story && !outcome_.violation.empty()) {
             add_tables(world);
         }
         for (HostId host = 0; host < world.hosts(); ++host) {
             const router::Router* router = world.host(host).router.get();
             outcome_.holds += router != nullptr ? router->forwarder().counters().holds_sent : 0;
-        }
-        for (std::size_t i = 0; i < fault_names.size(); ++i) {
-            outcome_.faults[i] = faults.happened(static_cast<Fault>(i));
         }
     }
 
@@ -378,8 +380,22 @@ private:
 
 }  // namespace
 
+void Outcome::note_totals(const World& world, const Checker& checker, const Faults& injected,
+                          base::Instant begin) {
+    simulated = world.now() - begin;
+    events = world.events();
+    states = checker.states();
+    followed = checker.routes_followed();
+    choices = checker.choices();
+    fingerprint = world.fingerprint();
+    story = checker.lines();
+    for (std::size_t i = 0; i < fault_names.size(); ++i) {
+        faults[i] = injected.happened(static_cast<Fault>(i));
+    }
+}
+
 Outcome run(std::uint64_t seed, const RunOptions& options) {
-    return SeedRun(seed, options).run();
+    return seed % 8 == 0 ? run_seeded(seed, options) : SeedRun(seed, options).run();
 }
 
 }  // namespace jetway::sim

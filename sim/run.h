@@ -1,6 +1,6 @@
 // Run: one seed from beginning to end. The seed decides the mesh, its options and its faults
 // (sim/plan.h). The checker watches the mesh while it runs. After the faults have ended, the mesh
-// must settle.
+// must settle, and then work (sim/liveness.h). Every eighth seed is a run of sim/seeded_run.h.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +36,10 @@ struct Outcome {
     std::uint64_t fingerprint = 0;
     std::array<std::uint64_t, fault_names.size()> faults{};
     std::vector<std::string> story;
+
+    // Takes the figures of a run that began at `begin`.
+    void note_totals(const World& world, const Checker& checker, const Faults& injected,
+                     base::Instant begin);
 };
 
 // The same seed and options give the same outcome.

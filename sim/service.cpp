@@ -24,8 +24,10 @@ std::uint64_t read_number(base::ByteView msgpack) {
 
 std::uint64_t Ledger::sent(const std::string& destination, base::Instant now) {
     const std::uint64_t number = entries_.size() + 1;
-    entries_[number] = {
-        .destination = destination, .at = now, .everywhere = destination.ends_with("@*")};
+    entries_[number] = {.destination = destination,
+                        .at = now,
+                        .everywhere = destination.ends_with("@*"),
+                        .must_arrive = expects_delivery_};
     return number;
 }
 
@@ -38,10 +40,11 @@ void Ledger::delivered(std::uint64_t number, bool possible_duplicate) {
     }
 }
 
-void Ledger::refused(std::uint64_t number, const std::string& code) {
+void Ledger::refused(std::uint64_t number, const std::string& code, const std::string& why) {
     ++codes_[code];
     Entry& entry = entries_[number];
     ++entry.refused;
+    entry.refusal = {code, why};
     if (entry.delivered > 0 && !entry.everywhere) {
         contradicted_ = "envelope " + std::to_string(number) + " to " + entry.destination +
                         " was delivered and refused";
@@ -215,7 +218,7 @@ void Service::on_envelope(World& world, const envelope::Frame& frame) {
         if ((answered & answer_mark) != 0) {
             ledger_.answer_refused(answered & ~answer_mark, code);
         } else {
-            ledger_.refused(answered, code);
+            ledger_.refused(answered, code, envelope::read_error(view.error).message);
         }
     } else if (answered != 0) {
         ledger_.answered(answered, marked);

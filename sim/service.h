@@ -24,11 +24,15 @@ public:
         std::uint32_t unmarked_answers = 0;
         std::uint32_t answers_refused = 0;
         bool everywhere = false;  // sent to `@*`: may be delivered any number of times
+        bool must_arrive = false;
+        base::Error refusal{};  // the last one
     };
 
+    // No fault explains a refusal of the envelopes that are sent from now on.
+    void expect_delivery() { expects_delivery_ = true; }
     std::uint64_t sent(const std::string& destination, base::Instant now);
     void delivered(std::uint64_t number, bool possible_duplicate);
-    void refused(std::uint64_t number, const std::string& code);
+    void refused(std::uint64_t number, const std::string& code, const std::string& why = {});
     void answered(std::uint64_t number, bool possible_duplicate);
     void answer_refused(std::uint64_t number, const std::string& code);
 
@@ -57,6 +61,7 @@ private:
     std::string contradicted_;
     std::string answered_twice_;
     std::uint64_t answers_ = 0;
+    bool expects_delivery_ = false;
 };
 
 // The number of an envelope. It is 0 for answers, and for frames without a number.

@@ -35,6 +35,15 @@ void StreamEnds::turn(base::Instant now) {
     streams_.turn(now);
 }
 
+void StreamEnds::open_some(base::Instant now) {
+    const std::string& machine = load_.machines[load_.random.below(load_.machines.size())];
+    for (std::uint64_t i = load_.random.below(4); i > 0 && machine != router_.options().machine;
+         --i) {
+        load_.programs.open(streams_, machine, now);
+    }
+    act_at_ = now;
+}
+
 void StreamEnds::act() {
     base::Random& random = load_.random;
     if (now_ < load_.until && random.below(40) == 0) {
@@ -43,8 +52,9 @@ void StreamEnds::act() {
             load_.programs.open(streams_, machine, now_);
         }
     }
+    const bool is_quiet = load_.programs.are_quiet(streams_);
     if (load_.programs.act(streams_)) {
-        act_at_ = now_ + milliseconds(1 + random.below(50));
+        act_at_ = now_ + milliseconds(1 + random.below(is_quiet ? 2'000 : 50));
     } else {
         act_at_ = now_ < load_.until ? now_ + milliseconds(random.below(2'000)) : base::never;
     }

@@ -27,6 +27,8 @@ public:
 
     // Call it before the end of each turn of the router.
     void turn(base::Instant now);
+    // Some programs connect to one machine. They begin in the router's next turn.
+    void open_some(base::Instant now);
     base::Instant next_deadline() const { return std::min(act_at_, streams_.next_deadline()); }
     std::size_t size() const { return streams_.size(); }
 

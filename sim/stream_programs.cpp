@@ -39,7 +39,34 @@ std::string wrong_with(const StreamProgram& from,
     return {};
 }
 
+// Says how a connection has failed, if its own programs aren't the cause.
+std::string unexplained_break(const StreamProgram& from,
+                              const std::vector<std::unique_ptr<StreamProgram>>& to) {
+    const auto check = [](const StreamProgram& one, const StreamProgram* other) -> std::string {
+        if (one.has_reset() || one.why_broken().empty()) {
+            return {};
+        }
+        if (other == nullptr || !other->has_reset()) {
+            return "it broke, and no fault explains it: " + one.why_broken();
+        }
+        return one.received() < other->sent_before_reset() ? "bytes before a reset were lost" : "";
+    };
+    if (to.empty()) {
+        return check(from, nullptr);
+    }
+    const std::string wrong = check(from, to.front().get());
+    return wrong.empty() ? check(*to.front(), &from) : wrong;
+}
+
 }  // namespace
+
+void StreamProgram::send(std::uint64_t count) {
+    auto bytes = std::make_shared<base::Bytes>(std::min(size_ - sent_, count));
+    for (std::uint8_t& byte : *bytes) {
+        byte = byte_at(sends_, sent_++);
+    }
+    at_->send(stream_, *bytes, random_.below(2) == 0 ? &bytes : nullptr);
+}
 
 void StreamProgram::act() {
     if (over_) {
@@ -50,21 +77,29 @@ void StreamProgram::act() {
         unread_ -= taken;
         at_->passed_on(stream_, taken);
     }
+    if (is_quiet || has_reset_) {
+        return;
+    }
     if (sent_ < size_ && at_->room(stream_) > 0) {
-        auto bytes = std::make_shared<base::Bytes>(
-            std::min<std::uint64_t>(size_ - sent_, 1 + random_.below(200'000)));
-        for (std::uint8_t& byte : *bytes) {
-            byte = byte_at(sends_, sent_++);
-        }
-        at_->send(stream_, *bytes, random_.below(2) == 0 ? &bytes : nullptr);
+        send(1 + random_.below(200'000));
     } else if (sent_ == size_ && !has_ended_ && random_.below(4) == 0) {
         has_ended_ = true;
         at_->end(stream_);
     }
 }
 
+void StreamProgram::reset_after_sending() {
+    if (!has_ended_) {
+        send(random_.below(3'000));
+    }
+    has_reset_ = true;
+    sent_before_reset_ = sent_;
+    unread_ = 0;
+    at_->reset_after_sent(stream_, {"ECONNRESET", "the program has reset its connection"});
+}
+
 void StreamProgram::reset() {
-    over_ = true;
+    over_ = has_reset_ = true;
     at_->reset(stream_, {"ECONNRESET", "the program has reset its connection"});
 }
 
@@ -86,7 +121,8 @@ void StreamProgram::on_finished() {
     over_ = finished_ = true;
 }
 
-void StreamProgram::on_broken(const base::Error&) {
+void StreamProgram::on_broken(const base::Error& why) {
+    why_broken_ = why.detail;
     wrong_ = wrong_ || over_;
     over_ = true;
 }
@@ -96,8 +132,25 @@ std::unique_ptr<StreamProgram> StreamPrograms::start(streams::Streams& at, std::
     // Most programs say little, and some send a file.
     const std::uint64_t size = random_.below(random_.below(8) == 0 ? most_ : 3'000);
     auto program = std::make_unique<StreamProgram>(at, sends, hears, size, random_);
+    program->is_quiet = some_quiet_ && std::min(sends, hears) % 4 == 0;  // both of a pair
     running_[&at].push_back(program.get());
     return program;
+}
+
+void StreamPrograms::keep_some_quiet(bool quiet) {
+    some_quiet_ = quiet;
+    for (const auto& [at, programs] : running_) {
+        for (StreamProgram* program : programs) {
+            program->is_quiet = program->is_quiet && quiet;
+        }
+    }
+}
+
+bool StreamPrograms::are_quiet(const streams::Streams& at) const {
+    const auto found = running_.find(&at);
+    return found != running_.end() &&
+           std::all_of(found->second.begin(), found->second.end(),
+                       [](const StreamProgram* program) { return program->is_quiet; });
 }
 
 void StreamPrograms::open(streams::Streams& at, std::string_view machine, base::Instant now) {
@@ -106,6 +159,7 @@ void StreamPrograms::open(streams::Streams& at, std::string_view machine, base::
     base::write_be(request.data(), number);
     StreamProgram& program =
         *pairs_.emplace_back(Pair{.from = start(at, 2 * number, 2 * number + 1), .to = {}}).from;
+    pairs_.back().must_survive = expects_no_breaks_;
     const base::Result<streams::StreamId> stream = at.open(machine, request, program, now);
     if (stream) {
         program.join(*stream);
@@ -134,8 +188,9 @@ bool StreamPrograms::act(const streams::Streams& at) {
     }
     std::erase_if(found->second, [](const StreamProgram* program) { return program->over(); });
     for (StreamProgram* program : found->second) {
-        if (resets_ && random_.below(2'000) == 0) {
-            program->reset();
+        const bool may_reset = resets_ && !program->is_quiet && !program->has_reset();
+        if (may_reset && random_.below(some_quiet_ ? 8 : 2'000) == 0) {
+            random_.below(2) == 0 ? program->reset() : program->reset_after_sending();
         } else {
             program->act();
         }
@@ -157,7 +212,11 @@ void StreamPrograms::kill(const streams::Streams& at) {
 
 std::string StreamPrograms::wrong() const {
     for (std::size_t i = 0; i < pairs_.size(); ++i) {
-        if (std::string wrong = wrong_with(*pairs_[i].from, pairs_[i].to); !wrong.empty()) {
+        std::string wrong = wrong_with(*pairs_[i].from, pairs_[i].to);
+        if (wrong.empty() && pairs_[i].must_survive) {
+            wrong = unexplained_break(*pairs_[i].from, pairs_[i].to);
+        }
+        if (!wrong.empty()) {
             return "byte stream " + std::to_string(i) + ": " + wrong;
         }
     }

@@ -4,7 +4,8 @@
 //
 // Each program sends bytes that only it sends, reads in its own time, and ends its side or breaks
 // the connection. wrong() tells whether the promise of Streams held: all bytes have arrived, in
-// order and each once, or both programs saw a broken connection.
+// order and each once, or both programs saw a broken connection. After expect_no_breaks(), only a
+// program's own reset explains that.
 #pragma once
 
 #include <cstdint>
@@ -31,9 +32,16 @@ public:
     void act();
     // Breaks the connection.
     void reset();
+    // The same after some last bytes, which the other program must get.
+    void reset_after_sending();
     // Its router has ended.
     void kill() { over_ = true; }
 
+    bool is_quiet = false;  // it neither sends nor ends
+
+    bool has_reset() const { return has_reset_; }
+    const std::string& why_broken() const { return why_broken_; }
+    std::uint64_t sent_before_reset() const { return sent_before_reset_; }
     std::uint64_t size() const { return size_; }
     std::uint64_t received() const { return received_; }
     bool has_ended() const { return has_ended_; }  // its side
@@ -50,6 +58,8 @@ private:
     void on_finished() override;
     void on_broken(const base::Error& why) override;
 
+    void send(std::uint64_t count);
+
     streams::Streams* at_;
     std::uint64_t sends_;
     std::uint64_t hears_;
@@ -59,6 +69,9 @@ private:
     std::uint64_t sent_ = 0;
     std::uint64_t received_ = 0;
     std::size_t unread_ = 0;
+    std::uint64_t sent_before_reset_ = 0;
+    std::string why_broken_;
+    bool has_reset_ = false;
     bool has_ended_ = false;
     bool heard_end_ = false;
     bool finished_ = false;
@@ -75,6 +88,12 @@ public:
 
     // From now on, programs sometimes refuse a connection, and sometimes break it.
     void allow_resets(bool allowed) { resets_ = allowed; }
+    // No fault explains a break of the streams that are opened from now on.
+    void expect_no_breaks() { expects_no_breaks_ = true; }
+    // While this is true, half of the new programs are quiet, and the others reset more often.
+    void keep_some_quiet(bool quiet);
+    // True if no program at this router has anything to do.
+    bool are_quiet(const streams::Streams& at) const;
 
     // A program at this router connects to one at `machine`.
     void open(streams::Streams& at, std::string_view machine, base::Instant now);
@@ -99,6 +118,7 @@ private:
         // There are several if the message that opens the stream has come to two routers, or again
         // to a router that had restarted.
         std::vector<std::unique_ptr<StreamProgram>> to;
+        bool must_survive = false;
     };
     std::unique_ptr<StreamProgram> start(streams::Streams& at, std::uint64_t sends,
                                          std::uint64_t hears);
@@ -108,6 +128,8 @@ private:
     std::uint64_t most_;
     base::Random random_;
     bool resets_ = false;
+    bool expects_no_breaks_ = false;
+    bool some_quiet_ = false;
     std::vector<Pair> pairs_;
     std::unordered_map<const streams::Streams*, std::vector<StreamProgram*>> running_;
 };

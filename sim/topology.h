@@ -19,6 +19,9 @@ using MachineId = std::uint32_t;  // an index into Topology::machines
 struct Machine {
     std::string name;
     std::vector<std::string> services;
+    // For meshes with seeds. A site other than 0 is behind NAT: only its own machines can dial in.
+    std::string address{};
+    std::size_t site = 0;
 };
 
 // A network link between two machines. Each side can have its own cost for it.
@@ -40,6 +43,9 @@ struct Topology {
     std::vector<Machine> machines;
     std::vector<Link> links;
     std::map<std::string, services::Policy> policies;  // by service
+    // If there are seeds, the routers choose their links themselves. `links` are then the network.
+    std::vector<MachineId> seeds{};
+    std::size_t neighbours = 4;
 
     // Machines m0, m1, … without services or links.
     static Topology of(std::size_t machines);

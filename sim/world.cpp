@@ -111,6 +111,10 @@ void World::start(HostId id, std::uint64_t incarnation) {
     if (streams_ != nullptr) {
         host.streams = std::make_unique<StreamEnds>(*host.router, *streams_, now_);
     }
+    host.router->expect(std::exchange(host.expected, {}), now_);
+    if (!topology_.seeds.empty()) {
+        start_discovery(id);
+    }
     turn(id);
 }
 
@@ -126,13 +130,14 @@ void World::ask(HostId id, const router::ControlRequest& request) {
 }
 
 // Forgets the connections of a host. With `notify_peers`, the other ends see that they close.
+// Programs always do: after a power failure they start again, too.
 void World::drop_connections(HostId id, bool notify_peers) {
     Host& host = *hosts_[id];
     for (const auto& [terminal, connection_id] : std::exchange(host.connections, {})) {
         Connection& connection = *connections_[connection_id];
         const std::uint8_t end =
             connection.ends[0].host == id && connection.ends[0].terminal == terminal ? 0 : 1;
-        if (notify_peers) {
+        if (notify_peers || connection.ends[1 - end].actor != nullptr) {
             close_end(connection_id, end);
         } else {
             connection.ends[end].terminal = 0;
@@ -149,6 +154,14 @@ void World::crash(HostId id, bool silent) {
     story(host(id).name + (silent ? " loses its power" : " is killed"));
     end_router(id);
     drop_connections(id, !silent);
+}
+
+void World::announce_stop(HostId id) {
+    Host& host = *hosts_[id];
+    story(host.name + " announces its restart");
+    host.router->announce_stop(now_);
+    host.expected = host.router->expected_names(now_);
+    turn(id);
 }
 
 void World::stop(HostId id) {
@@ -311,6 +324,10 @@ void World::turn(HostId id) {
             }
         }
         for (const std::size_t link : effects.dials) {
+            if (host.membership) {
+                dial_discovered(id, link);
+                continue;
+            }
             const Link& over = topology_.links[host.links[link]];
             schedule(now_ + 2 * over.latency, EventKind::dial, id, host.life, 0, link);
         }
@@ -380,6 +397,14 @@ void World::on_dial(HostId id, std::uint32_t life, std::size_t link) {
         turn(id);
         return;
     }
+    establish(id, link, over);
+}
+
+// The dial of a configured `link` has succeeded, `over` a link of the topology.
+void World::establish(HostId id, std::size_t link, std::size_t over) {
+    Host& from = *hosts_[id];
+    const HostId to_id = topology_.links[over].other(id);
+    Host& to = *hosts_[to_id];
     const TerminalId theirs = to.router->accepted(
         {.by = router::Entry::network_listener, .peer_address = from.name}, now_);
     const TerminalId ours =

@@ -23,6 +23,7 @@
 
 #include "base/random.h"
 #include "base/time.h"
+#include "discovery/membership.h"
 #include "router/router.h"
 #include "sim/stream_ends.h"
 #include "sim/topology.h"
@@ -81,6 +82,9 @@ struct Host {
     base::Instant armed = base::never;       // when its next deadline event is
     std::map<TerminalId, ConnectionId> connections;
     std::set<TerminalId> paused;  // services from which the router doesn't read
+    std::optional<discovery::Membership> membership;  // if the mesh has seeds
+    std::map<std::string, std::uint64_t> dials;       // to each machine; only the last one counts
+    std::vector<std::string> expected;                // what a router leaves for the next one
 };
 
 // One end of a connection.
@@ -145,6 +149,8 @@ public:
     // power failure.
     void crash(HostId host, bool silent);
     void stop(HostId host);  // ends the router as SIGTERM does
+    // Tells the mesh and the clients that stop() will follow.
+    void announce_stop(HostId host);
     void pause(HostId host, base::Duration duration);
 
     // Sends a control request with all rights. Does nothing if the router is down or paused.
@@ -219,9 +225,20 @@ private:
     void end_router(HostId id);
     void arm(HostId id);
     void on_dial(HostId id, std::uint32_t life, std::size_t link);
+    void establish(HostId id, std::size_t link, std::size_t over);
     void drop_connections(HostId id, bool notify_peers);
     Host& add_host(const std::string& name);
     void configure(HostId id);
+
+    // seeded_hosts.cpp: routers that choose their links themselves
+    using OnConnected = std::function<void(const base::Result<HostId>&)>;
+    void start_discovery(HostId id);
+    void tick_discovery(HostId id);
+    void dial_discovered(HostId id, std::size_t link);
+    void probe(HostId id, const discovery::Probe& probe);
+    void send_syn(HostId id, const std::string& address, base::Duration retry,
+                  base::Instant deadline, const OnConnected& done);
+    void at_router(HostId id, base::Instant when, const std::function<void()>& action);
 
     // network.cpp: connections
     ConnectionId open(std::optional<std::size_t> link, const End& dialler, const End& listener);

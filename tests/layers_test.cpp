@@ -33,6 +33,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"streams", {"base", "envelope"}},
     {"names", {"base"}},
     {"router", {"base", "envelope", "terminal", "gossip", "services"}},
+    {"discovery", mesh},
     {"config", mesh},
     {"ingress", mesh_and({"config"})},
     {"ninep", {"base", "envelope"}},
@@ -40,14 +41,14 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"faces/svc", mesh_and({"ninep", "mounts"})},
     {"faces/console", mesh},
     {"faces/http", mesh},
-    {"sim", mesh_and({"streams"})},
+    {"sim", mesh_and({"discovery", "streams"})},
     {"runtime/io", {"base"}},
     {"runtime/transport", {"base", "envelope", "terminal", "faces/http", "runtime/io"}},
     {"runtime/haproxy", {"base", "envelope", "config", "ingress", "runtime/io"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
     {"runtime/daemon",
      mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console", "faces/http",
-               "runtime/io", "runtime/transport"})},
+               "discovery", "runtime/io", "runtime/transport"})},
     {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http", "sim",
                       "runtime/io", "runtime/transport", "runtime/client", "runtime/haproxy",
                       "runtime/daemon"})},
@@ -55,7 +56,8 @@ const std::map<std::string, std::set<std::string>> may_include = {
 
 const std::set<std::string> pure = {
     "base",   "envelope", "terminal", "gossip",    "services",   "streams", "names",      "router",
-    "config", "ingress", "ninep",    "mounts",   "faces/svc", "faces/http", "faces/console", "sim"};
+    "config", "ingress", "ninep",    "mounts",   "faces/svc", "faces/http", "faces/console", "sim",
+    "discovery"};
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {

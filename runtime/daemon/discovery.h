@@ -1,23 +1,16 @@
-// Discovery: finds the other machines of the mesh, and chooses which of them this one has links to
-// (docs/discovery.md).
-//
-//     a seed ──Introduction──► its name ─┬─a link──► gossip names all machines and their addresses
-//     etcd ──► names and addresses ──────┘                │
-//                   links to some of them, and the first one ends ◄─┘
-//
-// The machines lie on a ring, in the order of a hash of their names. Each one dials the next machine
-// on the ring, so that all are connected, and some that lie anywhere, so that the ways are short. All
-// routers choose by the same rule, and so few links change when a machine comes or goes.
-//
-// Links of the deployment file stay as they are. A machine without a link, or one that can't reach a
-// seed through the mesh, asks the seeds again.
+// Discovery: does the lookups, probes and dials that discovery::Membership asks for, talks to etcd,
+// and tells the mesh this machine's address (docs/discovery.md).
 #pragma once
 
+#include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "config/deployment.h"
+#include "discovery/membership.h"
+#include "discovery/own_address.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/etcd.h"
 #include "runtime/daemon/introduction.h"
@@ -25,10 +18,7 @@
 
 namespace jetway::daemon {
 
-// The machines that `self` dials so that each machine has about `neighbours` links.
-std::vector<KnownMachine> chosen_neighbours(const std::string& self,
-                                            std::vector<KnownMachine> machines,
-                                            std::size_t neighbours);
+using discovery::chosen_neighbours;
 
 class Discovery {
 public:
@@ -44,39 +34,28 @@ public:
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
 
 private:
+    void follow_etcd(const config::MachineConfig& machine);
     void on_time();
     void announce();
-    void choose();
-    bool can_dial(const std::string& address) const;
-    void add_present(std::vector<KnownMachine>& wanted);
-    void learn_own_host(const std::string& host);
-    void find_seed();
-    bool take_from_etcd();
-    void look_up_seed();
-    void meet(const transport::Target& target);
-    void on_met(const transport::Target& target, const base::Result<Introduction::Met>& met);
-    std::size_t links_up() const;
+    void apply_links();
+    void look_up(const std::string& seed);
+    void probe(const discovery::Probe& probe);
+    void on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met);
+    void report_failure(const std::string& address, const base::Error& why, bool is_seed);
 
     Carriers& carriers_;
     std::shared_ptr<const io::TlsContext> tls_;
-    std::vector<config::Address> seeds_;
+    discovery::Membership membership_;
+    discovery::OwnAddress own_address_;
     std::vector<config::Address> listen_;
-    std::size_t neighbours_ = 0;
-    std::vector<router::ConfiguredLink> fixed_;  // of the deployment
-    std::vector<KnownMachine> linked_;           // to which there are links because of this
-    KnownMachine seed_;                          // the one that was met last; empty if none was
-    base::Instant seed_until_{};                 // its link stays until then at least
-    std::string own_host_;
-    std::size_t turn_ = 0;  // which seed, and which of its addresses, is next
+    std::vector<std::string> announced_;
+    base::Instant next_interface_check_{};
     std::vector<std::string> etcd_members_;
     std::string etcd_prefix_;
     std::unique_ptr<Etcd> etcd_;
-    std::unique_ptr<io::Lookup> lookup_;
-    std::unique_ptr<Introduction> introduction_;
-    bool is_settled_ = false;  // the chosen links are up
-    std::uint64_t seen_ = 0;   // the version of the routes that were looked at
-    base::Instant next_meeting_{};
-    base::Duration pause_{};
+    std::vector<KnownMachine> listed_;                            // by etcd
+    std::map<std::string, std::unique_ptr<io::Lookup>> lookups_;  // by seed
+    std::list<std::unique_ptr<Introduction>> probes_;
     base::FailureLog failures_;
     io::Timer timer_;
 };

@@ -12,18 +12,13 @@
 #include <vector>
 
 #include "base/address.h"
+#include "discovery/ring.h"
 #include "runtime/daemon/etcd_session.h"
 #include "runtime/daemon/http_call.h"
 
 namespace jetway::daemon {
 
-// A machine that can be dialled.
-struct KnownMachine {
-    std::string name;
-    std::string address;
-
-    friend bool operator==(const KnownMachine&, const KnownMachine&) = default;
-};
+using discovery::KnownMachine;
 
 class Etcd {
 public:

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "discovery/contacts.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
 #include "runtime/transport/dialler.h"
@@ -28,7 +29,7 @@ public:
                  Done on_done);
 
 private:
-    static constexpr base::Duration patience = std::chrono::seconds(2);
+    static constexpr base::Duration patience = discovery::Probe::timeout;
 
     void on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream);
     void finish(const base::Result<Met>& result);

@@ -93,6 +93,9 @@ class Discovery(TestCase):
         left = routers[2:]
         until(lambda: all(reached(router) == COUNT - 2 for router in left), 30, "a mesh without its seeds", every=0.2)
 
+        left.append(self.world.router(file, "m1", net=net).ready())
+        until(lambda: all(reached(router) == COUNT - 1 for router in left), 30, "the return of a seed", every=0.2)
+
 
 ETCD_DEPLOYMENT = """\
 insecure: true

@@ -21,7 +21,8 @@ TEST_SUITE("sim.run") {
     }
 
     TEST_CASE("meshes that have found mistakes before") {
-        for (const std::uint64_t seed : {79602473435156U, 184719405623815U}) {
+        for (const std::uint64_t seed :
+             std::vector<std::uint64_t>{162, 261, 79602473435156U, 184719405623815U}) {
             CHECK(run(seed, {}).violation == "");
         }
     }

@@ -1,4 +1,4 @@
-// What the simulator finds in a build of gossip that lacks one of its rules.
+// What the simulator finds in a build that lacks one rule.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@ inline std::string first_violation(std::uint64_t seeds, const std::string& words
     for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
         const Outcome outcome = run(seed, {});
         if (outcome.violation.find(words) != std::string::npos) {
-            return outcome.violation;
+            return "seed " + std::to_string(seed) + ": " + outcome.violation;
         }
     }
     return {};

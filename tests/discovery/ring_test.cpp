@@ -1,4 +1,4 @@
-#include "runtime/daemon/discovery.h"
+#include "discovery/ring.h"
 
 #include <doctest/doctest.h>
 
@@ -6,7 +6,7 @@
 #include <map>
 #include <set>
 
-namespace jetway::daemon::testing {
+namespace jetway::discovery::testing {
 
 namespace {
 
@@ -48,7 +48,7 @@ std::size_t radius(const Links& links, const std::string& from) {
 
 }  // namespace
 
-TEST_SUITE("daemon.discovery") {
+TEST_SUITE("discovery.ring") {
     TEST_CASE("a thousand machines are connected, with short ways and few links") {
         const Links links = links_of(1'000, 4);
         std::size_t ends = 0;
@@ -84,4 +84,4 @@ TEST_SUITE("daemon.discovery") {
     }
 }
 
-}  // namespace jetway::daemon::testing
+}  // namespace jetway::discovery::testing

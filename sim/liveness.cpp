@@ -1,0 +1,100 @@
+#include "sim/liveness.h"
+
+#include <algorithm>
+
+namespace jetway::sim {
+
+namespace {
+
+using std::chrono::seconds;
+
+constexpr base::Duration busy_time = seconds(3);
+constexpr std::uint64_t quiet_seconds_max = 150;  // an idle stream asks once a minute
+constexpr std::size_t quiet_machines_max = 6;     // the pings of more take too long to simulate
+constexpr int requests_per_round = 10;
+
+// True if the destination doesn't exist, or if a breaker or a short queue has refused the request.
+bool is_by_design(const Ledger::Entry& entry, const Plan& plan) {
+    const std::string service = entry.destination.substr(0, entry.destination.find('@'));
+    const bool exists = std::any_of(
+        plan.topology.machines.begin(), plan.topology.machines.end(), [&](const Machine& machine) {
+            const auto& names = machine.services;
+            return (entry.destination == service || entry.everywhere ||
+                    entry.destination == service + "@" + machine.name) &&
+                   std::find(names.begin(), names.end(), service) != names.end();
+        });
+    return !exists || entry.refusal.code == "overloaded" ||
+           entry.refusal.detail.find("`breaker`") != std::string::npos;
+}
+
+void send_requests(World& world, base::Random& random,
+                   const std::vector<std::unique_ptr<Service>>& services) {
+    for (int i = 0; i < requests_per_round; ++i) {
+        Service& from = *services[random.below(services.size())];
+        const Service& to = *services[random.below(services.size())];
+        if (!to.names().empty()) {
+            const std::string& name = to.names()[random.below(to.names().size())];
+            from.send_to(world, i % 2 == 0 ? name : name + "@" + world.host(to.host()).name);
+        }
+    }
+    world.run_until(world.now() + busy_time);
+}
+
+void open_streams(World& world, StreamLoad& load) {
+    load.until = world.now() + busy_time;
+    for (HostId host = 0; host < world.hosts(); ++host) {
+        if (world.runs(host)) {
+            world.host(host).streams->open_some(world.now());
+        }
+    }
+}
+
+}  // namespace
+
+bool is_harmless(const Plan& plan) {
+    return std::all_of(plan.kinds.begin(), plan.kinds.end(),
+                       [](Fault fault) { return fault == Fault::reset; });
+}
+
+void expect_no_failures(const Plan& plan, StreamLoad& load, Ledger& ledger) {
+    if (plan.options.hop_limit < plan.topology.machines.size() || plan.has(Fault::corrupt)) {
+        return;
+    }
+    ledger.expect_delivery();
+    // On a thin link, one message of a stream can take longer than the stream waits.
+    if (std::all_of(plan.topology.links.begin(), plan.topology.links.end(), [](const Link& link) {
+            return link.bandwidth == 0 || link.bandwidth >= 250'000;
+        })) {
+        load.programs.expect_no_breaks();
+    }
+}
+
+std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& load,
+                                 const std::vector<std::unique_ptr<Service>>& services,
+                                 Ledger& ledger) {
+    expect_no_failures(plan, load, ledger);
+    const std::uint64_t earlier = ledger.entries().size();
+    const bool goes_quiet = world.hosts() <= quiet_machines_max;
+    if (plan.streams) {
+        load.programs.allow_resets(true);
+        load.programs.keep_some_quiet(goes_quiet);
+        open_streams(world, load);
+    }
+    send_requests(world, load.random, services);
+    if (goes_quiet) {
+        world.run_until(world.now() + seconds(load.random.below(quiet_seconds_max)));
+        load.programs.keep_some_quiet(false);
+        send_requests(world, load.random, services);
+    }
+    for (const auto& [number, entry] : ledger.entries()) {
+        const bool is_lost = number > earlier && entry.delivered + entry.refused == 0;
+        if (entry.must_arrive && (is_lost || (entry.refused > 0 && !is_by_design(entry, plan)))) {
+            return "envelope " + std::to_string(number) + " to " + entry.destination + " was " +
+                   (is_lost ? "lost" : "refused with " + entry.refusal.code) +
+                   ", and no fault explains it";
+        }
+    }
+    return {};
+}
+
+}  // namespace jetway::sim

@@ -1,0 +1,67 @@
+#include "discovery/link_choice.h"
+
+#include <doctest/doctest.h>
+
+namespace jetway::discovery {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+// Machine `a` has come in through `seed`, and the ring tells it to dial `next`.
+struct Joined {
+    Joined() {
+        for (int i = 0; i < 50; ++i) {
+            mesh.members.push_back({"m" + std::to_string(i), "m:1"});
+        }
+        choice.add_bridge({"seed", "seed:1"}, now);
+    }
+    std::string links_after(base::Duration time) {
+        for (const base::Instant end = now + time; now < end; now += 200ms) {
+            choice.update(mesh, {{"seed", "seed:1"}}, 2, now);
+        }
+        std::string names;
+        for (const KnownMachine& machine : choice.links()) {
+            names += machine.name + " ";
+        }
+        return names;
+    }
+
+    MeshView mesh{.self = "a",
+                  .reachable = {"a", "next", "seed"},
+                  .neighbours = {"next", "seed"},
+                  .chosen = {{"next", "next:1"}}};
+    LinkChoice choice;
+    base::Instant now{1'000s};
+};
+
+}  // namespace
+
+TEST_SUITE("discovery.link_choice") {
+    TEST_CASE("a machine leaves the seed, and returns while a chosen link is down") {
+        Joined joined;
+        CHECK(joined.links_after(4s) == "next seed ");
+        CHECK(joined.links_after(6s) == "next ");
+        joined.mesh.neighbours.clear();
+        CHECK(joined.links_after(2s) == "next seed ");
+    }
+
+    TEST_CASE("a link whose end has split the mesh is not dropped again") {
+        Joined joined;
+        CHECK(joined.links_after(6s) == "next ");
+        const MeshView whole = joined.mesh;
+        joined.mesh.neighbours.erase("seed");
+        joined.mesh.reachable.erase("seed");
+        CHECK(joined.links_after(200ms) == "next seed ");
+        joined.mesh = whole;
+        CHECK(joined.links_after(5min) == "next seed ");
+    }
+
+    TEST_CASE("a bridge that doesn't come up is given up") {
+        Joined joined;
+        joined.mesh.neighbours.erase("seed");
+        CHECK(joined.links_after(6s) == "next ");
+    }
+}
+
+}  // namespace jetway::discovery
