@@ -148,6 +148,7 @@ def run(mode):
     yield python_tests("clients").join()
     yield python_tests("packages").join()
     yield e2e.join()
+    yield python_tests("compat").join()
     yield python_tests("attacks").join()
     yield python_tests("faults").join()
     yield python_tests("programs").join()
