@@ -1,5 +1,7 @@
 #include "router/peering.h"
 
+#include <strings.h>
+
 #include <algorithm>
 
 #include "envelope/cursor.h"
@@ -27,6 +29,17 @@ bool same_link(const ConfiguredLink& a, const ConfiguredLink& b) {
 
 bool contains(const std::vector<std::string>& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
+}
+
+// DNS names compare without case (RFC 5280, section 7.2), but machine names have one. So a name
+// that belongs to a machine of the deployment certifies only that machine.
+bool certifies(const std::vector<std::string>& names, const std::string& peer,
+               const Options& options) {
+    return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
+        const bool is_machine = name == options.machine || contains(options.neighbours, name) ||
+                                (options.deployed != nullptr && options.deployed->contains(name));
+        return is_machine ? name == peer : ::strcasecmp(name.c_str(), peer.c_str()) == 0;
+    });
 }
 
 }  // namespace
@@ -153,7 +166,7 @@ std::optional<std::string> Peering::why_forbidden(const Connection& connection,
                ", but this is " + peer;
     }
     const std::vector<std::string>& certified = connection.arrival.certified;
-    if (connection.arrival.encrypted && !contains(certified, peer)) {
+    if (connection.arrival.encrypted && !certifies(certified, peer, of_.options)) {
         return certified.empty() ? "it says that it is " + peer + ", and has shown no certificate"
                                  : "its certificate is for " + certified.front() +
                                        ", but it says that it is " + peer;

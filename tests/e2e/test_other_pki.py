@@ -57,6 +57,16 @@ class OtherPki(TestCase):
     def test_an_issuing_ca_can_be_the_trust_anchor(self):
         self.assert_link()
 
+    def test_a_name_can_be_in_capitals(self):
+        for name in "ab":
+            self.issue(name, f"subjectAltName=DNS:{name.upper()}")
+        self.assert_link()
+
+    def test_capitals_do_not_count_if_they_name_another_machine(self):
+        self.file.write_text(self.file.read_text().replace("b: {}", "b: {}, A: {}"))
+        self.issue("a", "subjectAltName=DNS:A")
+        self.assert_logged("its certificate is for A, but it says that it is a")
+
     def test_its_sibling_is_not_trusted(self):
         self.issue("sibling", CA, by="root")
         self.issue("a", "subjectAltName=DNS:a", by="sibling")
