@@ -13,6 +13,7 @@
 #include "cli/find_router.h"
 #include "cli/forwards.h"
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "cli/relay.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
@@ -145,6 +146,7 @@ int run_forward(const ForwardOptions& options) {
         return exit_code;
     }
     client::Runtime runtime;
+    QueuedOutput output(runtime.loop());
     bool signalled = false;
     const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM}, [&](int) { signalled = true; });
     io::raise_most_open_files();

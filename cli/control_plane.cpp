@@ -10,13 +10,13 @@
 #include "cli/file_watch.h"
 #include "cli/output.h"
 #include "cli/plane_link.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "config/yaml.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "ingress/routing.h"
-#include "runtime/io/file.h"
 #include "runtime/io/lookup.h"
 #include "runtime/io/signals.h"
 #include "runtime/transport/listener.h"
@@ -78,14 +78,11 @@ private:
     void look() {
         constexpr base::Duration between_looks = std::chrono::seconds(1);
         look_.set(loop_.now() + between_looks);
-        if (!file_.has_changed()) {
+        const std::optional<std::string> text = file_.read_if_changed();
+        if (!text) {
             return;
         }
-        const base::Result<std::string> text = io::read_file(options_.file, config::max_yaml_bytes);
         config::Problems problems;
-        if (!text) {
-            return complain("can't read the routing file: " + text.error().detail);
-        }
         if (!ingress::parse_routing(*text, problems)) {
             for (const config::Problem& problem : problems.take()) {
                 complain(config::format(problem, options_.file));
@@ -145,6 +142,7 @@ private:
 
     const PlaneOptions& options_;
     io::Loop loop_;
+    QueuedOutput output_{loop_};
     std::shared_ptr<const io::TlsContext> tls_;
     transport::Admission admission_;
     FileWatch file_;

@@ -5,6 +5,10 @@
 #include <utility>
 #include <vector>
 
+#include "cli/output.h"
+#include "config/yaml.h"
+#include "runtime/io/file.h"
+
 namespace jetway::cli {
 
 bool FileWatch::has_changed() {
@@ -22,6 +26,22 @@ bool FileWatch::has_changed() {
                  " ";
     }
     return std::exchange(state_, state) != state;
+}
+
+std::optional<std::string> FileWatch::read_if_changed() {
+    const auto read = state_.empty() ? io::read_file : io::read_regular_file;
+    if (!has_changed() && read_error_.empty()) {
+        return std::nullopt;
+    }
+    base::Result<std::string> text = read(path_, config::max_yaml_bytes);
+    if (text) {
+        read_error_.clear();
+        return std::move(*text);
+    }
+    if (std::exchange(read_error_, text.error().detail) != text.error().detail) {
+        complain("can't read the routing file: " + read_error_);
+    }
+    return std::nullopt;
 }
 
 }  // namespace jetway::cli

@@ -1,6 +1,7 @@
 // FileWatch: tells whether a file has changed, or a file in a folder, by sizes and times.
 #pragma once
 
+#include <optional>
 #include <string>
 
 namespace jetway::cli {
@@ -11,12 +12,16 @@ public:
 
     // True if something is different from the last call; always true the first time.
     bool has_changed();
+    // The text of a routing file that has changed. If it can't be read, this complains once, and
+    // the next call tries again. Only the first call reads a pipe.
+    std::optional<std::string> read_if_changed();
     // Another text for each state.
     const std::string& state() const { return state_; }
 
 private:
     std::string path_;
     std::string state_;
+    std::string read_error_;
 };
 
 }  // namespace jetway::cli

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <csignal>
 #include <filesystem>
+#include <list>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -20,6 +21,7 @@
 #include "cli/output.h"
 #include "cli/plane_link.h"
 #include "cli/presence.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "config/yaml.h"
 #include "faces/console/moment.h"
@@ -28,6 +30,7 @@
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 #include "runtime/io/signals.h"
+#include "runtime/io/state_file.h"
 
 namespace jetway::cli {
 
@@ -51,7 +54,14 @@ public:
           look_(runtime_.loop(), [this] { look(); }),
           retry_(runtime_.loop(), [this] { apply(); }),
           file_(options.file),
-          certificates_(options.certificate) {}
+          certificates_(options.certificate) {
+        for (const std::string& file : std::set{last_rules(), last_rules_file(folder_)}) {
+            const auto durable = file == options.kept_rules ? io::Durable::yes : io::Durable::no;
+            copies_.emplace_back(runtime_.loop(),
+                                 io::StateFile::Options{.path = file, .durable = durable},
+                                 [](const base::Error& why) { complain(why.detail); });
+        }
+    }
 
     // Ends after a signal, or at once if there are no rules that can be used.
     int run() {
@@ -97,18 +107,16 @@ private:
             rules.certificates = certificates_.state();
             want(std::move(rules));
         }
+        if (messages_ != nullptr && messages_->fault()) {
+            messages_ = nullptr;
+            follow_mesh(wanted_->routing);
+        }
         if (lacks_router_ && choose_router(options_.router.socket, read_environment())) {
             follow_mesh(wanted_->routing);
             apply();
         }
-        if (options_.file.empty() || !file_.has_changed()) {
-            return;
-        }
-        const base::Result<std::string> text = io::read_file(options_.file, config::max_yaml_bytes);
-        if (text) {
+        if (const auto text = options_.file.empty() ? std::nullopt : file_.read_if_changed()) {
             take(*text, options_.file);
-        } else {
-            complain("can't read the routing file: " + text.error().detail);
         }
     }
 
@@ -220,6 +228,10 @@ private:
         if (std::exchange(complained_, why.detail) != why.detail) {
             complain(why.detail);
         }
+        // An errno name, as for a full disk, says nothing against the rules.
+        if (why.code.starts_with('E') && (accepted_ != nullptr || plane_ != nullptr)) {
+            return retry_.set(runtime_.loop().now() + std::chrono::seconds(1));
+        }
         answer_plane({{"accepted", false}, {"problems", {why.detail}}});
         if (wanted_ != rules) {
             return apply();  // there are newer ones
@@ -253,7 +265,7 @@ private:
     }
 
     // HAProxy has other rules than before.
-    void tell(const Rules& rules, haproxy::Control::Change change) const {
+    void tell(const Rules& rules, haproxy::Control::Change change) {
         const std::string how = change == haproxy::Control::Change::keys ? "\n"
                                 : change == haproxy::Control::Change::reloaded
                                     ? " (HAProxy reloaded)\n"
@@ -261,11 +273,8 @@ private:
         if (rules.text.empty()) {
             return print("no rules yet" + how);
         }
-        for (const std::string& file : std::set{last_rules(), last_rules_file(folder_)}) {
-            const base::Result<void> made = io::make_folders(io::folder_of(file));
-            if (const auto kept = made ? io::write_file(file, rules.text, 0600) : made; !kept) {
-                complain(kept.error().detail);
-            }
+        for (io::StateFile& copy : copies_) {
+            copy.save(rules.text);
         }
         const ingress::Routing& routing = rules.routing;
         print("table " + (routing.version.empty() ? "without a version" : routing.version) + ": " +
@@ -281,6 +290,8 @@ private:
     const IngressOptions& options_;
     const std::string folder_;
     client::Runtime runtime_;
+    QueuedOutput output_{runtime_.loop()};
+    std::list<io::StateFile> copies_;        // of the last good rules
     std::shared_ptr<const Rules> wanted_;    // null before the first good ones
     std::shared_ptr<const Rules> accepted_;  // those that HAProxy has
     std::optional<RouterAccess> access_;

@@ -10,6 +10,7 @@
 #include "cli/find_router.h"
 #include "cli/output.h"
 #include "cli/payload.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
 #include "faces/console/text.h"
@@ -252,6 +253,7 @@ int run_serve(const ServeOptions& options) {
                      .name = options.name,
                      .doing = "serving",
                      .concurrency = options.jobs});
+    QueuedOutput output(service.loop());
     ExecPool pool(service.loop(), options.exec);
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
         if (!view.error.empty()) {

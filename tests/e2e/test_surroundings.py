@@ -8,7 +8,7 @@ import subprocess
 
 import dns.message
 import dns.query
-from harness import BINARY, SLOW, Client, Netns, TestCase, in_namespace, run_jetway, until
+from harness import BINARY, SLOW, Client, Netns, TestCase, free_addresses, in_namespace, run_jetway, until
 
 ALONE = "machines: {a: {admin: {listen: []}}}"
 
@@ -42,6 +42,22 @@ class Blocking(TestCase):
                 return client.request("router@a", {"request": "statistics"}).data["process"]["logLinesDropped"]
 
             until(dropped, 60, "a dropped line")
+
+    def test_commands_serve_while_nobody_reads(self):
+        router = self.world.router(self.world.write("d.yml", ALONE), "a").ready()
+        with self.unread("serve", "web", "--exec", "cat", "--socket", router.socket):
+            client = router.client()
+            until(lambda: client.request("web", "hello"), what="an answer")
+        ((host, (port,)),) = free_addresses(1)
+        rules = self.world.write(
+            "rules.yml", "{keys: {}, default: p, placements: {p: {endpoints: ['http://[::1]:1']}}}"
+        )
+        for command in (
+            ("forward", f"{host}:{port}", "web", "--socket", router.socket),
+            ("control-plane", rules, "--listen", f"ws://{host}:{port}"),
+        ):
+            with self.subTest(command[0]), self.unread(*command):
+                until(lambda: socket.create_connection((host, port)), what="its listener").close()
 
     def test_watch_ends_while_nobody_reads(self):
         router = self.world.router(self.world.write("d.yml", ALONE), "a").ready()

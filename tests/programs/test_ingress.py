@@ -332,6 +332,15 @@ machines:
         until(lambda: "the last good rules are in use" in again.text(), 5, "the last good rules")
         self.assertEqual(self.ask("visa")[0], 200)
 
+    def test_rules_that_could_not_be_written_are_tried_again(self):
+        self.start()
+        obstacle = self.folder / (next(self.folder.glob("*.map")).name + ".new")
+        obstacle.mkdir()
+        self.write()
+        until(lambda: "can't make" in self.ingress.text(), 10, "the failure")
+        obstacle.rmdir()
+        until(lambda: f"table {self.rules['version']}:" in self.ingress.text(), 10, "the new rules")
+
     def test_https_with_a_new_certificate_while_it_runs(self):
         certificate, beside = self.world.folder / "site.pem", self.world.folder / "new.pem"
 
