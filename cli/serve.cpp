@@ -263,6 +263,9 @@ int run_serve(const ServeOptions& options) {
             service.client().skip(job);
         } else if (options.echo) {
             service.client().answer(job, view.data);
+        } else if (const base::Result<void> showable = check_showable(view.data); !showable) {
+            fail("data from " + std::string(view.source), showable.error());
+            service.client().answer(job, showable.error());
         } else {
             pool.start(command_for(view, job, service.client(), options));
         }
