@@ -29,15 +29,20 @@ Verdict judge(const std::string& ours, const std::string& theirs, const Neighbou
 }
 
 DialSchedule::DialSchedule(std::vector<ConfiguredLink> configured)
-    : configured_(std::move(configured)), states_(configured_.size()) {}
+    : configured_(std::move(configured)), states_(configured_.size()) {
+    index_peers();
+}
+
+void DialSchedule::index_peers() {
+    by_peer_.clear();
+    for (std::size_t i = 0; i < configured_.size(); ++i) {
+        by_peer_.emplace(configured_[i].peer, i);
+    }
+}
 
 std::optional<std::size_t> DialSchedule::to(std::string_view peer) const {
-    for (std::size_t i = 0; i < configured_.size(); ++i) {
-        if (configured_[i].peer == peer) {
-            return i;
-        }
-    }
-    return std::nullopt;
+    const auto found = by_peer_.find(peer);
+    return found != by_peer_.end() ? std::optional(found->second) : std::nullopt;
 }
 
 void DialSchedule::set_up(const std::string& peer, bool resumed, base::Instant second) {
@@ -116,6 +121,7 @@ void DialSchedule::reconfigure(std::vector<ConfiguredLink> configured,
     }
     configured_ = std::move(configured);
     states_ = std::move(states);
+    index_peers();
 }
 
 }  // namespace jetway::router

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -105,7 +106,10 @@ private:
         terminal::Backoff backoff;
         Failure failure;
     };
+    void index_peers();
+
     std::vector<ConfiguredLink> configured_;
+    std::map<std::string, std::size_t, std::less<>> by_peer_;
     std::vector<LinkState> states_;
     bool stopped_ = false;
 };

@@ -144,6 +144,10 @@ public:
     // `since` says when it was chosen.
     void on_connected(std::string_view service, std::uint64_t id, std::string_view asker, bool good,
                       base::Instant since, base::Instant now);
+    // The index of the configured link to a machine, if there is one.
+    std::optional<std::size_t> link_to(std::string_view peer) const {
+        return peering_.dials().to(peer);
+    }
     // Changes only the links. Those that stay keep their connections.
     void set_links(std::vector<ConfiguredLink> links, base::Instant now);
     // Tells the mesh where other routers can dial this machine.

@@ -1,7 +1,5 @@
 // The part of World that runs discovery, as runtime/daemon/discovery.h does with real sockets. Here
 // routers dial addresses, and NAT decides where an address leads.
-#include <algorithm>
-
 #include "sim/world.h"
 
 namespace jetway::sim {
@@ -107,18 +105,15 @@ void World::dial_discovered(HostId id, std::size_t link) {
                                number =
                                    ++host(id).dials[dialled.peer]](const base::Result<HostId>& to) {
         router::Router& router = *host(id).router;
-        const std::vector<router::ConfiguredLink>& links = router.options().links;
-        const auto found = std::find_if(links.begin(), links.end(),
-                                        [&](const auto& one) { return one.peer == peer; });
-        if (found == links.end() || host(id).dials[peer] != number) {
+        const std::optional<std::size_t> index = router.link_to(peer);
+        if (!index || host(id).dials[peer] != number) {
             return;
         }
-        const auto index = static_cast<std::size_t>(found - links.begin());
         if (to && *to != id) {
-            return establish(id, index, topology_.link_between(id, *to));
+            return establish(id, *index, topology_.link_between(id, *to));
         }
         router.on_dial_failed(
-            index, to ? base::Error{"duplicate-machine", "our own address"} : to.error(), now_);
+            *index, to ? base::Error{"duplicate-machine", "our own address"} : to.error(), now_);
         turn(id);
     };
     send_syn(id, dialled.address, first_syn_retry, now_ + dial_timeout, on_connected);

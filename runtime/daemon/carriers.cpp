@@ -135,21 +135,17 @@ void Carriers::dial(std::size_t link) {
                 dialled_.push_back(std::move(mine->second));
                 dials_.erase(mine);
             }
-            const std::vector<router::ConfiguredLink>& links = router_.options().links;
-            std::size_t index = 0;
-            while (index < links.size() && links[index].peer != peer) {
-                ++index;
-            }
-            if (index == links.size()) {
+            const std::optional<std::size_t> index = router_.link_to(peer);
+            if (!index) {
                 return;  // the deployment no longer has it
             }
             if (!stream) {
                 report_tls(peer, stream.error());
-                router_.on_dial_failed(index, stream.error(), loop_.now());
+                router_.on_dial_failed(*index, stream.error(), loop_.now());
                 return;
             }
             const router::TerminalId id =
-                router_.dialled(index, arrival_of(router::Entry::dialled, **stream), loop_.now());
+                router_.dialled(*index, arrival_of(router::Entry::dialled, **stream), loop_.now());
             if (id != 0) {
                 carriers_.emplace(
                     id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(*stream)));
