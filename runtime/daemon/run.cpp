@@ -54,7 +54,8 @@ void resolve_token_files(const std::string& file, config::MachineConfig& machine
 }
 
 // Reads the machine's part of the deployment. An error lists all problems, one a line.
-base::Result<config::MachineConfig> load(const RunOptions& options, const std::string& machine) {
+base::Result<config::MachineConfig> load(const RunOptions& options, const std::string& machine,
+                                         std::vector<config::Problem>& warnings) {
     base::Result<std::string> text = io::read_file(options.file, max_file);
     if (!text) {
         return base::Error{"config", text.error().detail};
@@ -71,6 +72,7 @@ base::Result<config::MachineConfig> load(const RunOptions& options, const std::s
         options.map_loopback != 0
             ? config::map_to_loopback(std::move(*checked.deployment), nullptr, options.map_loopback)
             : std::move(*checked.deployment);
+    warnings = std::move(deployment.warnings);
     std::optional<config::MachineConfig> found = deployment.machine(machine);
     if (!found) {
         std::string names;
@@ -108,11 +110,12 @@ base::Result<std::string> socket_path(const RunOptions& options,
 
 // Like load(), but the router runs, so it can't wait for the writer of a pipe.
 base::Result<config::MachineConfig> load_again(const RunOptions& options,
-                                               const std::string& machine) {
+                                               const std::string& machine,
+                                               std::vector<config::Problem>& warnings) {
     if (const base::Result<void> regular = io::refuse_special_file(options.file); !regular) {
         return regular.error();
     }
-    base::Result<config::MachineConfig> fresh = load(options, machine);
+    base::Result<config::MachineConfig> fresh = load(options, machine, warnings);
     if (!fresh) {
         return fresh;
     }
@@ -125,6 +128,16 @@ base::Result<config::MachineConfig> load_again(const RunOptions& options,
         }
     }
     return fresh;
+}
+
+// `jetway check` shows all of them.
+void log_warnings(Log& log, const std::vector<config::Problem>& warnings, const std::string& file,
+                  base::Instant now) {
+    constexpr std::size_t warnings_max = 10;
+    for (std::size_t i = 0; i < std::min(warnings.size(), warnings_max); ++i) {
+        log.write({Level::warning, "deployment file", {{"why", config::format(warnings[i], file)}}},
+                  now);
+    }
 }
 
 // One reload. The router goes on while users and groups are looked up. The destructor cancels it.
@@ -192,7 +205,8 @@ private:
 
 int run(const RunOptions& options) {
     const std::string machine = options.machine.empty() ? io::host_name() : options.machine;
-    base::Result<config::MachineConfig> loaded = load(options, machine);
+    std::vector<config::Problem> warnings;
+    base::Result<config::MachineConfig> loaded = load(options, machine, warnings);
     if (!loaded) {
         std::fprintf(stderr, "%s\n", loaded.error().detail.c_str());
         return invalid_configuration;
@@ -207,6 +221,7 @@ int run(const RunOptions& options) {
     io::raise_most_open_files();
     io::Loop loop;
     Log log(loop, text ? Log::Format::text : Log::Format::json, options.log_level, machine);
+    log_warnings(log, std::exchange(warnings, {}), options.file, loop.now());
     Server::Options wanted;
     wanted.machine = *loaded;
     wanted.socket = *socket;
@@ -222,7 +237,9 @@ int run(const RunOptions& options) {
     const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP}, [&](int number) {
         if (number == SIGHUP) {
             io::notify_manager("RELOADING=1");
-            reload = std::make_unique<PendingReload>(loop, *server, load_again(options, machine));
+            reload = std::make_unique<PendingReload>(loop, *server,
+                                                     load_again(options, machine, warnings));
+            log_warnings(log, std::exchange(warnings, {}), options.file, loop.now());
         } else {
             reload = nullptr;
             io::notify_manager("STOPPING=1");

@@ -86,6 +86,10 @@ class Run(TestCase):
         file = self.world.write("deployment.yml", (HERE / release / "deployment.yml").read_text())
         self.router = self.world.router(file, "machine-a", net=net).ready()
 
+    def test_the_router_logs_deprecated_keys(self):
+        self.start("df4afa6")
+        self.assertEqual(self.router.text().count("is deprecated"), 7)
+
     def addresses(self, service):
         return {row["address"] for row in self.router.ask("services")["services"] if row["name"] == service}
 
