@@ -72,6 +72,10 @@ void expect_no_failures(const Plan& plan, StreamLoad& load, Ledger& ledger) {
 std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& load,
                                  const std::vector<std::unique_ptr<Service>>& services,
                                  Ledger& ledger) {
+    if (plan.has(
+            Fault::restart)) {  // until then, what a breaker refuses waits, and gets `no-route`
+        world.run_until(world.now() + router::Returning::patience);
+    }
     expect_no_failures(plan, load, ledger);
     const std::uint64_t earlier = ledger.entries().size();
     const bool goes_quiet = world.hosts() <= quiet_machines_max;
@@ -90,7 +94,9 @@ std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& loa
         const bool is_lost = number > earlier && entry.delivered + entry.refused == 0;
         if (entry.must_arrive && (is_lost || (entry.refused > 0 && !is_by_design(entry, plan)))) {
             return "envelope " + std::to_string(number) + " to " + entry.destination + " was " +
-                   (is_lost ? "lost" : "refused with " + entry.refusal.code) +
+                   (is_lost ? "lost"
+                            : "refused with " + entry.refusal.code + " (" + entry.refusal.detail +
+                                  ")") +
                    ", and no fault explains it";
         }
     }
