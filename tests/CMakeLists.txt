@@ -82,7 +82,7 @@ function(jetway_broken_test room rule define)
   add_executable(test_sim_without_${rule} sim_broken/without_${rule}.cpp ${sources})
   target_link_libraries(test_sim_without_${rule} PRIVATE jetway_sim test_main)
   target_compile_definitions(test_sim_without_${rule} PRIVATE ${define})
-  set_target_properties(test_sim_without_${rule} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 16)
+  set_target_properties(test_sim_without_${rule} PROPERTIES UNITY_BUILD_BATCH_SIZE 16)
   add_test(NAME sim_without_${rule} COMMAND test_sim_without_${rule})
 endfunction()
 
