@@ -181,8 +181,9 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         return;
     }
     // Private addresses repeat. A dial for another machine must not replace our link to the dialler.
-    const bool is_misdialled =
-        !hello.dialled_for.empty() && hello.dialled_for != of_.options.machine;
+    const bool is_misdialled = !hello.dialled_for.empty() &&
+                               hello.dialled_for != of_.options.machine &&
+                               peer != of_.options.machine;
     if (hello.introduction || is_misdialled) {
         connection.terminal.say_hello(our_hello(of_.options), now);
         listener_.close(connection, "introduced", "that was all you asked for");

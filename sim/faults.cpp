@@ -340,7 +340,7 @@ void Faults::twin(base::Instant until) {
     const HostId id = world_.add_twin(original, at);
     twins_.push_back(id);
     checker_.expect_nothing_of(world_.host(id).name);
-    world_.start(id, ++incarnation_);
+    world_.start(id, id % 2 == 0 ? ++incarnation_ : 1);  // with a clock that is behind, it gets in
     end_after(until, [this, id] {
         if (world_.host(id).router) {
             world_.crash(id, false);

@@ -51,7 +51,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
                "discovery", "runtime/io", "runtime/transport"})},
     {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http", "sim",
                       "runtime/io", "runtime/transport", "runtime/client", "runtime/haproxy",
-                      "runtime/daemon"})},
+                      "runtime/daemon", "names"})},
 };
 
 const std::set<std::string> pure = {

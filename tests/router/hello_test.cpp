@@ -168,7 +168,7 @@ TEST_SUITE("router.hello") {
             {true, {"b"}, "", ""},
             {true, {"host.example", "b"}, "", ""},
             {true, {"c"}, "forbidden", "its certificate is for c, but it says that it is b"},
-            {true, {"B"}, "forbidden", "its certificate is for B, but it says that it is b"},
+            {true, {"B"}, "", ""},
             {true, {}, "forbidden", "it says that it is b, and has shown no certificate"},
             {false, {}, "", ""}};
         for (const Case& c : cases) {

@@ -134,6 +134,23 @@ TEST_SUITE("router.links") {
         CHECK_FALSE(old.closed());
     }
 
+    TEST_CASE("a neighbour that dials us by mistake keeps its link") {
+        Mesh mesh;
+        mesh.add("a");
+        Peer& link = b_at_a(mesh, 1);
+        Options b;
+        b.machine = "b";
+        envelope::Hello hello = our_hello(b);
+        hello.dialled_for = "c";
+        Bytes body;
+        envelope::append_hello(body, hello);
+        Peer& mistake = mesh.connect("a", Entry::network_listener);
+        mistake.say(Kind::hello, body);
+        mesh.run();
+        CHECK(mistake.goodbye() == "introduced");
+        CHECK_FALSE(link.closed());
+    }
+
     TEST_CASE("a new incarnation takes over at once when the old connection closes") {
         Mesh mesh;
         mesh.add("a");
