@@ -7,8 +7,9 @@ namespace jetway::streams {
 namespace {
 
 constexpr base::Duration progress_check_interval = std::chrono::milliseconds(250);
-// A program that doesn't read may be blocked in a write, which only the reset ends.
-constexpr base::Duration stalled_reader_timeout = std::chrono::seconds(2);
+// A program that sends and doesn't read may be blocked in a write, which only the reset ends.
+constexpr base::Duration blocked_writer_timeout = std::chrono::seconds(2);
+constexpr base::Duration slow_reader_timeout = std::chrono::seconds(60);
 
 std::size_t undelivered(const Stream& stream) {
     if (stream.broken) {
@@ -45,7 +46,10 @@ void Streams::settle_pending_reset(Stream& stream) {
     const std::size_t left = undelivered(stream);
     const bool waits_for_reader =
         stream.broken || (stream.end.out().is_blocked() && stream.end.out().under_way() == 0);
-    const base::Duration timeout = waits_for_reader ? stalled_reader_timeout : options_.patience;
+    const bool reader_sends = reset.reader_sends || (stream.broken && stream.end.out().kept() > 0);
+    const base::Duration reader_timeout =
+        reader_sends ? blocked_writer_timeout : slow_reader_timeout;
+    const base::Duration timeout = waits_for_reader ? reader_timeout : options_.patience;
     if (left > 0 && reset.checked_at - reset.progress_at < timeout) {
         const base::Instant next = reset.checked_at + progress_check_interval;
         deadlines_.set(stream.end.number(), stream.deadline, std::min(stream.deadline, next));

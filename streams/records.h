@@ -71,6 +71,7 @@ struct Stream {
         base::Instant checked_at{};
         base::Instant progress_at{};
         std::size_t undelivered = SIZE_MAX;  // at the last check
+        bool reader_sends = false;  // bytes of the program that gets the reset were discarded
     };
     std::unique_ptr<PendingReset> pending_reset{};
 

@@ -118,6 +118,8 @@ void Streams::send(StreamId id, base::ByteView bytes, const std::shared_ptr<base
     if (stream != nullptr && !stream->broken) {
         stream->end.add(bytes, shared(owner));
         settle(*stream);
+    } else if (stream != nullptr && stream->pending_reset) {
+        stream->pending_reset->reader_sends = true;
     }
 }
 
@@ -234,6 +236,7 @@ void Streams::on_open(const Message& message) {
 
 void Streams::on_data(Stream& stream, Message message) {
     if (stream.pending_reset) {  // our program is gone, so only the acknowledgement counts
+        stream.pending_reset->reader_sends |= !message.bytes.empty();
         message.sequence = 0;
         message.bytes = {};
         message.flags &= static_cast<std::uint8_t>(~Message::end);

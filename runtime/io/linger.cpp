@@ -13,19 +13,28 @@
 namespace jetway::io {
 
 namespace {
+
 // No event says that the peer has acknowledged everything.
-constexpr base::Duration delivery_poll_interval = std::chrono::milliseconds(5);
-constexpr base::Duration stalled_peer_timeout = std::chrono::seconds(2);
+constexpr base::Duration delivery_poll_min = std::chrono::milliseconds(2);
+constexpr base::Duration delivery_poll_max = std::chrono::milliseconds(250);
+// A peer that sends and doesn't read may be blocked in a write, which only the reset ends.
+constexpr base::Duration blocked_writer_timeout = std::chrono::seconds(2);
+constexpr base::Duration slow_reader_timeout = std::chrono::seconds(60);
+
+// `queue` is SIOCINQ or SIOCOUTQ.
+std::size_t queued_in_kernel(const uv_stream_s& stream, unsigned long queue) {
+    int socket = -1;
+    int bytes = 0;
+    if (uv_fileno(reinterpret_cast<const uv_handle_t*>(&stream), &socket) == 0) {
+        static_cast<void>(::ioctl(socket, queue, &bytes));
+    }
+    return static_cast<std::size_t>(bytes);
+}
 
 // Bytes that were written to the stream, and that a reset would drop.
 std::size_t undelivered_bytes(const uv_stream_s& stream) {
-    int socket = -1;
-    int unacknowledged = 0;
-    if (stream.type == UV_TCP &&
-        uv_fileno(reinterpret_cast<const uv_handle_t*>(&stream), &socket) == 0) {
-        static_cast<void>(::ioctl(socket, SIOCOUTQ, &unacknowledged));
-    }
-    return uv_stream_get_write_queue_size(&stream) + static_cast<std::size_t>(unacknowledged);
+    return uv_stream_get_write_queue_size(&stream) +
+           (stream.type == UV_TCP ? queued_in_kernel(stream, SIOCOUTQ) : 0);
 }
 
 }  // namespace
@@ -47,12 +56,14 @@ void Linger::on_deadline() {
     const std::size_t left = undelivered_ > 0 ? undelivered_bytes(*stream_) : 0;
     if (left < undelivered_) {
         undelivered_ = left;
-        until_ = loop_.now() + stalled_peer_timeout;
+        until_ = loop_.now() + blocked_writer_timeout;
     }
-    if (left == 0 || loop_.now() >= until_) {
+    const base::Duration stalled = loop_.now() - (until_ - blocked_writer_timeout);
+    const bool peer_sends = queued_in_kernel(*stream_, SIOCINQ) > 0;
+    if (left == 0 || stalled >= (peer_sends ? blocked_writer_timeout : slow_reader_timeout)) {
         finish();
     } else {
-        deadline_.set(loop_.now() + delivery_poll_interval);
+        deadline_.set(loop_.now() + std::clamp(stalled, delivery_poll_min, delivery_poll_max));
     }
 }
 

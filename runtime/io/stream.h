@@ -100,7 +100,7 @@ public:
     // that. A Unix socket can't. Some streams tell the peer `why`.
     virtual void reset(const base::Error& /*why*/) { close(); }
     // The same after the peer has got what was written, and `last_words`. The Stream can be
-    // destroyed at once: the loop does the rest, unless the peer takes nothing for 2 s.
+    // destroyed at once: the loop does the rest, unless the peer stops reading.
     virtual void reset_after(base::ByteView /*last_words*/, const base::Error& why) { reset(why); }
     // Until end_writing(), the peer sees every close as a reset, even if this process is killed.
     virtual void reset_unless_ended() {}

@@ -67,7 +67,7 @@ TEST_SUITE("streams.resets") {
         pair.b.send("12345");
         pair.b.streams().reset_after_sent(pair.b.id, reset_by_program());
         for (int i = 0; i < 5; ++i) {
-            pair.mesh.run(1s);
+            pair.mesh.run(30s);
             CHECK(pair.a.told == "opened ");
             pair.a.streams().passed_on(pair.a.id, 1);
         }
@@ -75,15 +75,18 @@ TEST_SUITE("streams.resets") {
         CHECK(pair.a.told == "opened broken:ECONNRESET ");
     }
 
-    TEST_CASE("a reset reaches a program that doesn't read") {
-        OpenPair pair;
-        pair.a.reads = false;
-        pair.b.send(std::string(std::size_t{5} << 20U, 'x'));
-        pair.b.streams().reset_after_sent(pair.b.id, reset_by_program());
-        pair.mesh.run(5s);
-        CHECK(pair.a.told == "opened broken:ECONNRESET ");
-        CHECK(pair.left() == 0);
-        CHECK(pair.a.streams().held() + pair.b.streams().held() == 0);
+    TEST_CASE("a reset reaches a program that doesn't read, and soon if it sends") {
+        for (const bool sends : {false, true}) {
+            OpenPair pair;
+            pair.a.reads = false;
+            pair.b.send(std::string(std::size_t{5} << 20U, 'x'));
+            pair.b.streams().reset_after_sent(pair.b.id, reset_by_program());
+            pair.a.send(sends ? "upload" : "");
+            pair.mesh.run(sends ? 5s : 122s);
+            CHECK(pair.a.told == "opened broken:ECONNRESET ");
+            CHECK(pair.left() == 0);
+            CHECK(pair.a.streams().held() + pair.b.streams().held() == 0);
+        }
     }
 
     TEST_CASE("a reset doesn't wait for ever for a machine that is gone") {
