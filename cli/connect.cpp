@@ -107,6 +107,9 @@ int run_connect(const ConnectOptions& options) {
         }
     }
     runtime.wait_until([&runtime] { return runtime.loop().lingering() == 0; }, base::never);
+    if (const base::Result<void> written = (*standard)->finish(); !written) {
+        broken = written.error();
+    }
     return broken ? fail(about, *broken) : exit_yes;
 }
 

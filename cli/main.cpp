@@ -1,6 +1,10 @@
 // jetway: the router, and the tools around it, in one binary.
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cstdio>
 #include <memory>
 #include <string>
 #include <vector>
@@ -23,10 +27,25 @@ const char* const footer =
     "  jetway request gpu-server 'hello'\n"
     "  jetway help request";
 
+// If a standard descriptor were closed, a socket would get its number.
+void open_standard_descriptors() {
+    for (int descriptor = STDIN_FILENO; descriptor <= STDERR_FILENO; ++descriptor) {
+        if (::fcntl(descriptor, F_GETFD) < 0) {
+            static_cast<void>(::open("/dev/null", O_RDWR));
+        }
+    }
+}
+
+// True if stdout is a file that has not taken everything. The reader of a pipe may have had enough.
+bool has_lost_output() {
+    return std::ferror(stdout) != 0 && ::lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
     using namespace jetway::cli;
+    open_standard_descriptors();
     Context context = make_context();
     CLI::App app("Jetway passes messages between services on many machines.", "jetway");
     app.formatter(std::make_shared<HelpFormatter>());
@@ -63,6 +82,10 @@ int main(int argc, char** argv) {
         app.parse(std::move(arguments));
     } catch (const CLI::ParseError& error) {
         return app.exit(error) == 0 ? exit_yes : exit_usage;
+    }
+    if (context.exit_code == exit_yes && has_lost_output()) {
+        complain("can't write to stdout: is the disk full?");
+        return exit_negative;
     }
     return context.exit_code;
 }

@@ -55,8 +55,9 @@ base::Result<std::unique_ptr<StandardStream>> StandardStream::open(Loop& loop) {
 }
 
 StandardStream::StandardStream(std::unique_ptr<Stream> stream, int socket)
-    : stream_(std::move(stream)), writer_([socket] {
+    : stream_(std::move(stream)), writer_([this, socket] {
           if (!copy(socket, STDOUT_FILENO)) {
+              write_error_ = errno;
               ::shutdown(socket, SHUT_RDWR);  // whoever writes to the Stream finds out
           }
           ::close(STDOUT_FILENO);
@@ -69,7 +70,17 @@ StandardStream::StandardStream(std::unique_ptr<Stream> stream, int socket)
 }
 
 StandardStream::~StandardStream() {
-    writer_.join();
+    static_cast<void>(finish());
+}
+
+base::Result<void> StandardStream::finish() {
+    if (writer_.joinable()) {
+        writer_.join();
+    }
+    if (write_error_ != 0 && write_error_ != EPIPE) {  // a reader such as `head` may have enough
+        return system_error(write_error_, "can't write to stdout");
+    }
+    return {};
 }
 
 }  // namespace jetway::io

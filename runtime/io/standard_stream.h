@@ -28,11 +28,14 @@ public:
     StandardStream& operator=(const StandardStream&) = delete;
 
     std::unique_ptr<Stream> take() { return std::move(stream_); }
+    // Waits as the destructor does. The error says why stdout has not taken everything.
+    base::Result<void> finish();
 
 private:
     StandardStream(std::unique_ptr<Stream> stream, int socket);
 
     std::unique_ptr<Stream> stream_;
+    int write_error_ = 0;  // belongs to `writer_` until that has ended
     std::thread writer_;
 };
 

@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 import test_streams
-from harness import SLOW, run_jetway, until
+from harness import BINARY, SLOW, run_jetway, until
 from test_streams import read_all, reset
 
 
@@ -44,6 +44,13 @@ class LikeTcp(test_streams.Streams):
         self.assertRaises(ConnectionResetError, read_all, forwarded)
         self.router.kill()
         self.assertRaises(ConnectionResetError, read_all, direct)
+
+    def test_output_that_is_lost_is_an_error_and_a_closed_descriptor_is_none(self):
+        for command in ("connect db", "request echo@a x"):
+            for redirection, code in ((">/dev/full", 1), ("<&- >&-", 0)):
+                line = f"echo x | {BINARY} {command} --socket {self.router.socket} {redirection}"
+                done = subprocess.run(line, shell=True, capture_output=True, timeout=20 * SLOW, check=False)
+                self.assertEqual((done.returncode, b"can't write to stdout" in done.stderr), (code, code == 1), line)
 
     def test_both_sides_of_the_proxy_have_keepalive(self):
         sides = [f"src {host}:{port}" for host, port in (self.session(one).getpeername() for one in self.entrances())]
