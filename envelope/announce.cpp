@@ -21,8 +21,9 @@ constexpr std::array<std::string_view, 4> health_names = {"up", "detached", "unh
 constexpr std::array<std::string_view, 10> announce_keys = {
     "machineId", "incarnation", "full",     "more",        "wantFull",
     "digest",    "routes",      "catalogs", "catalogPart", "requests"};
-constexpr std::array<std::string_view, 6> catalog_keys = {"machineId", "incarnation", "revision",
-                                                          "addresses", "stopping",    "services"};
+constexpr std::array<std::string_view, 8> catalog_keys = {"machineId", "incarnation", "revision",
+                                                          "addresses", "stopping",    "services",
+                                                          "started",   "uptimeMs"};
 
 bool read_name(Cursor& cursor, std::string& to) {
     std::string_view name;
@@ -182,6 +183,8 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             key == "machineId"     ? read_name(cursor, catalog.machine_id)
             : key == "incarnation" ? cursor.read_unsigned(catalog.incarnation)
             : key == "revision"    ? cursor.read_unsigned(catalog.revision)
+            : key == "started"     ? cursor.read_unsigned(catalog.started)
+            : key == "uptimeMs"    ? cursor.read_unsigned(catalog.uptime_ms)
             : key == "stopping"    ? cursor.read_boolean(catalog.stopping)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
             : key == "addresses"
@@ -371,10 +374,15 @@ std::string as_printable(std::string_view text, std::size_t most) {
 base::Bytes make_catalog_raw(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
-    packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U));
+    packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U) +
+               (catalog.started != 0 ? 2U : 0U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
+    if (catalog.started != 0) {
+        packer.text("started").number(catalog.started);
+        packer.text("uptimeMs").number(catalog.uptime_ms);
+    }
     if (catalog.stopping) {
         packer.text("stopping").boolean(true);
     }

@@ -67,6 +67,9 @@ struct Catalog {
     std::vector<CatalogService> services;
     std::vector<std::string> addresses{};  // where other routers can dial this machine
     bool stopping = false;                 // its router stops, and may start again at once
+    // Only after its router has raised `incarnation`: the one in its HELLO, and how long it has run.
+    std::uint64_t started = 0;
+    std::uint64_t uptime_ms = 0;
     base::Bytes raw;
 };
 

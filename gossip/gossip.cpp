@@ -21,6 +21,10 @@ void Gossip::begin_call(base::Instant now) {
     changed_.clear();
 }
 
+std::uint64_t Gossip::uptime_ms() const {
+    return static_cast<std::uint64_t>((now_ - *started_) / std::chrono::milliseconds(1));
+}
+
 // --- links
 
 void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, base::Instant now,
@@ -157,6 +161,10 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->services = std::move(services);
     catalog->addresses = own_addresses_;
     catalog->stopping = stopping_;
+    if (incarnation != incarnation_) {
+        catalog->started = incarnation_;
+        catalog->uptime_ms = uptime_ms();
+    }
     catalog->raw = envelope::make_catalog_raw(*catalog);
     own_->second.catalog_id = id_of(*catalog);
     own_->second.catalog = std::move(catalog);

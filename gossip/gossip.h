@@ -26,6 +26,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.h"
@@ -121,6 +122,8 @@ public:
     });
     // Events for the log. Each link causes at most one per second; the others are counted.
     std::vector<Report> take_reports();
+    // True, once, if another router has our name and has run for longer. This one should leave.
+    bool take_name_lost() { return std::exchange(name_lost_, false); }
 
     // Grows with every change of a route or a catalog.
     std::uint64_t table_version() const { return version_; }
@@ -226,6 +229,7 @@ private:
 
     // gossip.cpp: links, our own machine, deadlines, views.
     void begin_call(base::Instant now);
+    std::uint64_t uptime_ms() const;
     base::Instant own_catalog_due() const;
     void make_own_catalog() const;
     void replace_own_catalog(std::uint64_t incarnation, std::uint64_t revision,
@@ -273,6 +277,7 @@ private:
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
+    bool name_lost_ = false;
     bool withdrawn_ = false;
     bool transit_ = true;
     bool too_large_ = false;  // our catalog is longer than max_catalog, and that was reported

@@ -34,6 +34,8 @@ public:
     bool hear(std::uint64_t number, base::Instant now);
     // The number to continue above, if it is time for that.
     std::optional<std::uint64_t> take(base::Instant now);
+    // Leaves the number that was heard to the other machine.
+    void concede() { heard_.reset(); }
     base::Instant due() const { return heard_ ? next_ : base::never; }
 
     // True once in 60 s: report now that another machine has our name.

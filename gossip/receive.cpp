@@ -354,6 +354,10 @@ void Gossip::hear_own_catalog(Link& link, const envelope::Catalog& catalog, base
     }
     if (own_number_.incarnations.hear(catalog.incarnation, now)) {
         report_duplicate(own_number_.incarnations, link, "catalog", now);
+        if (catalog.uptime_ms > uptime_ms()) {  // unlike clocks, uptimes can be compared
+            name_lost_ = true;
+            own_number_.incarnations.concede();
+        }
     }
     overtake(now);
 }

@@ -8,6 +8,7 @@ namespace jetway::router {
 
 namespace {
 constexpr base::Duration namesake_check_interval = std::chrono::milliseconds(20);
+constexpr base::Duration rejoin_delay = std::chrono::seconds(5);
 }  // namespace
 
 void Peering::settle_contests(base::Instant now) {
@@ -34,6 +35,15 @@ void Peering::settle_contests(base::Instant now) {
             contests_.push_back(std::move(contest));
         }
     }
+}
+
+void Peering::leave_mesh(base::Instant now) {
+    rejoin_at_ = now + rejoin_delay;
+    of_.connections.for_each([this](Connection& connection) {
+        if (connection.terminal.is_router() && connection.terminal.up()) {
+            listener_.close(connection, "duplicate-machine", name_taken);
+        }
+    });
 }
 
 // After a crash, the routes to the old router end within `dead_after`. If they stay, it is alive.

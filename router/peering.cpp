@@ -84,7 +84,7 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
         return 0;
     }
     Connection* connection =
-        of_.limits.allows_dialled(owner_of(arrival), now)
+        now >= rejoin_at_ && of_.limits.allows_dialled(owner_of(arrival), now)
             ? of_.connections.open(of_.options.terminal, configured.name, terminal::Type::network,
                                    std::move(arrival), now)
             : nullptr;
@@ -191,6 +191,10 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
     }
     if (peer == of_.options.machine) {
         refuse(connection, "duplicate-machine", "that machineId is ours");
+        return;
+    }
+    if (now < rejoin_at_) {
+        refuse(connection, "duplicate-machine", std::string(name_taken));
         return;
     }
     if (const std::optional<std::string> why = why_forbidden(connection, peer)) {

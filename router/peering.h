@@ -51,7 +51,7 @@ public:
         // a changed deployment ended the link.
         virtual void on_link_down(Neighbour neighbour, const std::string& code,
                                   bool by_deployment) = 0;
-        // If the mesh still reaches a router with that name which started earlier: the neighbour
+        // If the mesh still reaches another router with that name: the neighbour
         // that leads there.
         virtual std::optional<std::string> next_hop_to_namesake(const envelope::Hello&) const {
             return std::nullopt;
@@ -108,6 +108,8 @@ public:
     void reconfigure(base::Instant now);
     // Ends the link to a neighbour, so that it is dialled again.
     void redial(const std::string& machine, base::Instant now);
+    // Another router has our name. Ends all links, and makes none until the routes lead there again.
+    void leave_mesh(base::Instant now);
     // For shutdown: from now on no link is dialled or suspended.
     void stop() { dials_.stop(); }
     bool stopped() const { return dials_.stopped(); }
@@ -124,6 +126,9 @@ public:
 
 private:
     static constexpr std::string_view other_kept = "the other connection is kept";
+    static constexpr std::string_view name_taken =
+        "another router has the name of this machine, and has run for longer: give each machine a "
+        "name of its own";
 
     // A connection that we dialled, and the session that our HELLO offered there.
     struct Dialled {
@@ -185,6 +190,7 @@ private:
     std::vector<Contest> contests_;
     std::vector<LinkId> suspended_;
     std::vector<LinkId> unacknowledged_;  // links that may owe the neighbour an ACK
+    base::Instant rejoin_at_ = base::Instant::min();
     bool by_deployment_ = false;
 };
 

@@ -247,11 +247,15 @@ void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_
     }
 }
 
-// A router's catalogs never have a lower incarnation than its HELLO.
+// Older routers raise the incarnation of their catalog without `started`. None lowers it.
 std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& hello) const {
     const auto known = gossip_.find(hello.machine_id);
-    if (!known || known->routes.empty() || known->catalog == nullptr || known->catalog->stopping ||
-        known->catalog->incarnation >= hello.incarnation) {
+    if (!known || known->routes.empty() || known->catalog == nullptr || known->catalog->stopping) {
+        return std::nullopt;
+    }
+    const envelope::Catalog& catalog = *known->catalog;
+    if (catalog.started != 0 ? catalog.started == hello.incarnation
+                             : catalog.incarnation >= hello.incarnation) {
         return std::nullopt;
     }
     return neighbours().find(known->routes.front().link)->machine;
@@ -306,6 +310,9 @@ void Router::on_announce(Connection& connection, base::ByteView body) {
     record({first ? Event::link_up : Event::announcement, connection.terminal.peer_machine(), {}});
     if (!itself) {
         close(connection, "bad-hello", "your announcements bear another machineId than your HELLO");
+    }
+    if (gossip_.take_name_lost()) {
+        peering_.leave_mesh(now_);
     }
 }
 

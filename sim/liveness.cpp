@@ -57,7 +57,10 @@ bool is_harmless(const Plan& plan) {
 }
 
 void expect_no_failures(const Plan& plan, StreamLoad& load, Ledger& ledger) {
-    if (plan.options.hop_limit < plan.topology.machines.size() || plan.has(Fault::corrupt)) {
+    // Choosing another instance costs hops, too.
+    const std::size_t hops_needed =
+        std::max<std::size_t>(router::Options().hop_limit, plan.topology.machines.size());
+    if (plan.options.hop_limit < hops_needed || plan.has(Fault::corrupt)) {
         return;
     }
     ledger.expect_delivery();

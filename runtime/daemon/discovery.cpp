@@ -162,6 +162,12 @@ void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introdu
         report_failure(probe.address, met.error(), is_seed);
         return;
     }
+    const router::Options& ours = carriers_.router().options();
+    if (is_seed && met->machine == ours.machine && met->incarnation != ours.incarnation) {
+        carriers_.report({base::Report::Level::error,
+                          "duplicate-machine",
+                          {{"machine", ours.machine}, {"neighbour", "the seed " + probe.address}}});
+    }
     own_address_.note_source(met->own_host, membership_.is_alone());
     if (membership_.on_probed(probe, met->machine, now)) {
         carriers_.report(

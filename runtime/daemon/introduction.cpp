@@ -47,7 +47,8 @@ void Introduction::on_read(base::ByteView bytes, const std::shared_ptr<base::Byt
                 if (hello) {
                     const std::string& local = stream_->local_name();
                     const auto own = base::parse_address(local);
-                    result.emplace(Met{hello->machine_id, own ? own->host : std::string()});
+                    result.emplace(Met{hello->machine_id, own ? own->host : std::string(),
+                                       hello->incarnation});
                 } else {
                     result.emplace(hello.error());
                 }

@@ -21,6 +21,7 @@ public:
     struct Met {
         std::string machine;
         std::string own_host;  // the address of this machine that leads there
+        std::uint64_t incarnation = 0;
     };
     using Done = std::function<void(const base::Result<Met>&)>;
 
