@@ -109,8 +109,9 @@ void Loop::run_once(base::Duration at_most) {
     } else {
         const auto ms = std::chrono::ceil<std::chrono::milliseconds>(at_most).count();
         uv_update_time(&state.uv);
-        uv_timer_start(
-            state.wake.get(), [](uv_timer_t*) {}, static_cast<std::uint64_t>(ms), 0);
+        // Before 1.45, libuv runs due timers and then waits, without a timeout if none is left.
+        const auto skip_wait = [](uv_timer_t* wake) { uv_stop(wake->loop); };
+        uv_timer_start(state.wake.get(), skip_wait, static_cast<std::uint64_t>(ms), 0);
         uv_run(&state.uv, UV_RUN_ONCE);
         uv_timer_stop(state.wake.get());
     }

@@ -52,6 +52,9 @@ void Timer::fired(uv_timer_s* handle) {
     state.in_timer = true;
     (*callback)();
     state.in_timer = false;
+    if (uv_is_active(reinterpret_cast<uv_handle_t*>(state.wake.get())) != 0) {
+        uv_stop(&state.uv);  // something has happened, so run_once() must not wait any more
+    }
 }
 
 }  // namespace jetway::io
