@@ -10,6 +10,7 @@
 
 #include "tests/scenarios/script.h"
 #include "tests/scenarios/stage.h"
+#include "tests/watchdog.h"
 
 namespace jetway::scenarios {
 
@@ -96,10 +97,12 @@ int run(const std::vector<std::string>& arguments) {
     std::sort(files.begin(), files.end());
     std::size_t failed = 0;
     for (const fs::path& file : files) {
+        watchdog::start(file.string());
         if (!perform(file, rewrite)) {
             ++failed;
         }
     }
+    watchdog::stop();
     std::printf("%zu scenarios, %zu failed\n", files.size(), failed);
     return failed == 0 && !files.empty() ? 0 : 1;
 }
