@@ -14,11 +14,13 @@
 import { JetwayError } from "./error.js";
 import { Extension, readExtension } from "./extensions.js";
 import { sendable } from "./objects.js";
+import { shortAscii } from "./short_ascii.js";
 
 const SPARE = 16 << 10; // bytes of the buffer for values that are not longer
 const SHORT_ASCII = /^[ -~]{0,31}$/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const FIXED_EXTENSION_SIZES = [1, 2, 4, 8, 16];
+const INHERITED_KEYS = new Set(Object.getOwnPropertyNames(Object.prototype));
 const POOL = 4 << 10;
 const MOST_NESTED = 512; // values in values; Python's msgpack writes no more either
 
@@ -297,6 +299,18 @@ function bad(message: string): JetwayError {
   return new JetwayError("bad-data", message);
 }
 
+// Faster than Object.fromEntries(), which only inherited keys need: assigning `__proto__` would set the prototype.
+function objectOf(entries: [string, unknown][]): object {
+  const object: Record<string, unknown> = {};
+  for (const entry of entries) {
+    if (INHERITED_KEYS.has(entry[0])) {
+      return Object.fromEntries(entries);
+    }
+    object[entry[0]] = entry[1];
+  }
+  return object;
+}
+
 /** The one value that these bytes are. Throws JetwayError `bad-data`. */
 export function decode(bytes: Uint8Array): unknown {
   const reader = new Reader(bytes);
@@ -397,8 +411,7 @@ export class Reader {
     for (let left = this.#size; left > 0; --left) {
       entries.push([this.value(depth + 1), this.value(depth + 1)]);
     }
-    // fromEntries() makes `__proto__` a key like any other.
-    return entries.every(([key]) => typeof key === "string") ? Object.fromEntries(entries) : new Map(entries);
+    return entries.every((entry) => typeof entry[0] === "string") ? objectOf(entries as [string, unknown][]) : new Map(entries);
   }
 
   #integer(signed: boolean): number | bigint {
@@ -420,11 +433,8 @@ export class Reader {
   #text(): string {
     const at = this.#take();
     if (this.#size < 16) { // as most keys are. TextDecoder is slow for them
-      let ascii = "";
-      for (let i = at; i < this.#at && this.#bytes[i]! < 0x80; i++) {
-        ascii += String.fromCharCode(this.#bytes[i]!);
-      }
-      if (ascii.length === this.#size) {
+      const ascii = shortAscii(this.#view, at, this.#size);
+      if (ascii !== undefined) {
         return ascii;
       }
     }

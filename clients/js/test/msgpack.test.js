@@ -56,6 +56,12 @@ test("__proto__ is a key like any other", () => {
   assert.equal(hex(encode(value)), "81a95f5f70726f746f5f5f81a161c3");
 });
 
+test("short strings that share a slot of the cache stay apart", () => {
+  const strings = Array.from({ length: 20_000 }, (_, index) => index.toString(36));
+  const twice = [...strings, "", "\0", "é", ...strings];
+  assert.deepStrictEqual(decode(encode(twice)), twice);
+});
+
 test("what JavaScript has besides", () => {
   assert.equal(decode(encode(undefined)), null);
   assert.deepEqual(decode(encode({ a: undefined, b: [undefined] })), { b: [null] });
