@@ -67,6 +67,9 @@ endif()
 # arguments are the rooms and packages that it may use.
 function(jetway_room path)
   get_filename_component(name ${path} NAME)
+  if(TARGET jetway_${name})  # faces/http, after http
+    string(REPLACE "/" "_" name ${path})
+  endif()
   file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${path}/*.cpp)
   if(sources)
     add_library(jetway_${name} STATIC ${sources})
@@ -127,7 +130,8 @@ endif()
 jetway_room(mounts jetway_ninep jetway_services)
 jetway_room(faces/svc jetway_mounts jetway_router)
 jetway_room(faces/console jetway_router)
-jetway_room(faces/http jetway_router ${HTTP_PARSER_ARCHIVE})
+jetway_room(http jetway_terminal ${HTTP_PARSER_ARCHIVE})
+jetway_room(faces/http jetway_http jetway_router)
 jetway_room(discovery jetway_router)
 jetway_room(sim jetway_discovery jetway_streams)
 jetway_room(ingress jetway_config nlohmann_json::nlohmann_json)
@@ -141,7 +145,7 @@ endif()
 add_subdirectory(clients/cpp)
 jetway_room(runtime/client jetway_transport jetway::client)
 jetway_room(runtime/haproxy jetway_ingress jetway_io)
-jetway_room(runtime/daemon jetway_config jetway_discovery jetway_svc jetway_console jetway_names jetway_streams jetway_transport fmt::fmt-header-only)
+jetway_room(runtime/daemon jetway_config jetway_discovery jetway_svc jetway_console jetway_faces_http jetway_names jetway_streams jetway_transport fmt::fmt-header-only)
 target_compile_definitions(jetway_daemon PUBLIC SPDLOG_FMT_EXTERNAL)
 target_include_directories(jetway_daemon SYSTEM PUBLIC ${SPDLOG_HEADERS})
 # For programs with a router inside. Earlier ones include "daemon/server.h" and "io/loop.h".
@@ -149,7 +153,7 @@ target_include_directories(jetway_daemon INTERFACE ${PROJECT_SOURCE_DIR}/runtime
 target_compile_features(jetway_daemon INTERFACE cxx_std_20)
 add_subdirectory(cli)
 # This code rarely runs. So it is built for size, which is also quicker to build.
-foreach(room config ingress svc console http client haproxy daemon)
+foreach(room config ingress svc console http faces_http client haproxy daemon)
   target_compile_options(jetway_${room} PRIVATE $<$<CONFIG:Release>:-Os>)
 endforeach()
 if(NOT JETWAY_SANITIZE)
@@ -161,7 +165,7 @@ if(NOT JETWAY_SANITIZE)
     router/decision.cpp router/flow_control.cpp router/forwarder.cpp router/peering.cpp router/route_table.cpp
     router/router.cpp router/transmitter.cpp
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
-    faces/http/websocket.cpp faces/http/websocket_message.cpp
+    http/websocket.cpp http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   add_subdirectory(clients/embedded)
   add_subdirectory(install)

@@ -41,7 +41,7 @@ jetway_test(router jetway_router)
 jetway_test(ninep jetway_ninep)
 jetway_test(mounts jetway_mounts)
 jetway_test(svc jetway_svc)
-jetway_test(http jetway_http ${WSLAY_LIBRARY})
+jetway_test(http jetway_faces_http ${WSLAY_LIBRARY})
 jetway_test(sim jetway_sim)
 # Tests a million decisions and 150 meshes. With a sanitizer, only some of them.
 if(JETWAY_SANITIZE)

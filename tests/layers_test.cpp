@@ -40,24 +40,25 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"mounts", {"base", "envelope", "services", "ninep"}},
     {"faces/svc", mesh_and({"ninep", "mounts"})},
     {"faces/console", mesh},
-    {"faces/http", mesh},
+    {"http", {"base", "envelope", "terminal"}},
+    {"faces/http", mesh_and({"http"})},
     {"sim", mesh_and({"discovery", "streams"})},
     {"runtime/io", {"base"}},
-    {"runtime/transport", {"base", "envelope", "terminal", "faces/http", "runtime/io"}},
+    {"runtime/transport", {"base", "envelope", "terminal", "http", "runtime/io"}},
     {"runtime/haproxy", {"base", "envelope", "config", "ingress", "runtime/io"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
     {"runtime/daemon",
      mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console", "faces/http",
-               "discovery", "runtime/io", "runtime/transport"})},
+               "http", "discovery", "runtime/io", "runtime/transport"})},
     {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http", "sim",
                       "runtime/io", "runtime/transport", "runtime/client", "runtime/haproxy",
-                      "runtime/daemon", "names"})},
+                      "runtime/daemon", "names", "http"})},
 };
 
 const std::set<std::string> pure = {
     "base",   "envelope", "terminal", "gossip",    "services",   "streams", "names",      "router",
     "config", "ingress", "ninep",    "mounts",   "faces/svc", "faces/http", "faces/console", "sim",
-    "discovery"};
+    "discovery", "http"};
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {

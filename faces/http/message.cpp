@@ -10,9 +10,9 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "faces/http/content.h"
-#include "faces/http/headers.h"
-#include "faces/http/query.h"
+#include "http/content.h"
+#include "http/headers.h"
+#include "http/query.h"
 
 namespace jetway::http {
 

@@ -19,8 +19,8 @@
 
 #include "base/time.h"
 #include "envelope/envelope.h"
-#include "faces/http/client.h"
-#include "faces/http/http.h"
+#include "http/client.h"
+#include "http/http.h"
 
 namespace jetway::http {
 

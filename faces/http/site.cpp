@@ -8,7 +8,7 @@
 #include "envelope/address.h"
 #include "envelope/digest.h"
 #include "faces/http/metrics.h"
-#include "faces/http/query.h"
+#include "http/query.h"
 
 namespace jetway::http {
 

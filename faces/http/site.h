@@ -19,7 +19,7 @@
 
 #include "base/result.h"
 #include "envelope/json.h"
-#include "faces/http/http.h"
+#include "http/http.h"
 #include "router/control_requests.h"
 
 namespace jetway::http {

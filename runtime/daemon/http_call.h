@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "faces/http/client.h"
+#include "http/client.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/timer.h"
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "envelope/address.h"
-#include "faces/http/headers.h"
+#include "http/headers.h"
 #include "runtime/io/stream_pair.h"
 
 namespace jetway::daemon {

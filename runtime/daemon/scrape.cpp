@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "faces/http/content.h"
+#include "http/content.h"
 
 namespace jetway::daemon {
 

@@ -9,7 +9,7 @@
 #include <functional>
 #include <string>
 
-#include "faces/http/client.h"
+#include "http/client.h"
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/io/timer.h"
 

@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "faces/http/upgrade.h"
-#include "faces/http/websocket_message.h"
+#include "http/upgrade.h"
+#include "http/websocket_message.h"
 #include "runtime/io/stream.h"
 #include "runtime/io/timer.h"
 

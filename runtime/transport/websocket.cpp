@@ -4,8 +4,8 @@
 #include <random>
 
 #include "base/ensure.h"
-#include "faces/http/upgrade.h"
-#include "faces/http/websocket.h"
+#include "http/upgrade.h"
+#include "http/websocket.h"
 #include "runtime/io/timer.h"
 
 namespace jetway::transport {

@@ -1,6 +1,6 @@
 // The HTTP listener with a client that sends anything. Requests are handled one at a time, each
 // gets an answer, and all output is well-formed.
-#include "faces/http/http.h"
+#include "http/http.h"
 
 #include <nlohmann/json.hpp>
 

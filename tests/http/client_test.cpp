@@ -1,4 +1,4 @@
-#include "faces/http/client.h"
+#include "http/client.h"
 
 #include <doctest/doctest.h>
 

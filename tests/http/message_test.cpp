@@ -7,7 +7,7 @@
 
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "faces/http/headers.h"
+#include "http/headers.h"
 
 namespace jetway::http {
 

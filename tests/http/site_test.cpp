@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "faces/http/query.h"
+#include "http/query.h"
 
 namespace jetway::http {
 

@@ -1,5 +1,5 @@
 // The HTTP upgrade to WebSocket: both ends, all refusals, and messages that are cut anywhere.
-#include "faces/http/upgrade.h"
+#include "http/upgrade.h"
 
 #include <doctest/doctest.h>
 

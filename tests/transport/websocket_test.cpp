@@ -5,7 +5,7 @@
 #include "../io/fixtures.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
-#include "faces/http/websocket_message.h"
+#include "http/websocket_message.h"
 #include "runtime/transport/dialler.h"
 #include "runtime/transport/listener.h"
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "faces/http/http_head.h"
+#include "http/http_head.h"
 
 namespace jetway::http {
 

@@ -1,4 +1,4 @@
-#include "faces/http/parser.h"
+#include "http/parser.h"
 
 #include <algorithm>
 #include <iterator>

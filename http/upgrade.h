@@ -15,8 +15,8 @@
 #include "base/bytes.h"
 #include "base/random.h"
 #include "base/result.h"
-#include "faces/http/client.h"
-#include "faces/http/http_head.h"
+#include "http/client.h"
+#include "http/http_head.h"
 
 namespace jetway::http {
 

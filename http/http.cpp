@@ -1,10 +1,10 @@
-#include "faces/http/http.h"
+#include "http/http.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "envelope/json.h"
-#include "faces/http/parser.h"
+#include "http/parser.h"
 
 namespace jetway::http {
 

@@ -1,9 +1,9 @@
-#include "faces/http/content.h"
+#include "http/content.h"
 
 #include <algorithm>
 #include <array>
 
-#include "faces/http/websocket_message.h"
+#include "http/websocket_message.h"
 
 namespace jetway::http {
 

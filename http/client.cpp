@@ -1,9 +1,9 @@
-#include "faces/http/client.h"
+#include "http/client.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "faces/http/parser.h"
+#include "http/parser.h"
 
 namespace jetway::http {
 

@@ -1,4 +1,4 @@
-#include "faces/http/websocket.h"
+#include "http/websocket.h"
 
 #include <algorithm>
 #include <cstring>

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
-#include "faces/http/http_head.h"
+#include "http/http_head.h"
 
 namespace jetway::http {
 

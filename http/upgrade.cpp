@@ -2,7 +2,7 @@
 // router megabytes of memory.
 #define OPENSSL_API_COMPAT 0x10100000L
 
-#include "faces/http/upgrade.h"
+#include "http/upgrade.h"
 
 #include <openssl/evp.h>
 #include <openssl/sha.h>
@@ -11,7 +11,7 @@
 #include <array>
 
 #include "envelope/digest.h"
-#include "faces/http/parser.h"
+#include "http/parser.h"
 
 namespace jetway::http {
 namespace {

@@ -1,4 +1,4 @@
-#include "faces/http/query.h"
+#include "http/query.h"
 
 #include <algorithm>
 

@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "faces/http/http_head.h"
+#include "http/http_head.h"
 
 namespace jetway::http {
 

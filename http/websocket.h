@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 #include "base/random.h"
 #include "base/result.h"
-#include "faces/http/websocket_message.h"
+#include "http/websocket_message.h"
 #include "terminal/frame_bounds.h"
 
 namespace jetway::http {

@@ -1,8 +1,8 @@
-#include "faces/http/http_head.h"
+#include "http/http_head.h"
 
 #include <algorithm>
 
-#include "faces/http/parser.h"
+#include "http/parser.h"
 
 namespace jetway::http {
 

@@ -1,4 +1,4 @@
-#include "faces/http/headers.h"
+#include "http/headers.h"
 
 #include <algorithm>
 #include <map>
@@ -7,7 +7,7 @@
 
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
-#include "faces/http/content.h"
+#include "http/content.h"
 
 namespace jetway::http {
 

@@ -1,4 +1,4 @@
-#include "faces/http/websocket_message.h"
+#include "http/websocket_message.h"
 
 #include <algorithm>
 #include <cstring>

@@ -21,7 +21,7 @@
 
 #include "base/bytes.h"
 #include "base/time.h"
-#include "faces/http/http_head.h"
+#include "http/http_head.h"
 
 namespace jetway::http {
 
