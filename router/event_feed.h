@@ -18,7 +18,7 @@
 #include "base/report.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "router/event_log.h"
 #include "services/attachments.h"
 

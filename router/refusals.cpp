@@ -6,7 +6,7 @@
 
 #include "envelope/address.h"
 #include "envelope/packer.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "router/forwarder.h"
 
 namespace jetway::router {

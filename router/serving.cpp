@@ -2,8 +2,8 @@
 // and are probed, gossip announces the services, and the history records their changes.
 #include <algorithm>
 
+#include "router/control/service_requests.h"
 #include "router/router.h"
-#include "router/service_requests.h"
 
 namespace jetway::router {
 

@@ -78,6 +78,11 @@ std::vector<fs::path> sources(const std::string& room) {
     return files;
 }
 
+// A folder such as router/control belongs to the room around it.
+std::string room_of(const std::string& folder) {
+    return may_include.contains(folder) ? folder : folder.substr(0, folder.find('/'));
+}
+
 std::vector<std::string> lines(const fs::path& path) {
     std::ifstream file(path);
     std::vector<std::string> all;
@@ -98,7 +103,7 @@ TEST_SUITE("layers") {
                 for (const std::string& line : lines(path)) {
                     std::smatch match;
                     if (std::regex_search(line, match, include)) {
-                        const std::string other = match[1];
+                        const std::string other = room_of(match[1]);
                         INFO(path.string(), " includes ", other);
                         CHECK((other == room || below.count(other) == 1));
                     }

@@ -1,6 +1,6 @@
 // The verbs that ask routers something, for the command line and the debug terminal.
 //
-// Every control request (router/control_requests.h) is a verb, with the options and the help text
+// Every control request (router/control/control_requests.h) is a verb, with the options and the help text
 // of its row there. The table in verbs.cpp adds to some of them, and has the verbs that aren't
 // control requests. To add a verb, add a row to one of the two tables, and write its function and
 // its text.
@@ -14,7 +14,7 @@
 #include "base/time.h"
 #include "faces/console/command.h"
 #include "faces/console/words.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 namespace jetway::console {
 
@@ -44,7 +44,7 @@ struct Verb {
 };
 
 const std::vector<Verb>& verbs();
-// The verb for a control request, made from its row in router/control_requests.cpp alone.
+// The verb for a control request, made from its row in router/control/control_requests.cpp alone.
 Verb verb_of(const router::RequestKind& kind);
 inline const Option json_option = {"--json", "", "print JSON"};
 const Verb* find_verb(std::string_view name);

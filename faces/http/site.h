@@ -20,7 +20,7 @@
 #include "base/result.h"
 #include "envelope/json.h"
 #include "http/http.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 namespace jetway::http {
 

@@ -5,7 +5,7 @@
 //     policy SERVICE POLICY                                health SERVICE ADDRESS up|unhealthy
 //     drain SERVICE|--all                                  undrain SERVICE|--all
 //
-// Their arguments are in the table in router/control_requests.cpp. Empty lines and those that begin
+// Their arguments are in the table in router/control/control_requests.cpp. Empty lines and those that begin
 // with # are skipped.
 #pragma once
 
@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 namespace jetway::svc {
 

@@ -26,7 +26,7 @@
 #include "ninep/file.h"
 #include "ninep/session.h"
 #include "router/arrival.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "router/event_log.h"
 #include "router/time_share.h"
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "envelope/json.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 namespace jetway::daemon {
 

@@ -12,7 +12,7 @@
 
 #include "faces/console/ping.h"
 #include "faces/console/trace.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "runtime/daemon/in_process.h"
 #include "runtime/io/timer.h"
 

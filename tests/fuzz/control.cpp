@@ -5,7 +5,7 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/net.h"
 #include "tests/fuzz/targets.h"

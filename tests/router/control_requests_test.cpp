@@ -1,4 +1,4 @@
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 #include <doctest/doctest.h>
 

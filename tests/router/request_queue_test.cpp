@@ -1,10 +1,10 @@
-#include "router/request_queue.h"
+#include "router/control/request_queue.h"
 
 #include <doctest/doctest.h>
 
 #include <nlohmann/json.hpp>
 
-#include "router/rows.h"
+#include "router/control/rows.h"
 
 namespace jetway::router {
 

@@ -1,5 +1,5 @@
 // Requests and EventFeed alone, without a Router around them.
-#include "router/requests.h"
+#include "router/control/requests.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "router/requests.h"
+#include "router/control/requests.h"
 
 #include <algorithm>
 

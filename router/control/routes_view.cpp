@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "envelope/address.h"
-#include "router/answers.h"
+#include "router/control/answers.h"
 
 namespace jetway::router {
 

@@ -1,4 +1,4 @@
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 
 #include <algorithm>
 #include <charconv>
@@ -7,7 +7,7 @@
 #include "base/near_miss.h"
 #include "base/spelling.h"
 #include "envelope/cursor.h"
-#include "router/answers.h"
+#include "router/control/answers.h"
 
 namespace jetway::router {
 

@@ -1,7 +1,7 @@
 // The answer to `ledger`: how many envelopes came in and went out, by link, terminal and service.
 #include <nlohmann/json.hpp>
 
-#include "router/answers.h"
+#include "router/control/answers.h"
 #include "router/traffic.h"
 
 namespace jetway::router {

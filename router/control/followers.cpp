@@ -1,4 +1,4 @@
-#include "router/followers.h"
+#include "router/control/followers.h"
 
 #include <algorithm>
 #include <iterator>

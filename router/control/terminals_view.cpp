@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "router/answers.h"
+#include "router/control/answers.h"
 
 namespace jetway::router {
 

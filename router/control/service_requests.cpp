@@ -1,11 +1,11 @@
-#include "router/service_requests.h"
+#include "router/control/service_requests.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/in_quotes.h"
 #include "base/units.h"
-#include "router/rows.h"
+#include "router/control/rows.h"
 #include "services/words.h"
 
 namespace jetway::router {

@@ -1,4 +1,4 @@
-#include "router/rows.h"
+#include "router/control/rows.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

@@ -19,9 +19,9 @@
 #include <utility>
 #include <vector>
 
-#include "router/answers.h"
-#include "router/followers.h"
-#include "router/request_queue.h"
+#include "router/control/answers.h"
+#include "router/control/followers.h"
+#include "router/control/request_queue.h"
 
 namespace jetway::router {
 

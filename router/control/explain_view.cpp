@@ -6,7 +6,7 @@
 
 #include "envelope/address.h"
 #include "envelope/packer.h"
-#include "router/answers.h"
+#include "router/control/answers.h"
 
 namespace jetway::router {
 

@@ -2,7 +2,7 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
-#include "router/answers.h"
+#include "router/control/answers.h"
 
 namespace jetway::router {
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "router/answers.h"
-#include "router/request_queue.h"
+#include "router/control/answers.h"
+#include "router/control/request_queue.h"
 #include "router/traffic.h"
 
 namespace jetway::router {

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "router/control_requests.h"
+#include "router/control/control_requests.h"
 #include "router/route_table.h"
 #include "services/local_services.h"
 

@@ -1,4 +1,4 @@
-#include "router/request_queue.h"
+#include "router/control/request_queue.h"
 
 #include <algorithm>
 
