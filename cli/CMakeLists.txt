@@ -1,12 +1,12 @@
 # The verbs are a library, so that the tests can use them. main.cpp makes the program `jetway`.
-file(GLOB cli_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp)
+file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp)
 list(REMOVE_ITEM cli_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
 
 add_library(jetway_cli STATIC ${cli_sources})
 target_link_libraries(jetway_cli PUBLIC jetway_daemon jetway_client jetway_haproxy jetway_sim CLI11::CLI11 ${EDIT_ARCHIVES})
 # Most code of the verbs runs only once. So it is built for size, which is also quicker to build.
 # The load of `bench` is measured, so it is built for speed.
-file(GLOB measured CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench_*.cpp)
+set(measured bench/load.cpp bench/requests.cpp bench/socket.cpp bench/throughput.cpp)
 target_compile_options(jetway_cli PRIVATE $<$<CONFIG:Release>:-Os>)
 set_source_files_properties(${measured} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 # The headers of CLI11 and of the JSON library are precompiled: they are read once for all files.

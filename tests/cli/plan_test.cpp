@@ -6,9 +6,9 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "cli/plan_output.h"
-#include "cli/plan_study.h"
-#include "cli/rehearsal.h"
+#include "cli/plan/output.h"
+#include "cli/plan/rehearsal.h"
+#include "cli/plan/study.h"
 
 namespace jetway::cli {
 

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "cli/bench_load.h"
+#include "cli/bench/load.h"
 
 namespace jetway::cli {
 

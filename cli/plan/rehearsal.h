@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "cli/reach.h"
+#include "cli/plan/reach.h"
 #include "config/deployment.h"
 #include "router/options.h"
 #include "sim/checker.h"

@@ -1,6 +1,6 @@
 #include <nlohmann/json.hpp>
 
-#include "cli/plan_output.h"
+#include "cli/plan/output.h"
 
 namespace jetway::cli {
 

@@ -12,7 +12,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "cli/bench_socket.h"
+#include "cli/bench/socket.h"
 
 namespace jetway::cli {
 

@@ -5,7 +5,7 @@
 
 #include "cli/deployment_file.h"
 #include "cli/output.h"
-#include "cli/rehearsal.h"
+#include "cli/plan/rehearsal.h"
 #include "cli/seeds.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"

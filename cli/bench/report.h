@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "cli/bench_load.h"
-#include "cli/bench_socket.h"
+#include "cli/bench/load.h"
+#include "cli/bench/socket.h"
 #include "envelope/json.h"
 #include "runtime/client/client.h"
 

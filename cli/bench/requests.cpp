@@ -1,5 +1,5 @@
 #include "base/ensure.h"
-#include "cli/bench_load.h"
+#include "cli/bench/load.h"
 #include "envelope/cursor.h"
 #include "envelope/envelope.h"
 #include "envelope/packer.h"

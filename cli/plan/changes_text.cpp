@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <map>
 
-#include "cli/plan_output.h"
+#include "cli/plan/output.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
 

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <random>
 
-#include "cli/bench_report.h"
+#include "cli/bench/report.h"
 #include "cli/find_router.h"
 #include "cli/options.h"
 #include "cli/output.h"

@@ -1,4 +1,4 @@
-#include "cli/reach.h"
+#include "cli/plan/reach.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "cli/reach.h"
-#include "cli/rehearsal.h"
+#include "cli/plan/reach.h"
+#include "cli/plan/rehearsal.h"
 #include "config/deployment.h"
 #include "sim/topology.h"
 

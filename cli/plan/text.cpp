@@ -1,10 +1,11 @@
+#include "faces/console/text.h"
+
 #include <algorithm>
 #include <map>
 
-#include "cli/plan_output.h"
-#include "cli/rehearsal.h"
+#include "cli/plan/output.h"
+#include "cli/plan/rehearsal.h"
 #include "faces/console/table.h"
-#include "faces/console/text.h"
 
 namespace jetway::cli {
 

@@ -7,10 +7,10 @@
 #include "cli/ingress_questions.h"
 #include "cli/options.h"
 #include "cli/output.h"
-#include "cli/plan_output.h"
-#include "cli/plan_study.h"
-#include "cli/reach.h"
-#include "cli/rehearsal.h"
+#include "cli/plan/output.h"
+#include "cli/plan/reach.h"
+#include "cli/plan/rehearsal.h"
+#include "cli/plan/study.h"
 #include "cli/verbs.h"
 
 namespace jetway::cli {

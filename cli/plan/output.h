@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "cli/plan_study.h"
-#include "cli/reach.h"
+#include "cli/plan/reach.h"
+#include "cli/plan/study.h"
 #include "envelope/json.h"
 
 namespace jetway::cli {

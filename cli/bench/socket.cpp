@@ -1,4 +1,4 @@
-#include "cli/bench_socket.h"
+#include "cli/bench/socket.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>

@@ -1,4 +1,4 @@
-#include "cli/plan_study.h"
+#include "cli/plan/study.h"
 
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-#include "cli/rehearsal.h"
+#include "cli/plan/rehearsal.h"
 
 #include <algorithm>
 #include <map>
@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "base/near_miss.h"
-#include "cli/plan_output.h"
+#include "cli/plan/output.h"
 
 namespace jetway::cli {
 

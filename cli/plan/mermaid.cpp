@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "cli/plan_output.h"
+#include "cli/plan/output.h"
 #include "faces/console/graph_text.h"
 
 namespace jetway::cli {
