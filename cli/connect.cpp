@@ -11,12 +11,12 @@
 
 #include "base/listen_address.h"
 #include "cli/find_router.h"
-#include "cli/forwards.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
-#include "cli/relay.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
+#include "runtime/client/forwards.h"
+#include "runtime/client/relay.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/file.h"
 #include "runtime/io/listener.h"
@@ -36,7 +36,7 @@ struct ConnectOptions {
 // Shows on stderr how many bytes went each way. On a terminal, one line is written again and again.
 class Progress {
 public:
-    explicit Progress(const Relay& relay) : relay_(relay) {}
+    explicit Progress(const client::Relay& relay) : relay_(relay) {}
 
     void show(base::Duration time) {
         const auto one = [time](std::uint64_t bytes, std::uint64_t before) {
@@ -59,7 +59,7 @@ public:
     }
 
 private:
-    const Relay& relay_;
+    const client::Relay& relay_;
     bool terminal_ = ::isatty(STDERR_FILENO) == 1;
     std::uint64_t sent_ = 0;
     std::uint64_t received_ = 0;
@@ -89,12 +89,13 @@ int run_connect(const ConnectOptions& options) {
     bool ended = false;
     std::optional<base::Error> broken;
     {
-        const Relay relay((*standard)->take(), std::move(**service), [&](const base::Error* why) {
-            ended = true;
-            if (why != nullptr) {
-                broken = *why;
-            }
-        });
+        const client::Relay relay((*standard)->take(), std::move(**service),
+                                  [&](const base::Error* why) {
+                                      ended = true;
+                                      if (why != nullptr) {
+                                          broken = *why;
+                                      }
+                                  });
         Progress progress(relay);
         base::Instant shown = runtime.now();
         while (!runtime.wait_until([&ended] { return ended; },
@@ -153,7 +154,9 @@ int run_forward(const ForwardOptions& options) {
     bool signalled = false;
     const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM}, [&](int) { signalled = true; });
     io::raise_most_open_files();
-    Forwards forwards(runtime.loop(), *access, options.service);
+    client::Forwards forwards(
+        runtime.loop(), *access, options.service,
+        [&](const base::Error& why) { fail("connection to " + options.service, why); });
     const auto listener = io::Listener::open(
         runtime.loop(), *at,
         [&forwards](std::unique_ptr<io::Stream> program) { forwards.add(std::move(program)); });

@@ -13,10 +13,10 @@
 
 namespace jetway::cli {
 
+using client::RouterAccess;
+
 // /run/jetway for root, else $XDG_RUNTIME_DIR/jetway, or /tmp/jetway-<uid> if that is not set.
 std::string default_directory();
-
-std::string host_name();
 
 // Everything that the choice depends on.
 struct Environment {
@@ -34,10 +34,6 @@ base::Result<transport::Target> choose_router(const std::string& socket_option,
                                               const Environment& environment);
 
 // How to connect to the router. On failure it prints why, and sets `exit_code`.
-struct RouterAccess {
-    transport::Target router;
-    client::Options options;
-};
 std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_code);
 
 // Prints why the connection to the router has failed, and returns the exit code.

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "cli/output.h"
-#include "cli/subscribe.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
+#include "runtime/client/subscribe.h"
 #include "services/candidate.h"
 
 namespace jetway::cli {
@@ -21,8 +21,8 @@ constexpr std::uint64_t greatest_weight = 256;  // of HAProxy
 
 }  // namespace
 
-MeshServices::MeshServices(client::Runtime& runtime, const RouterAccess& access, std::string folder,
-                           std::function<void()> on_change)
+MeshServices::MeshServices(client::Runtime& runtime, const client::RouterAccess& access,
+                           std::string folder, std::function<void()> on_change)
     : runtime_(runtime),
       access_(access),
       folder_(std::move(folder)),
@@ -63,14 +63,14 @@ void MeshServices::tend() {
 
 void MeshServices::ask(const std::string& service) {
     const auto known = revisions_.find(service);
-    subscribe(router_, service,
-              known != revisions_.end() ? std::optional(known->second) : std::nullopt,
-              runtime_.loop().now(), patience, [this, service](const base::Result<Json>& answer) {
-                  asked_.erase(service);
-                  if (answer) {
-                      on_answer(service, *answer);
-                  }
-              });
+    client::subscribe(
+        router_, service, known != revisions_.end() ? std::optional(known->second) : std::nullopt,
+        runtime_.loop().now(), patience, [this, service](const base::Result<Json>& answer) {
+            asked_.erase(service);
+            if (answer) {
+                on_answer(service, *answer);
+            }
+        });
 }
 
 void MeshServices::on_answer(const std::string& service, const Json& answer) {
@@ -121,7 +121,9 @@ ingress::Server MeshServices::server_of(const std::string& service, const Json& 
     server.address = "unix@" + path;
     Way& way = ways_[to];
     if (way.listener == nullptr) {
-        way.forwards = std::make_unique<Forwards>(runtime_.loop(), access_, to);
+        way.forwards = std::make_unique<client::Forwards>(
+            runtime_.loop(), access_, to,
+            [to](const base::Error& why) { fail("connection to " + to, why); });
         auto listener = io::Listener::open(
             runtime_.loop(), io::Endpoint::unix_socket(path),
             [&way](std::unique_ptr<io::Stream> from) { way.forwards->add(std::move(from)); });

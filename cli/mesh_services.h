@@ -14,9 +14,9 @@
 #include <set>
 #include <string>
 
-#include "cli/forwards.h"
 #include "envelope/json.h"
 #include "ingress/haproxy.h"
+#include "runtime/client/forwards.h"
 #include "runtime/io/listener.h"
 
 namespace jetway::cli {
@@ -25,7 +25,7 @@ class MeshServices {
 public:
     // `access` must outlive this object. `folder` is for the sockets. `on_change` is called when
     // servers() has changed.
-    MeshServices(client::Runtime& runtime, const RouterAccess& access, std::string folder,
+    MeshServices(client::Runtime& runtime, const client::RouterAccess& access, std::string folder,
                  std::function<void()> on_change);
 
     // Follows these services, and no others.
@@ -38,7 +38,7 @@ public:
 private:
     // The way to one instance.
     struct Way {
-        std::unique_ptr<Forwards> forwards;
+        std::unique_ptr<client::Forwards> forwards;
         std::unique_ptr<io::Listener> listener;
     };
 
@@ -48,7 +48,7 @@ private:
     ingress::Server server_of(const std::string& service, const envelope::Json& instance);
 
     client::Runtime& runtime_;
-    const RouterAccess& access_;
+    const client::RouterAccess& access_;
     const std::string folder_;
     const std::function<void()> on_change_;
     base::Instant began_;  // to wait for the router

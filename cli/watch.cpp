@@ -10,11 +10,11 @@
 #include "cli/options.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
-#include "cli/subscribe.h"
 #include "cli/verbs.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "runtime/client/client.h"
+#include "runtime/client/subscribe.h"
 #include "runtime/io/signals.h"
 
 namespace jetway::cli {
@@ -99,9 +99,9 @@ private:
 
     base::Result<Json> ask() {
         std::optional<base::Result<Json>> answer;
-        const auto sent =
-            subscribe(router_, options_.service, told_, runtime_.now(), access_.options.timeout,
-                      [&answer](base::Result<Json> result) { answer.emplace(std::move(result)); });
+        const auto sent = client::subscribe(
+            router_, options_.service, told_, runtime_.now(), access_.options.timeout,
+            [&answer](base::Result<Json> result) { answer.emplace(std::move(result)); });
         wait_until([&answer] { return answer.has_value(); }, base::never);
         router_.forget(sent);
         return answer.value_or(Json());

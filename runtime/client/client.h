@@ -30,6 +30,12 @@ struct Options {
     std::string tls_name;  // name in the router's certificate; empty: the host
 };
 
+// How to connect to a router.
+struct RouterAccess {
+    transport::Target router;
+    Options options;
+};
+
 // An answer that outlives its frame. `headers` and `data` are raw msgpack; empty if not there.
 struct Answer {
     std::string source;

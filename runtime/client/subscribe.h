@@ -11,14 +11,14 @@
 #include "envelope/json.h"
 #include "runtime/client/client.h"
 
-namespace jetway::cli {
+namespace jetway::client {
 
 // `after` is the revision of an earlier answer: the router then waits for a newer one, but answers
 // after 25 s at the latest. If it is `patience` late, `on_answer` gets the error `timeout`. Returns
 // the number of the request, for Client::forget().
-std::uint64_t subscribe(client::Client& router, const std::string& service,
+std::uint64_t subscribe(Client& router, const std::string& service,
                         std::optional<std::uint64_t> after, base::Instant now,
                         base::Duration patience,
                         std::function<void(base::Result<envelope::Json>)> on_answer);
 
-}  // namespace jetway::cli
+}  // namespace jetway::client

@@ -1,25 +1,26 @@
-#include "cli/subscribe.h"
+#include "runtime/client/subscribe.h"
 
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "faces/console/request.h"
+#include "envelope/address.h"
+#include "runtime/client/control.h"
 
-namespace jetway::cli {
+namespace jetway::client {
 
-std::uint64_t subscribe(client::Client& router, const std::string& service,
+std::uint64_t subscribe(Client& router, const std::string& service,
                         std::optional<std::uint64_t> after, base::Instant now,
                         base::Duration patience,
                         std::function<void(base::Result<envelope::Json>)> on_answer) {
     constexpr base::Duration longest_wait = std::chrono::seconds(25);
-    console::Request request{
-        .name = "subscribe", .args = {{"service", service}}, .machine = router.machine_id()};
+    ControlRequest request{
+        .request = "subscribe", .args = {{"service", service}}, .machine = router.machine_id()};
     if (after) {
         request.args["after"] = *after;
         request.args["waitMs"] = base::to_microseconds(longest_wait) / 1'000;
     }
-    const std::string destination = request.destination();
-    const base::Bytes data = request.packed();
+    const std::string destination = envelope::make_address("router", request.machine);
+    const base::Bytes data = control_data(request);
     envelope::EnvelopeFields fields;
     fields.destination = destination;
     fields.data = data;
@@ -32,4 +33,4 @@ std::uint64_t subscribe(client::Client& router, const std::string& service,
         });
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::client

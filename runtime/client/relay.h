@@ -11,7 +11,7 @@
 
 #include "runtime/io/stream.h"
 
-namespace jetway::cli {
+namespace jetway::client {
 
 class Relay {
 public:
@@ -52,4 +52,4 @@ private:
     Side other_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::client

@@ -1,8 +1,8 @@
-#include "cli/relay.h"
+#include "runtime/client/relay.h"
 
 #include <utility>
 
-namespace jetway::cli {
+namespace jetway::client {
 
 Relay::Relay(std::unique_ptr<io::Stream> one, std::unique_ptr<io::Stream> other, Done on_done)
     : on_done_(std::move(on_done)),
@@ -73,4 +73,4 @@ void Relay::finish(const base::Error* why) {
     }
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::client

@@ -1,15 +1,15 @@
-#include "cli/forwards.h"
+#include "runtime/client/forwards.h"
 
 #include <utility>
 
-#include "cli/output.h"
+namespace jetway::client {
 
-namespace jetway::cli {
-
-Forwards::Forwards(io::Loop& loop, const RouterAccess& access, std::string service)
+Forwards::Forwards(io::Loop& loop, const RouterAccess& access, std::string service,
+                   OnError on_error)
     : loop_(loop),
       access_(access),
       service_(std::move(service)),
+      on_error_(std::move(on_error)),
       reaper_(loop, [this] { ended_.clear(); }) {}
 
 void Forwards::add(std::unique_ptr<io::Stream> program) {
@@ -17,7 +17,7 @@ void Forwards::add(std::unique_ptr<io::Stream> program) {
     Connection& connection = connections_[id];
     connection.program = std::move(program);
     connection.program->reset_unless_ended();
-    connection.dialler = std::make_unique<client::ServiceDialler>(
+    connection.dialler = std::make_unique<ServiceDialler>(
         loop_, access_.router, access_.options, service_,
         [this, id](auto service) { on_dialled(id, std::move(service)); });
 }
@@ -43,7 +43,7 @@ void Forwards::on_dialled(std::uint64_t id, base::Result<std::unique_ptr<io::Str
 
 void Forwards::complain_once(const base::Error& why) {
     if (std::exchange(last_complaint_, why.detail) != why.detail) {
-        fail("connection to " + service_, why);
+        on_error_(why);
     }
 }
 
@@ -54,4 +54,4 @@ void Forwards::end(std::uint64_t id) {
     reaper_.set(loop_.now());
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::client

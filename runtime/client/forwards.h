@@ -7,24 +7,26 @@
 #include <unordered_map>
 #include <vector>
 
-#include "cli/find_router.h"
-#include "cli/relay.h"
+#include "runtime/client/client.h"
+#include "runtime/client/relay.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/timer.h"
 
-namespace jetway::cli {
+namespace jetway::client {
 
 class Forwards {
 public:
-    // `access` must outlive this object.
-    Forwards(io::Loop& loop, const RouterAccess& access, std::string service);
+    using OnError = std::function<void(const base::Error&)>;
+
+    // `access` must outlive this object. `on_error` is not called for an error that repeats.
+    Forwards(io::Loop& loop, const RouterAccess& access, std::string service, OnError on_error);
 
     void add(std::unique_ptr<io::Stream> program);
 
 private:
     struct Connection {
         std::unique_ptr<io::Stream> program;  // until the service is reached
-        std::unique_ptr<client::ServiceDialler> dialler;
+        std::unique_ptr<ServiceDialler> dialler;
         std::unique_ptr<Relay> relay;
     };
 
@@ -35,6 +37,7 @@ private:
     io::Loop& loop_;
     const RouterAccess& access_;
     std::string service_;
+    OnError on_error_;
     std::uint64_t last_ = 0;
     std::string last_complaint_;
     std::unordered_map<std::uint64_t, Connection> connections_;
@@ -42,4 +45,4 @@ private:
     io::Timer reaper_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::client
