@@ -3,7 +3,7 @@ file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cp
 list(REMOVE_ITEM cli_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
 
 add_library(jetway_cli STATIC ${cli_sources})
-target_link_libraries(jetway_cli PUBLIC jetway_daemon jetway_client jetway_haproxy jetway_sim CLI11::CLI11 ${EDIT_ARCHIVES})
+target_link_libraries(jetway_cli PUBLIC jetway_daemon jetway_client jetway_runtime_ingress jetway_sim CLI11::CLI11 ${EDIT_ARCHIVES})
 # Most code of the verbs runs only once. So it is built for size, which is also quicker to build.
 # The load of `bench` is measured, so it is built for speed.
 set(measured bench/load.cpp bench/requests.cpp bench/socket.cpp bench/throughput.cpp)

@@ -1,25 +1,14 @@
 // `jetway control-plane`: gives every ingress that connects the rules of one routing file.
-#include <csignal>
-#include <map>
+#include "runtime/ingress/control_plane.h"
+
 #include <memory>
-#include <nlohmann/json.hpp>
-#include <optional>
 #include <string>
 
 #include "base/listen_address.h"
-#include "cli/file_watch.h"
 #include "cli/output.h"
-#include "cli/plane_link.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
-#include "config/yaml.h"
-#include "envelope/json.h"
-#include "faces/console/fields.h"
 #include "faces/console/text.h"
-#include "ingress/routing.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/signals.h"
-#include "runtime/transport/listener.h"
 
 namespace jetway::cli {
 
@@ -29,130 +18,6 @@ struct PlaneOptions {
     std::string file;
     std::string listen = "ws://127.0.0.1:8900";
     io::TlsFiles tls;
-};
-
-class Plane {
-public:
-    Plane(const PlaneOptions& options, std::shared_ptr<const io::TlsContext> tls)
-        : options_(options),
-          tls_(std::move(tls)),
-          file_(options.file),
-          signals_(loop_, {SIGINT, SIGTERM}, [this](int) { loop_.stop(); }),
-          look_(loop_, [this] { look(); }),
-          reaper_(loop_, [this] { ended_.clear(); }) {}
-
-    int run(const base::Address& address) {
-        look();
-        if (rules_.empty()) {
-            return exit_invalid;
-        }
-        transport::Target at(address);
-        at.scheme = tls_ != nullptr ? transport::Scheme::tls : transport::Scheme::tcp;
-        if (const auto found = io::look_up_now(at.endpoint, std::chrono::seconds(5)); found) {
-            at.endpoint = found->front();
-        }
-        auto listener = transport::Listener::open(
-            loop_, std::move(at),
-            {.admission = admission_,
-             .on_report = [](const base::Report& report) { complain(report.event); }},
-            [this] {
-                return transport::Security{
-                    .tls = tls_, .machine = {}, .certificate_required = true};
-            },
-            [this](std::unique_ptr<io::Stream> stream) { add(std::move(stream)); });
-        if (!listener) {
-            return fail("control plane", listener.error());
-        }
-        print("listening on " + options_.listen + "\n");
-        loop_.run();
-        return exit_yes;
-    }
-
-private:
-    struct Ingress {
-        std::string name;
-        std::unique_ptr<transport::TextSocket> socket;
-    };
-
-    // Sends new rules to everybody. Rules with a mistake go to nobody.
-    void look() {
-        constexpr base::Duration between_looks = std::chrono::seconds(1);
-        look_.set(loop_.now() + between_looks);
-        const std::optional<std::string> text = file_.read_if_changed();
-        if (!text) {
-            return;
-        }
-        config::Problems problems;
-        if (!ingress::parse_routing(*text, problems)) {
-            for (const config::Problem& problem : problems.take()) {
-                complain(config::format(problem, options_.file));
-            }
-            return;
-        }
-        rules_ = *text;
-        for (const auto& [number, one] : all_) {
-            if (!one.name.empty()) {
-                one.socket->send(rules_);
-            }
-        }
-    }
-
-    void add(std::unique_ptr<io::Stream> stream) {
-        const std::uint64_t number = ++last_;
-        all_[number].socket = std::make_unique<transport::TextSocket>(
-            loop_, std::move(stream),
-            http::UpgradeServer::Policy{.path = "/",
-                                        .own_hosts = {},
-                                        .origins = {},
-                                        .subprotocol = std::string(plane_subprotocol)},
-            transport::TextSocket::Events{
-                .on_open = [] {},
-                .on_text = [this, number](const std::string& text) { on_text(number, text); },
-                .on_closed =
-                    [this, number](const base::Error& why) {
-                        Ingress& gone = all_.at(number);
-                        if (!gone.name.empty()) {
-                            print(console::printable(gone.name) + ": gone: " + why.detail + "\n");
-                        }
-                        ended_.push_back(std::move(gone));
-                        all_.erase(number);
-                        reaper_.set(loop_.now());
-                    }});
-    }
-
-    // An ingress says who it is, and then what became of the rules.
-    void on_text(std::uint64_t number, const std::string& text) {
-        const base::Result<envelope::Json> said = envelope::parse_json(text);
-        if (!said) {
-            return;
-        }
-        Ingress& one = all_.at(number);
-        const std::string version = console::printable(console::text_at(*said, "version"));
-        if (one.name.empty()) {
-            one.name = console::text_at(*said, "ingress");
-            one.socket->send(rules_);
-            return;
-        }
-        print(console::printable(one.name) +
-              (console::flag_at(*said, "accepted")
-                   ? ": version " + version + " is in use\n"
-                   : ": refused: " + console::printable(console::joined_at(*said, "problems")) +
-                         "\n"));
-    }
-
-    const PlaneOptions& options_;
-    io::Loop loop_;
-    QueuedOutput output_{loop_};
-    std::shared_ptr<const io::TlsContext> tls_;
-    transport::Admission admission_;
-    FileWatch file_;
-    std::string rules_;  // the last good ones
-    std::uint64_t last_ = 0;
-    std::map<std::uint64_t, Ingress> all_;
-    std::vector<Ingress> ended_;
-    io::Signals signals_;
-    io::Timer look_;
-    io::Timer reaper_;
 };
 
 int run_plane(const PlaneOptions& options) {
@@ -177,7 +42,14 @@ int run_plane(const PlaneOptions& options) {
             "127.0.0.1");
         return exit_usage;
     }
-    return Plane(options, std::move(tls)).run(*address);
+    io::Loop loop;
+    const QueuedOutput output(loop);
+    const base::Result<void> ran = ingress::run_control_plane(
+        loop, {options.file, options.listen, *address, std::move(tls)}, {print, complain, fail});
+    if (ran) {
+        return exit_yes;
+    }
+    return ran.error().code == "invalid" ? exit_invalid : fail("control plane", ran.error());
 }
 
 }  // namespace

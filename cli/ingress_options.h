@@ -7,15 +7,12 @@
 #include <vector>
 
 #include "cli/find_router.h"
+#include "runtime/ingress/ingress.h"
 
 namespace jetway::cli {
 
 inline std::string default_ingress_folder() {
     return default_directory() + "/ingress";
-}
-// The rules that were used last. They hold until there are better ones.
-inline std::string last_rules_file(const std::string& folder) {
-    return folder + "/last-rules";
 }
 // Where HAProxy takes requests, for `jetway explain --http`.
 inline std::string ingress_address_file(const std::string& folder) {

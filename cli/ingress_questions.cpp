@@ -136,7 +136,7 @@ int explain_http(const std::string& folder, const std::string& request,
                          ": " + body.substr(0, body.find('\n'))});
         return **status == 200 ? exit_yes : exit_negative;
     }
-    const std::optional<ingress::Routing> routing = read_routing(last_rules_file(folder));
+    const std::optional<ingress::Routing> routing = read_routing(ingress::last_rules_file(folder));
     if (!routing) {
         return exit_invalid;
     }
@@ -156,8 +156,9 @@ bool is_routing_file(const std::string& file) {
 int plan_routing(const std::string& file, const std::string& against) {
     const std::optional<ingress::Routing> then = read_routing(file);
     std::error_code ignored;
-    const std::string old =
-        std::filesystem::is_directory(against, ignored) ? last_rules_file(against) : against;
+    const std::string old = std::filesystem::is_directory(against, ignored)
+                                ? ingress::last_rules_file(against)
+                                : against;
     if (then && !std::filesystem::exists(old, ignored)) {
         return complain_usage(
             "plan",

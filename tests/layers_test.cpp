@@ -45,13 +45,15 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"sim", mesh_and({"discovery", "streams"})},
     {"runtime/io", {"base"}},
     {"runtime/transport", {"base", "envelope", "terminal", "http", "runtime/io"}},
-    {"runtime/haproxy", {"base", "envelope", "config", "ingress", "runtime/io"}},
+    {"runtime/ingress",
+     {"base", "envelope", "services", "config", "ingress", "faces/console", "faces/http",
+      "runtime/io", "runtime/transport", "runtime/client", "runtime/daemon"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
     {"runtime/daemon",
      mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console", "faces/http",
                "http", "discovery", "runtime/io", "runtime/transport"})},
     {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http", "sim",
-                      "runtime/io", "runtime/transport", "runtime/client", "runtime/haproxy",
+                      "runtime/io", "runtime/transport", "runtime/client", "runtime/ingress",
                       "runtime/daemon", "names", "http"})},
 };
 

@@ -1,10 +1,8 @@
-#include "cli/plane_link.h"
+#include "runtime/ingress/plane_link.h"
 
 #include <utility>
 
-#include "cli/output.h"
-
-namespace jetway::cli {
+namespace jetway::ingress {
 
 namespace {
 
@@ -13,10 +11,11 @@ constexpr base::Duration between_dials = std::chrono::seconds(1);
 
 }  // namespace
 
-PlaneLink::PlaneLink(io::Loop& loop, const base::Address& plane, transport::Security security,
-                     std::function<std::string()> greeting,
+PlaneLink::PlaneLink(io::Loop& loop, const Output& output, const base::Address& plane,
+                     transport::Security security, std::function<std::string()> greeting,
                      std::function<void(const std::string&)> on_rules)
     : loop_(loop),
+      output_(output),
       plane_(plane),
       security_(std::move(security)),
       greeting_(std::move(greeting)),
@@ -53,7 +52,8 @@ void PlaneLink::on_dialled(base::Result<std::unique_ptr<io::Stream>> stream) {
                                           [this] {
                                               open_ = true;
                                               if (!std::exchange(complained_, {}).empty()) {
-                                                  complain("the control plane answers again");
+                                                  output_.complain(
+                                                      "the control plane answers again");
                                               }
                                               socket_->send(greeting_());
                                           },
@@ -64,10 +64,10 @@ void PlaneLink::on_dialled(base::Result<std::unique_ptr<io::Stream>> stream) {
 void PlaneLink::again(const base::Error& why) {
     open_ = false;
     if (std::exchange(complained_, why.code) != why.code) {
-        complain("no control plane at " + plane_.text() + ": " + why.detail +
-                 "; trying again until it answers");
+        output_.complain("no control plane at " + plane_.text() + ": " + why.detail +
+                         "; trying again until it answers");
     }
     redial_.set(loop_.now() + between_dials);
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -4,11 +4,13 @@
 #include <optional>
 #include <string>
 
-namespace jetway::cli {
+#include "runtime/ingress/output.h"
+
+namespace jetway::ingress {
 
 class FileWatch {
 public:
-    explicit FileWatch(std::string path) : path_(std::move(path)) {}
+    FileWatch(std::string path, const Output& output) : output_(output), path_(std::move(path)) {}
 
     // True if something is different from the last call; always true the first time.
     bool has_changed();
@@ -19,9 +21,10 @@ public:
     const std::string& state() const { return state_; }
 
 private:
+    const Output& output_;
     std::string path_;
     std::string state_;
     std::string read_error_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -1,15 +1,14 @@
-#include "cli/file_watch.h"
+#include "runtime/ingress/file_watch.h"
 
 #include <algorithm>
 #include <filesystem>
 #include <utility>
 #include <vector>
 
-#include "cli/output.h"
 #include "config/yaml.h"
 #include "runtime/io/file.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 bool FileWatch::has_changed() {
     namespace fs = std::filesystem;
@@ -39,9 +38,9 @@ std::optional<std::string> FileWatch::read_if_changed() {
         return std::move(*text);
     }
     if (std::exchange(read_error_, text.error().detail) != text.error().detail) {
-        complain("can't read the routing file: " + read_error_);
+        output_.complain("can't read the routing file: " + read_error_);
     }
     return std::nullopt;
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -1,10 +1,10 @@
-#include "cli/http_messages.h"
+#include "runtime/ingress/http_messages.h"
 
 #include <utility>
 
 #include "runtime/daemon/http_connection.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 namespace {
 
@@ -66,7 +66,7 @@ private:
     std::uint64_t asked_ = 0;  // the request that the router hasn't answered yet
 };
 
-HttpMessages::HttpMessages(client::Runtime& runtime, const RouterAccess& access,
+HttpMessages::HttpMessages(client::Runtime& runtime, const client::RouterAccess& access,
                            const std::string& socket)
     : runtime_(runtime),
       router_(runtime, access.router, access.options),
@@ -96,4 +96,4 @@ void HttpMessages::remove(std::uint64_t connection) {
     }
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -1,4 +1,4 @@
-#include "runtime/haproxy/control.h"
+#include "runtime/ingress/haproxy_control.h"
 
 #include <array>
 #include <cstdlib>

@@ -1,4 +1,4 @@
-#include "runtime/haproxy/command.h"
+#include "runtime/ingress/haproxy_command.h"
 
 #include <utility>
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "ingress/haproxy.h"
-#include "runtime/haproxy/command.h"
+#include "runtime/ingress/haproxy_command.h"
 #include "runtime/io/process.h"
 
 namespace jetway::haproxy {

@@ -1,11 +1,10 @@
-#include "cli/presence.h"
+#include "runtime/ingress/presence.h"
 
 #include <nlohmann/json.hpp>
 
-#include "cli/output.h"
 #include "envelope/json.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 void Presence::tell(const std::string& version) {
     if (std::exchange(version_, version) == version) {
@@ -19,11 +18,11 @@ void Presence::tell(const std::string& version) {
     router_.serve(
         service, 1,
         [this, data](const auto&, std::uint64_t job) { router_.answer(job, base::ByteView(data)); },
-        [](const base::Result<void>& attached) {
+        [this](const base::Result<void>& attached) {
             if (!attached) {
-                complain("the mesh doesn't show this ingress: " + attached.error().detail);
+                output_.complain("the mesh doesn't show this ingress: " + attached.error().detail);
             }
         });
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -9,16 +9,17 @@
 #include <string>
 #include <vector>
 
-#include "cli/find_router.h"
 #include "faces/http/message.h"
+#include "runtime/client/client.h"
 #include "runtime/io/listener.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 class HttpMessages {
 public:
     // Listens at a Unix socket.
-    HttpMessages(client::Runtime& runtime, const RouterAccess& access, const std::string& socket);
+    HttpMessages(client::Runtime& runtime, const client::RouterAccess& access,
+                 const std::string& socket);
     ~HttpMessages();
     HttpMessages(const HttpMessages&) = delete;
     HttpMessages& operator=(const HttpMessages&) = delete;
@@ -44,4 +45,4 @@ private:
     std::optional<base::Error> fault_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -1,16 +1,15 @@
-#include "cli/mesh_services.h"
+#include "runtime/ingress/mesh_services.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "cli/output.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "runtime/client/subscribe.h"
 #include "services/candidate.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 namespace {
 
@@ -22,9 +21,11 @@ constexpr std::uint64_t greatest_weight = 256;  // of HAProxy
 }  // namespace
 
 MeshServices::MeshServices(client::Runtime& runtime, const client::RouterAccess& access,
-                           std::string folder, std::function<void()> on_change)
+                           const Output& output, std::string folder,
+                           std::function<void()> on_change)
     : runtime_(runtime),
       access_(access),
+      output_(output),
       folder_(std::move(folder)),
       on_change_(std::move(on_change)),
       began_(runtime.now()),
@@ -83,7 +84,7 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
         return;
     }
     known->second = revision;
-    std::vector<ingress::Server> servers;
+    std::vector<Server> servers;
     for (const Json& instance : console::list_at(answer, "instances")) {
         servers.push_back(server_of(service, instance));
     }
@@ -96,13 +97,13 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
 
 // A socket stays open as long as this program runs: requests may still use it when its instance has
 // been drained.
-ingress::Server MeshServices::server_of(const std::string& service, const Json& instance) {
+Server MeshServices::server_of(const std::string& service, const Json& instance) {
     const std::string machine = console::text_at(instance, "machineId");
     const std::string number = std::to_string(console::number_at(instance, "instance"));
-    ingress::Server server{.name = machine + ":" + number,
-                           .address = {},
-                           .weight = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(
-                               console::number_at(instance, "weight"), 1, greatest_weight))};
+    Server server{.name = machine + ":" + number,
+                  .address = {},
+                  .weight = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(
+                      console::number_at(instance, "weight"), 1, greatest_weight))};
     const auto address = envelope::parse_instance_address(console::text_at(instance, "address"));
     using Scheme = envelope::InstanceAddress::Scheme;
     server.encrypted = address && address->scheme == Scheme::https;
@@ -123,7 +124,7 @@ ingress::Server MeshServices::server_of(const std::string& service, const Json& 
     if (way.listener == nullptr) {
         way.forwards = std::make_unique<client::Forwards>(
             runtime_.loop(), access_, to,
-            [to](const base::Error& why) { fail("connection to " + to, why); });
+            [this, to](const base::Error& why) { output_.fail("connection to " + to, why); });
         auto listener = io::Listener::open(
             runtime_.loop(), io::Endpoint::unix_socket(path),
             [&way](std::unique_ptr<io::Stream> from) { way.forwards->add(std::move(from)); });
@@ -131,10 +132,10 @@ ingress::Server MeshServices::server_of(const std::string& service, const Json& 
             way.listener = std::move(*listener);
         } else {
             revisions_.erase(service);  // so that the next answer tries again
-            complain("the way to " + to + ": " + listener.error().detail);
+            output_.complain("the way to " + to + ": " + listener.error().detail);
         }
     }
     return server;
 }
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

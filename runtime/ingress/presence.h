@@ -5,20 +5,22 @@
 #include <optional>
 #include <string>
 
-#include "cli/find_router.h"
+#include "runtime/client/client.h"
+#include "runtime/ingress/output.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 class Presence {
 public:
-    Presence(client::Runtime& runtime, const RouterAccess& access)
-        : router_(runtime, access.router, access.options) {}
+    Presence(client::Runtime& runtime, const client::RouterAccess& access, const Output& output)
+        : output_(output), router_(runtime, access.router, access.options) {}
 
     void tell(const std::string& version);
 
 private:
+    const Output& output_;
     std::optional<std::string> version_;
     client::Client router_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

@@ -8,18 +8,19 @@
 
 #include "base/address.h"
 #include "base/result.h"
+#include "runtime/ingress/output.h"
 #include "runtime/transport/dialler.h"
 #include "runtime/transport/text_socket.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 inline constexpr std::string_view plane_subprotocol = "jetway-routing.1";
 
 class PlaneLink {
 public:
     // `on_rules` gets each routing file that the plane sends. `greeting` makes the first message.
-    PlaneLink(io::Loop& loop, const base::Address& plane, transport::Security security,
-              std::function<std::string()> greeting,
+    PlaneLink(io::Loop& loop, const Output& output, const base::Address& plane,
+              transport::Security security, std::function<std::string()> greeting,
               std::function<void(const std::string& text)> on_rules);
 
     // Does nothing if there is no connection.
@@ -31,6 +32,7 @@ private:
     void again(const base::Error& why);
 
     io::Loop& loop_;
+    const Output& output_;
     const base::Address plane_;
     const transport::Security security_;
     const std::function<std::string()> greeting_;
@@ -42,4 +44,4 @@ private:
     io::Timer redial_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

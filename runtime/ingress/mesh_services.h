@@ -17,21 +17,22 @@
 #include "envelope/json.h"
 #include "ingress/haproxy.h"
 #include "runtime/client/forwards.h"
+#include "runtime/ingress/output.h"
 #include "runtime/io/listener.h"
 
-namespace jetway::cli {
+namespace jetway::ingress {
 
 class MeshServices {
 public:
     // `access` must outlive this object. `folder` is for the sockets. `on_change` is called when
     // servers() has changed.
-    MeshServices(client::Runtime& runtime, const client::RouterAccess& access, std::string folder,
-                 std::function<void()> on_change);
+    MeshServices(client::Runtime& runtime, const client::RouterAccess& access, const Output& output,
+                 std::string folder, std::function<void()> on_change);
 
     // Follows these services, and no others.
     void follow(const std::set<std::string>& services);
     // Of each service that the router has told about.
-    const ingress::Servers& servers() const { return servers_; }
+    const Servers& servers() const { return servers_; }
     // True if it knows all of them, or has waited long enough for the router.
     bool is_ready() const;
 
@@ -45,16 +46,17 @@ private:
     void tend();
     void ask(const std::string& service);
     void on_answer(const std::string& service, const envelope::Json& answer);
-    ingress::Server server_of(const std::string& service, const envelope::Json& instance);
+    Server server_of(const std::string& service, const envelope::Json& instance);
 
     client::Runtime& runtime_;
     const client::RouterAccess& access_;
+    const Output& output_;
     const std::string folder_;
     const std::function<void()> on_change_;
     base::Instant began_;  // to wait for the router
     bool was_ready_ = false;
     std::set<std::string> services_;
-    ingress::Servers servers_;
+    Servers servers_;
     std::map<std::string, std::uint64_t> revisions_;
     std::set<std::string> asked_;      // whose answer hasn't come yet
     std::map<std::string, Way> ways_;  // by `service@machine#number`
@@ -62,4 +64,4 @@ private:
     io::Timer tend_;
 };
 
-}  // namespace jetway::cli
+}  // namespace jetway::ingress

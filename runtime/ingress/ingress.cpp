@@ -1,0 +1,317 @@
+#include "runtime/ingress/ingress.h"
+
+#include <algorithm>
+#include <csignal>
+#include <list>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "config/yaml.h"
+#include "faces/console/moment.h"
+#include "faces/console/text.h"
+#include "runtime/ingress/file_watch.h"
+#include "runtime/ingress/haproxy_control.h"
+#include "runtime/ingress/http_messages.h"
+#include "runtime/ingress/mesh_services.h"
+#include "runtime/ingress/plane_link.h"
+#include "runtime/ingress/presence.h"
+#include "runtime/io/file.h"
+#include "runtime/io/process.h"
+#include "runtime/io/signals.h"
+#include "runtime/io/state_file.h"
+
+namespace jetway::ingress {
+
+namespace {
+
+// What HAProxy is to know.
+struct Rules {
+    Routing routing{};
+    std::string text{};          // as it was written; empty if there are no rules yet
+    std::string loaded{};        // when it came
+    std::string certificates{};  // FileWatch::state()
+};
+
+class Ingress {
+public:
+    Ingress(client::Runtime& runtime, const RunOptions& options, const Output& output)
+        : options_(options),
+          folder_(options.site.folder),
+          runtime_(runtime),
+          output_(output),
+          haproxy_(runtime_.loop(), options.site, options.starts_haproxy),
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { ended_ = true; }),
+          look_(runtime_.loop(), [this] { look(); }),
+          retry_(runtime_.loop(), [this] { apply(); }),
+          file_(options.file, output),
+          certificates_(options.site.certificate, output) {
+        for (const std::string& file : std::set{last_rules(), last_rules_file(folder_)}) {
+            const auto durable = file == options.kept_rules ? io::Durable::yes : io::Durable::no;
+            copies_.emplace_back(runtime_.loop(),
+                                 io::StateFile::Options{.path = file, .durable = durable},
+                                 [this](const base::Error& why) { output_.complain(why.detail); });
+        }
+    }
+
+    // Ends after a signal, or at once if there are no rules that can be used.
+    Ending run() {
+        look();
+        if (wanted_ == nullptr) {
+            take_last();
+        }
+        runtime_.wait_until([this] { return ended_; }, base::never);
+        return failure_.value_or(accepted_ != nullptr ? Ending::serving : Ending::idle);
+    }
+
+    // Follows a control plane instead of a file.
+    void follow(const base::Address& plane, transport::Security security) {
+        plane_ = std::make_unique<PlaneLink>(
+            runtime_.loop(), output_, plane, std::move(security),
+            [this] {
+                return envelope::write_json(
+                    {{"ingress", io::host_name()},
+                     {"version", accepted_ != nullptr ? accepted_->routing.version : ""}});
+            },
+            [this](const std::string& text) {
+                waits_ = true;
+                take(text, "the control plane's rules");
+            });
+    }
+
+private:
+    // --- Where rules come from
+
+    // The folder is gone after a reboot, so the copy in `state` comes first.
+    std::string last_rules() const {
+        return options_.kept_rules.empty() ? last_rules_file(folder_) : options_.kept_rules;
+    }
+
+    void look() {
+        constexpr base::Duration between_looks = std::chrono::seconds(1);
+        look_.set(runtime_.loop().now() + between_looks);
+        if (!options_.site.certificate.empty() && certificates_.has_changed() &&
+            wanted_ != nullptr) {
+            Rules rules = *wanted_;
+            rules.certificates = certificates_.state();
+            want(std::move(rules));
+        }
+        if (messages_ != nullptr && messages_->fault()) {
+            messages_ = nullptr;
+            follow_mesh(wanted_->routing);
+        }
+        if (lacks_router_ && options_.has_router()) {
+            follow_mesh(wanted_->routing);
+            apply();
+        }
+        if (const auto text = options_.file.empty() ? std::nullopt : file_.read_if_changed()) {
+            take(*text, options_.file);
+        }
+    }
+
+    void take_last() {
+        const base::Result<std::string> text = io::read_file(last_rules(), config::max_yaml_bytes);
+        if (text && take(*text, last_rules())) {
+            output_.complain("the last good rules are in use");
+        } else if (plane_ == nullptr) {
+            end(Ending::invalid_rules);
+        } else if (!text) {
+            want({});  // HAProxy says that there are no rules yet
+        }
+    }
+
+    // Returns false if the rules make no sense. Then the earlier ones stay.
+    bool take(const std::string& text, const std::string& from) {
+        config::Problems problems;
+        std::optional<Routing> routing = parse_routing(text, problems);
+        if (routing) {
+            for (const config::Problem& warning : problems.take_warnings()) {
+                output_.complain("warning: " + config::format(warning, from));
+            }
+            want({.routing = std::move(*routing),
+                  .text = text,
+                  .loaded = console::timestamp(std::chrono::system_clock::now()),
+                  .certificates = certificates_.state()});
+            return true;
+        }
+        envelope::Json lines = envelope::Json::array();
+        for (const config::Problem& problem : problems.take()) {
+            lines.push_back(config::format(problem, from));
+            output_.complain(config::format(problem, from));
+        }
+        if (accepted_ != nullptr) {
+            output_.complain("the rules from before stay in use");
+        }
+        answer_plane({{"accepted", false}, {"problems", std::move(lines)}});
+        return false;
+    }
+
+    // The control plane gets one answer to each of its messages.
+    void answer_plane(const envelope::Json& what) {
+        if (std::exchange(waits_, false)) {
+            plane_->say(envelope::write_json(what));
+        }
+    }
+
+    // --- What the mesh has to do with them
+
+    void follow_mesh(const Routing& routing) {
+        std::set<std::string> services;
+        for (const auto& [name, placement] : routing.placements) {
+            services.insert(placement.services.begin(), placement.services.end());
+        }
+        const bool needs_router =
+            !services.empty() || !routing.services.empty() || options_.needs_router;
+        if (needs_router && !access_) {
+            access_ = options_.find_router();
+            lacks_router_ = !access_;
+            if (lacks_router_) {
+                return;
+            }
+            io::raise_most_open_files();
+            presence_.emplace(runtime_, *access_, output_);
+        }
+        if (!routing.services.empty() && messages_ == nullptr) {
+            messages_ =
+                std::make_unique<HttpMessages>(runtime_, *access_, folder_ + "/messages.sock");
+            if (messages_->fault()) {
+                output_.complain("requests for /svc: " + messages_->fault()->detail);
+            }
+        }
+        if (messages_ != nullptr) {
+            messages_->allow(routing.services);
+        }
+        if (!services.empty() && mesh_ == nullptr) {
+            mesh_ = std::make_unique<MeshServices>(runtime_, *access_, output_, folder_,
+                                                   [this] { apply(); });
+        }
+        if (mesh_ != nullptr) {
+            mesh_->follow(services);
+        }
+    }
+
+    // --- How HAProxy gets them
+
+    void want(Rules rules) {
+        wanted_ = std::make_shared<const Rules>(std::move(rules));
+        follow_mesh(wanted_->routing);
+        apply();
+    }
+
+    void apply() {
+        again_ = applying_;
+        if (wanted_ == nullptr || applying_ || (mesh_ != nullptr && !mesh_->is_ready())) {
+            return;
+        }
+        applying_ = true;
+        haproxy_.set_certificate_state(wanted_->certificates);
+        haproxy_.apply(wanted_->routing, mesh_ != nullptr ? mesh_->servers() : Servers(),
+                       wanted_->loaded, [this, rules = wanted_](const auto& done) {
+                           applying_ = false;
+                           done ? on_accepted(rules, *done) : on_refused(rules, done.error());
+                       });
+    }
+
+    void on_refused(const std::shared_ptr<const Rules>& rules, const base::Error& why) {
+        if (std::exchange(complained_, why.detail) != why.detail) {
+            output_.complain(why.detail);
+        }
+        // An errno name, as for a full disk, says nothing against the rules.
+        if (why.code.starts_with('E') && (accepted_ != nullptr || plane_ != nullptr)) {
+            return retry_.set(runtime_.loop().now() + std::chrono::seconds(1));
+        }
+        answer_plane({{"accepted", false}, {"problems", {why.detail}}});
+        if (wanted_ != rules) {
+            return apply();  // there are newer ones
+        }
+        if (accepted_ != nullptr && accepted_ != rules) {
+            output_.complain("the rules from before stay in use");
+            wanted_ = accepted_;  // its files must come back
+            return apply();
+        }
+        if (accepted_ == nullptr && plane_ == nullptr && why.code != "no-haproxy") {
+            return end(Ending::refused);
+        }
+        retry_.set(runtime_.loop().now() + std::chrono::seconds(1));
+    }
+
+    void on_accepted(const std::shared_ptr<const Rules>& rules, haproxy::Control::Change change) {
+        complained_.clear();
+        const std::shared_ptr<const Rules> before = std::exchange(accepted_, rules);
+        if (presence_) {
+            presence_->tell(rules->routing.version);
+        }
+        if (!rules->text.empty()) {
+            answer_plane({{"accepted", true}, {"version", rules->routing.version}});
+        }
+        if (before == nullptr || before->text != rules->text) {
+            tell(*rules, change);
+        }
+        if (again_) {
+            apply();
+        }
+    }
+
+    // HAProxy has other rules than before.
+    void tell(const Rules& rules, haproxy::Control::Change change) {
+        const std::string how = change == haproxy::Control::Change::keys ? "\n"
+                                : change == haproxy::Control::Change::reloaded
+                                    ? " (HAProxy reloaded)\n"
+                                    : " (HAProxy started)\n";
+        if (rules.text.empty()) {
+            return output_.print("no rules yet" + how);
+        }
+        for (io::StateFile& copy : copies_) {
+            copy.save(rules.text);
+        }
+        const Routing& routing = rules.routing;
+        output_.print("table " + (routing.version.empty() ? "without a version" : routing.version) +
+                      ": " + console::format_plural(routing.keys.size(), "key") + ", " +
+                      console::format_plural(routing.placements.size(), "placement") + how);
+    }
+
+    void end(Ending failure) {
+        failure_ = failure;
+        ended_ = true;
+    }
+
+    const RunOptions& options_;
+    const std::string folder_;
+    client::Runtime& runtime_;
+    const Output& output_;
+    std::list<io::StateFile> copies_;        // of the last good rules
+    std::shared_ptr<const Rules> wanted_;    // null before the first good ones
+    std::shared_ptr<const Rules> accepted_;  // those that HAProxy has
+    std::optional<client::RouterAccess> access_;
+    std::optional<Presence> presence_;
+    std::unique_ptr<MeshServices> mesh_;
+    std::unique_ptr<HttpMessages> messages_;
+    std::unique_ptr<PlaneLink> plane_;
+    haproxy::Control haproxy_;
+    io::Signals signals_;
+    io::Timer look_;
+    io::Timer retry_;
+    FileWatch file_;
+    FileWatch certificates_;
+    std::string complained_;
+    bool waits_ = false;         // the control plane, for an answer
+    bool lacks_router_ = false;  // the rules need one, and there is none yet
+    bool applying_ = false;
+    bool again_ = false;  // something has changed since
+    bool ended_ = false;
+    std::optional<Ending> failure_;
+};
+
+}  // namespace
+
+Ending run(client::Runtime& runtime, const RunOptions& options, const Output& output) {
+    Ingress ingress(runtime, options, output);
+    if (options.plane) {
+        ingress.follow(*options.plane, options.plane_security);
+    }
+    return ingress.run();
+}
+
+}  // namespace jetway::ingress
