@@ -1,10 +1,8 @@
 #include "cli/find_router.h"
 
-#include <unistd.h>
+#include <jetway/detail/endpoint.h>
 
-#include <algorithm>
 #include <cstdlib>
-#include <filesystem>
 
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
@@ -16,7 +14,6 @@ namespace jetway::cli {
 namespace {
 
 constexpr std::size_t longest_token = 1024;
-constexpr const char* system_directory = "/run/jetway";
 
 std::string environment(const char* name) {
     const char* value = std::getenv(name);
@@ -44,32 +41,19 @@ Environment look_into(const std::string& directory) {
         found.fault = safe.error();
         return found;
     }
-    std::error_code ignored;
-    std::filesystem::directory_iterator entry(found.directory, ignored);
-    const std::filesystem::directory_iterator end;
-    while (!ignored && entry != end) {
-        if (entry->path().extension() == ".sock" && entry->is_socket(ignored)) {
-            found.sockets.push_back(entry->path().string());
-        }
-        entry.increment(ignored);
-    }
-    std::sort(found.sockets.begin(), found.sockets.end());
+    found.sockets = detail::list_sockets(directory);
     return found;
 }
 
 }  // namespace
 
 std::string default_directory() {
-    if (::geteuid() == 0) {
-        return system_directory;
-    }
-    const std::string runtime = environment("XDG_RUNTIME_DIR");
-    return runtime.empty() ? "/tmp/jetway-" + std::to_string(::geteuid()) : runtime + "/jetway";
+    return detail::socket_folder();
 }
 
 Environment read_environment() {
     const Environment own = look_into(default_directory());
-    const Environment system = look_into(system_directory);
+    const Environment system = look_into(detail::system_folder);
     return own.sockets.empty() && !system.sockets.empty() ? system : own;
 }
 
@@ -88,17 +72,14 @@ base::Result<transport::Target> choose_router(const std::string& socket_option,
                    ? base::Error{"no-router", no_router_at(ours)}
                    : base::Error{"no-router", environment.fault->detail};
     }
-    if (environment.sockets.size() == 1) {
-        return transport::Target(io::Endpoint::unix_socket(environment.sockets.front()));
-    }
-    const auto& sockets = environment.sockets;
-    if (sockets.empty() || std::find(sockets.begin(), sockets.end(), ours) != sockets.end()) {
-        return transport::Target(io::Endpoint::unix_socket(ours));
+    if (const std::string chosen = detail::choose_socket(environment.sockets, ours);
+        !chosen.empty()) {
+        return transport::Target(io::Endpoint::unix_socket(chosen));
     }
     return base::Error{"no-router",
                        "there are several routers here. Choose one with --socket or "
                        "JETWAY_SOCKET: " +
-                           list(sockets)};
+                           list(environment.sockets)};
 }
 
 std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_code) {

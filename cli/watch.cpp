@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "base/backoff.h"
 #include "cli/exec_pool.h"
 #include "cli/find_router.h"
 #include "cli/options.h"
@@ -60,7 +61,7 @@ public:
                          done.error().detail + "; trying again until it works");
             }
             wait_until([] { return false; }, runtime_.now() + pause);
-            pause = std::min(pause * 2, longest_pause);
+            pause = base::next_backoff(pause, first_pause, longest_pause);
         }
         return exit_yes;
     }

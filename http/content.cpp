@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "http/websocket_message.h"
+#include "base/utf8.h"
 
 namespace jetway::http {
 
@@ -82,7 +82,7 @@ std::optional<std::string> to_utf8(std::string_view bytes, std::string_view char
     const base::ByteView view = base::as_bytes(bytes);
     bool fits = false;
     if (charset.empty() || charset == "utf-8" || charset == "utf8" || charset == "us-ascii") {
-        fits = is_utf8(view);
+        fits = base::is_utf8(view);
     } else if (!charset.starts_with("utf-") && !charset.starts_with("iso-2022")) {
         fits = std::all_of(view.begin(), view.end(), [](std::uint8_t byte) { return byte < 0x80; });
     }
@@ -90,7 +90,7 @@ std::optional<std::string> to_utf8(std::string_view bytes, std::string_view char
 }
 
 std::string field_text(std::string_view value) {
-    return is_utf8(base::as_bytes(value)) ? std::string(value) : from_windows_1252(value);
+    return base::is_utf8(base::as_bytes(value)) ? std::string(value) : from_windows_1252(value);
 }
 
 }  // namespace jetway::http

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/utf8.h"
 
 namespace jetway::http {
 
@@ -136,7 +137,6 @@ private:
     std::size_t control_size_ = 0;
 };
 
-// True if the bytes are UTF-8 (RFC 3629).
-bool is_utf8(base::ByteView bytes);
+using base::is_utf8;
 
 }  // namespace jetway::http

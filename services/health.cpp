@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
+
 namespace jetway::services {
 
 // From one probe to the next when a result is doubtful.
@@ -60,7 +62,7 @@ Health::Change Health::on_probe(bool good, base::Instant now) {
     if (up_ || good) {
         backoff_ = {};
     } else {
-        wait = backoff_ = std::clamp(backoff_ * 2, soon(), check_.interval);
+        wait = backoff_ = base::next_backoff(backoff_, soon(), check_.interval);
     }
     due_ = std::max(now, begun_ + wait);
     return change;

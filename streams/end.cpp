@@ -1,5 +1,6 @@
 #include "streams/end.h"
 
+#include "base/backoff.h"
 #include "base/ensure.h"
 
 namespace jetway::streams {
@@ -141,7 +142,7 @@ void End::ask(base::Instant now) {
 }
 
 void End::ask_again(base::Instant now) {
-    const base::Duration longer = std::min(2 * wait_, longest_wait);
+    const base::Duration longer = base::next_backoff(wait_, {}, longest_wait);
     ask(now);
     wait_ = longer;
 }

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/backoff.h"
 #include "base/random.h"
 #include "base/time.h"
 
@@ -18,7 +19,7 @@ public:
     // How long to wait before the next attempt.
     base::Duration next(base::Random& random) {
         const base::Duration ceiling = ceiling_;
-        ceiling_ = std::clamp(2 * ceiling_, least, most);
+        ceiling_ = base::next_backoff(ceiling_, least, most);
         const auto half = static_cast<std::uint64_t>(ceiling.count() / 2);
         return base::Duration(ceiling.count() -
                               static_cast<base::Duration::rep>(random.below(half + 1)));

@@ -11,35 +11,7 @@ namespace jetway::console {
 
 namespace {
 
-struct CodePoint {
-    char32_t value = 0;
-    std::size_t size = 0;  // in bytes; 0 if they are not UTF-8
-};
-
-// Refuses what RFC 3629 refuses: over-long forms, surrogates, and values above U+10FFFF.
-CodePoint next(std::string_view text) {
-    const auto byte = [text](std::size_t i) { return static_cast<std::uint8_t>(text[i]); };
-    const std::uint8_t first = byte(0);
-    if (first < 0x80) {
-        return {first, 1};
-    }
-    const std::size_t size = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
-    if (first < 0xc2 || first > 0xf4 || text.size() < size) {
-        return {};
-    }
-    char32_t value = first & (0x7fU >> size);
-    for (std::size_t i = 1; i < size; ++i) {
-        if ((byte(i) & 0xc0U) != 0x80) {
-            return {};
-        }
-        value = (value << 6U) | (byte(i) & 0x3fU);
-    }
-    constexpr char32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
-    if (value < least[size] || value > 0x10ffff || (value >= 0xd800 && value < 0xe000)) {
-        return {};
-    }
-    return {value, size};
-}
+using base::CodePoint;
 
 struct Range {
     char32_t first;
@@ -81,7 +53,7 @@ std::string printable(std::string_view text) {
     std::string result;
     result.reserve(text.size());
     while (!text.empty()) {
-        const CodePoint one = next(text);
+        const CodePoint one = base::first_code_point(text);
         if (one.size == 0 || is_control(one.value)) {
             result += replacement;
         } else {
@@ -100,7 +72,7 @@ std::string escaped(std::string_view text) {
         if (result.size() > longest) {
             return result + "…`";
         }
-        const CodePoint one = next(text);
+        const CodePoint one = base::first_code_point(text);
         const std::size_t size = std::max<std::size_t>(1, one.size);
         if (one.size > 0 && !is_control(one.value)) {
             result += text.substr(0, size);
@@ -121,7 +93,7 @@ std::string json_line(const envelope::Json& value) {
     std::string result;
     result.reserve(text.size() + 1);
     for (std::string_view rest = text; !rest.empty();) {
-        const CodePoint one = next(rest);
+        const CodePoint one = base::first_code_point(rest);
         if (is_control(one.value)) {
             result += "\\u";
             for (int shift = 12; shift >= 0; shift -= 4) {
@@ -135,21 +107,10 @@ std::string json_line(const envelope::Json& value) {
     return result;
 }
 
-bool is_utf8(std::string_view text) {
-    while (!text.empty()) {
-        const CodePoint one = next(text);
-        if (one.size == 0) {
-            return false;
-        }
-        text.remove_prefix(one.size);
-    }
-    return true;
-}
-
 std::size_t width(std::string_view text) {
     std::size_t columns = 0;
     while (!text.empty()) {
-        const CodePoint one = next(text);
+        const CodePoint one = base::first_code_point(text);
         text.remove_prefix(std::max<std::size_t>(1, one.size));
         if (within(std::begin(combining), std::end(combining), one.value)) {
             continue;

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/time.h"
+#include "base/utf8.h"
 #include "envelope/json.h"
 
 namespace jetway::console {
@@ -21,7 +22,7 @@ std::string escaped(std::string_view text);
 // One line of JSON without its newline. Control characters are written as \u001b.
 std::string json_line(const envelope::Json& value);
 
-bool is_utf8(std::string_view text);
+using base::is_utf8;
 
 // The columns that printable text takes: 2 for wide characters, 0 for combining ones.
 std::size_t width(std::string_view text);

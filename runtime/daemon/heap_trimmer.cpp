@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <fstream>
 
+#include "base/backoff.h"
+
 namespace jetway::daemon {
 
 std::size_t resident_bytes() {
@@ -36,7 +38,7 @@ void HeapTrimmer::look() {
             useless = resident_bytes() + worthwhile > resident;
         }
     }
-    wait_ = useless ? std::min(2 * wait_, 64 * interval_) : interval_;
+    wait_ = useless ? base::next_backoff(wait_, interval_, 64 * interval_) : interval_;
     timer_.set(loop_.now() + wait_);
 }
 

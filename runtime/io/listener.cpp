@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/ensure.h"
+#include "runtime/io/descriptor.h"
 #include "runtime/io/file.h"
 #include "runtime/io/loop_state.h"
 #include "runtime/io/service_manager.h"
@@ -40,24 +41,6 @@ base::Result<int> listen_tcp(const SocketAddress& address, const std::string& na
 
 // --- Unix sockets
 
-// Closes its file descriptor.
-class File {
-public:
-    explicit File(int fd) : fd_(fd) {}
-    ~File() {
-        if (fd_ >= 0) {
-            ::close(fd_);
-        }
-    }
-    File(const File&) = delete;
-    File& operator=(const File&) = delete;
-    int get() const { return fd_; }
-    int release() { return std::exchange(fd_, -1); }
-
-private:
-    int fd_;
-};
-
 // Locks the folder, so that two programs that start at the same path don't remove each other's
 // socket. It gives up after 200 ms, because other programs may lock the folder for longer.
 void lock_folder(int folder) {
@@ -81,7 +64,7 @@ base::Result<void> remove_stale_socket(const std::string& path, const SocketAddr
     if (!S_ISSOCK(found.st_mode)) {
         return base::Error{"EEXIST", path + " exists and is not a socket; it is left alone"};
     }
-    const File probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    const Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (probe.get() < 0) {
         return system_error(errno, "can't make a Unix socket");
     }
@@ -130,7 +113,7 @@ base::Result<UnixSocketFile> listen_unix(const std::string& path) {
     if (!folders) {
         return folders.error();
     }
-    const File folder(::open(folder_of(path).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    const Descriptor folder(::open(folder_of(path).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (folder.get() >= 0) {
         lock_folder(folder.get());
     }
@@ -138,7 +121,7 @@ base::Result<UnixSocketFile> listen_unix(const std::string& path) {
     if (!free) {
         return free.error();
     }
-    File listening(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    Descriptor listening(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (listening.get() < 0) {
         return system_error(errno, "can't make a Unix socket");
     }

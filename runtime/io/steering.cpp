@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstring>
 
+#include "runtime/io/descriptor.h"
 #include "runtime/io/handle.h"
 
 namespace jetway::io {
@@ -28,19 +29,6 @@ int bpf(int command, bpf_attr& attributes) {
 std::uint64_t pointer(const void* to) {
     return reinterpret_cast<std::uintptr_t>(to);
 }
-
-// Closes a file descriptor, unless it is -1.
-struct Descriptor {
-    explicit Descriptor(int fd) : value(fd) {}
-    ~Descriptor() {
-        if (value >= 0) {
-            ::close(value);
-        }
-    }
-    Descriptor(const Descriptor&) = delete;
-    Descriptor& operator=(const Descriptor&) = delete;
-    int value;
-};
 
 // The instructions of BPF that the program below uses.
 enum Register : std::uint8_t { r0, r1, r2, r3, r6 = 6, r7 = 7, r10 = 10 };
@@ -143,9 +131,9 @@ int change_route(std::uint16_t type, const base::Ipv4Range& range) {
         nlmsgerr result;
         std::array<char, 256> more;  // it repeats the request
     } answer{};
-    if (netlink.value < 0 ||
-        ::send(netlink.value, &request, sizeof(request), 0) != sizeof(request) ||
-        ::recv(netlink.value, &answer, sizeof(answer), 0) < 0) {
+    if (netlink.get() < 0 ||
+        ::send(netlink.get(), &request, sizeof(request), 0) != sizeof(request) ||
+        ::recv(netlink.get(), &answer, sizeof(answer), 0) < 0) {
         return errno;
     }
     return -answer.result.error;
@@ -164,21 +152,21 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
     attributes.value_size = sizeof(std::uint64_t);
     attributes.max_entries = 1;
     const Descriptor map(bpf(BPF_MAP_CREATE, attributes));
-    if (map.value < 0) {
+    if (map.get() < 0) {
         return failed("make a BPF map");
     }
 
     const std::uint32_t place = 0;
     const auto socket = static_cast<std::uint64_t>(listening);
     attributes = {};
-    attributes.map_fd = static_cast<__u32>(map.value);
+    attributes.map_fd = static_cast<__u32>(map.get());
     attributes.key = pointer(&place);
     attributes.value = pointer(&socket);
     if (bpf(BPF_MAP_UPDATE_ELEM, attributes) != 0) {
         return failed("put the listener into a BPF map");
     }
 
-    const auto instructions = program(map.value, range);
+    const auto instructions = program(map.get(), range);
     attributes = {};
     attributes.prog_type = BPF_PROG_TYPE_SK_LOOKUP;
     attributes.expected_attach_type = BPF_SK_LOOKUP;
@@ -186,16 +174,16 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
     attributes.insn_cnt = instructions.size();
     attributes.license = pointer("Apache-2.0");
     const Descriptor loaded(bpf(BPF_PROG_LOAD, attributes));
-    if (loaded.value < 0) {
+    if (loaded.get() < 0) {
         return failed("load a BPF program");
     }
 
     const Descriptor network(::open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC));
     attributes = {};
-    attributes.link_create.prog_fd = static_cast<__u32>(loaded.value);
-    attributes.link_create.target_fd = static_cast<__u32>(network.value);
+    attributes.link_create.prog_fd = static_cast<__u32>(loaded.get());
+    attributes.link_create.target_fd = static_cast<__u32>(network.get());
     attributes.link_create.attach_type = BPF_SK_LOOKUP;
-    const int link = network.value < 0 ? -1 : bpf(BPF_LINK_CREATE, attributes);
+    const int link = network.get() < 0 ? -1 : bpf(BPF_LINK_CREATE, attributes);
     if (link < 0) {
         return failed("attach a BPF program to this network");
     }

@@ -131,10 +131,10 @@ inline bool is_safe(const std::string& folder) {
            is_ours(found) && (found.st_mode & others) == 0;
 }
 
-// The paths of the sockets in a folder. An unsafe folder counts as empty.
-inline std::vector<std::string> sockets_in(const std::string& folder) {
+// The paths of the sockets in a folder, sorted.
+inline std::vector<std::string> list_sockets(const std::string& folder) {
     std::vector<std::string> sockets;
-    DIR* directory = is_safe(folder) ? ::opendir(folder.c_str()) : nullptr;
+    DIR* directory = ::opendir(folder.c_str());
     if (directory == nullptr) {
         return sockets;
     }
@@ -147,7 +147,23 @@ inline std::vector<std::string> sockets_in(const std::string& folder) {
         }
     }
     ::closedir(directory);
+    std::sort(sockets.begin(), sockets.end());
     return sockets;
+}
+
+// The same, but an unsafe folder counts as empty.
+inline std::vector<std::string> sockets_in(const std::string& folder) {
+    return is_safe(folder) ? list_sockets(folder) : std::vector<std::string>();
+}
+
+// The only socket, or else this host's. Empty if there are several, and none is this host's.
+inline std::string choose_socket(const std::vector<std::string>& sockets,
+                                 const std::string& of_host) {
+    if (sockets.size() == 1) {
+        return sockets.front();
+    }
+    const bool is_there = std::find(sockets.begin(), sockets.end(), of_host) != sockets.end();
+    return is_there || sockets.empty() ? of_host : std::string();
 }
 
 // The router that the command-line tools would find, too: $JETWAY_SOCKET, or this user's router, or
@@ -171,12 +187,9 @@ inline Endpoint find_router() {
     char host[256] = "localhost";
     static_cast<void>(::gethostname(host, sizeof host - 1));
     Endpoint ours;
-    ours.path = folder + "/" + host + ".sock";
-    if (sockets.size() == 1) {
-        ours.path = sockets.front();
-    } else if (std::find(sockets.begin(), sockets.end(), ours.path) == sockets.end()) {
+    ours.path = choose_socket(sockets, folder + "/" + host + ".sock");
+    if (ours.path.empty()) {
         std::string names;
-        std::sort(sockets.begin(), sockets.end());
         for (const std::string& socket : sockets) {
             names += (names.empty() ? "" : ", ") + socket;
         }
