@@ -1,19 +1,15 @@
-# The verbs are a library, so that the tests can use them. main.cpp makes the program `jetway`.
-file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp)
-list(REMOVE_ITEM cli_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
+# The subcommands are a library, so that the tests can use them. It is one unit, and the only one with CLI11.
+file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
+set(measured bench/load.cpp bench/requests.cpp bench/socket.cpp bench/throughput.cpp)
+list(REMOVE_ITEM cli_sources main.cpp ${measured})
+
+add_library(jetway_load STATIC ${measured})  # of `jetway bench`
+target_link_libraries(jetway_load PUBLIC jetway_envelope jetway_io)
+jetway_use_profile(jetway_load hot)
 
 add_library(jetway_cli STATIC ${cli_sources})
-target_link_libraries(jetway_cli PUBLIC jetway_daemon jetway_client jetway_runtime_ingress jetway_sim CLI11::CLI11 ${EDIT_ARCHIVES})
-# Most code of the verbs runs only once. So it is built for size, which is also quicker to build.
-# The load of `bench` is measured, so it is built for speed.
-set(measured bench/load.cpp bench/requests.cpp bench/socket.cpp bench/throughput.cpp)
-target_compile_options(jetway_cli PRIVATE $<$<CONFIG:Release>:-Os>)
-set_source_files_properties(${measured} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
-# The headers of CLI11 and of the JSON library are precompiled: they are read once for all files.
-target_precompile_headers(jetway_cli PRIVATE <functional> <map> <memory> <string> <vector> <nlohmann/json.hpp> <CLI/CLI.hpp>)
-set_source_files_properties(${measured} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
+target_link_libraries(jetway_cli PUBLIC jetway_runtime_ingress jetway_load jetway_sim CLI11::CLI11 library::libedit)
+jetway_use_profile(jetway_cli cold)
 
 add_executable(jetway main.cpp)
 target_link_libraries(jetway PRIVATE jetway_cli)
-target_compile_options(jetway PRIVATE $<$<CONFIG:Release>:-Os>)
-target_precompile_headers(jetway REUSE_FROM jetway_cli)

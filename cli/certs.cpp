@@ -1,6 +1,7 @@
 // `jetway certs`: makes a CA for a deployment, and a certificate for each machine.
 #include <arpa/inet.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <filesystem>
 #include <set>

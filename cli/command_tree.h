@@ -1,9 +1,10 @@
 // What a verb is called, and what can follow it. The manual page and the completions use it.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
+
+#include "cli/cli11_fwd.h"
 
 namespace jetway::cli {
 

@@ -1,4 +1,6 @@
 // Completions for bash, zsh and fish. Each is a table of what can follow a verb.
+#include <CLI/CLI.hpp>
+
 #include "cli/command_tree.h"
 #include "cli/manual.h"
 

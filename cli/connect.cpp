@@ -2,6 +2,7 @@
 // opens a port that leads to one.
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <charconv>
 #include <csignal>

@@ -1,6 +1,7 @@
 // `jetway control-plane`: gives every ingress that connects the rules of one routing file.
 #include "runtime/ingress/control_plane.h"
 
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <string>
 

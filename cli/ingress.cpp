@@ -1,5 +1,6 @@
 // `jetway ingress`: the way in for HTTP requests from outside. It keeps a HAProxy up to date with a
 // routing file.
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <csignal>
 #include <filesystem>

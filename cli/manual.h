@@ -2,8 +2,9 @@
 // and docs/deployment.md.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
+
+#include "cli/cli11_fwd.h"
 
 namespace jetway::cli {
 

@@ -1,4 +1,5 @@
 // `jetway names`: lets the programs of this machine ask the router for names of services.
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -100,7 +101,7 @@ std::string why_not_alone(const config::NamesConfig& names) {
     return {};
 }
 
-bool exists(const std::string& path) {  // also a link that leads nowhere
+bool path_exists(const std::string& path) {  // also a link that leads nowhere
     std::error_code ignored;
     return std::filesystem::exists(std::filesystem::symlink_status(path, ignored));
 }
@@ -113,7 +114,7 @@ bool is_ours(const std::string& path) {
 // The text of the machine's own resolv.conf, also if this verb has replaced it.
 base::Result<std::string> original_resolv_conf(const std::string& root) {
     std::string path = root + std::string(resolv_conf);
-    if (is_ours(path) && exists(path + std::string(kept_suffix))) {
+    if (is_ours(path) && path_exists(path + std::string(kept_suffix))) {
         path += kept_suffix;
     }
     std::error_code no_link;
@@ -149,7 +150,7 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
     if (const base::Result<void> folder = io::make_folders(io::folder_of(path)); !folder) {
         return folder;
     }
-    if (exists(path) && !is_ours(path)) {
+    if (path_exists(path) && !is_ours(path)) {
         const std::string kept = path + std::string(kept_suffix);
         std::error_code failed;
         std::filesystem::remove(kept, failed);
@@ -171,7 +172,7 @@ int undo(const NamesOptions& options) {
         }
         const std::string kept = path + std::string(kept_suffix);
         std::error_code failed;
-        if (exists(kept)) {
+        if (path_exists(kept)) {
             std::filesystem::rename(kept, path, failed);
         } else {
             std::filesystem::remove(path, failed);

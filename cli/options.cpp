@@ -1,5 +1,7 @@
 #include "cli/options.h"
 
+#include <CLI/CLI.hpp>
+
 #include "base/units.h"
 #include "envelope/packer.h"
 #include "faces/console/checks.h"

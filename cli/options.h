@@ -1,13 +1,13 @@
 // Options that several verbs share, and checks of their values.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "cli/cli11_fwd.h"
 
 namespace jetway::cli {
 

@@ -2,11 +2,11 @@
 // JSON or bytes.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "cli/cli11_fwd.h"
 #include "envelope/envelope.h"
 #include "envelope/json.h"
 

@@ -1,5 +1,6 @@
 // The verbs that ask routers something. They come from the same table as the verbs of the debug
 // terminal (faces/console/verbs.h).
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <nlohmann/json.hpp>
 

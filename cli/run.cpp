@@ -1,6 +1,8 @@
 // `jetway run`: the router of this machine.
 #include "runtime/daemon/run.h"
 
+#include <CLI/CLI.hpp>
+
 #include "cli/find_router.h"
 #include "cli/verbs.h"
 #include "config/deployment.h"

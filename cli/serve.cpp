@@ -1,4 +1,5 @@
 // `jetway listen`, a service that prints what arrives, and `jetway serve`, one that answers.
+#include <CLI/CLI.hpp>
 #include <csignal>
 #include <memory>
 #include <nlohmann/json.hpp>

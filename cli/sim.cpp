@@ -1,5 +1,6 @@
 // `jetway sim`: simulates meshes with random faults, and checks every step. A seed always gives the
 // same run.
+#include <CLI/CLI.hpp>
 #include <chrono>
 #include <random>
 

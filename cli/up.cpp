@@ -1,6 +1,7 @@
 // `jetway up`: all machines of a deployment, on this host.
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <csignal>
 #include <filesystem>

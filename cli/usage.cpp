@@ -1,5 +1,6 @@
 #include "cli/usage.h"
 
+#include <CLI/CLI.hpp>
 #include <cstdio>
 #include <vector>
 
@@ -55,8 +56,13 @@ std::string usage_of(const CLI::App& app) {
     return usage + (has_verbs ? " VERB [OPTIONS]" : " [OPTIONS]");
 }
 
-std::string HelpFormatter::make_usage(const CLI::App* app, std::string /*name*/) const {
-    return usage_of(*app) + "\n";
+std::shared_ptr<CLI::FormatterBase> help_formatter() {
+    struct HelpFormatter final : CLI::Formatter {
+        std::string make_usage(const CLI::App* app, std::string /*name*/) const override {
+            return usage_of(*app) + "\n";
+        }
+    };
+    return std::make_shared<HelpFormatter>();
 }
 
 std::string usage_error(const CLI::App& app, const CLI::Error& error) {

@@ -1,18 +1,16 @@
 // The usage of a verb, in its help and in errors.
 #pragma once
 
-#include <CLI/CLI.hpp>
+#include <memory>
 #include <string>
 
+#include "cli/cli11_fwd.h"
 #include "cli/output.h"
 
 namespace jetway::cli {
 
 // Begins each help text with a usage line: "Usage: jetway ping DEST [COUNT] [OPTIONS]".
-class HelpFormatter final : public CLI::Formatter {
-public:
-    std::string make_usage(const CLI::App* app, std::string name) const override;
-};
+std::shared_ptr<CLI::FormatterBase> help_formatter();
 
 // "Usage: jetway 9p ls PATH [OPTIONS]"
 std::string usage_of(const CLI::App& app);

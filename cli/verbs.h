@@ -5,8 +5,7 @@
 // a callback that runs the verb and sets the exit code in the Context.
 #pragma once
 
-#include <CLI/CLI.hpp>
-
+#include "cli/cli11_fwd.h"
 #include "cli/output.h"
 
 // A row: function, name, group in the help, one line of help.

@@ -1,4 +1,5 @@
 // `jetway watch`: tells a program which instances of a service can be used, whenever that changes.
+#include <CLI/CLI.hpp>
 #include <csignal>
 #include <memory>
 #include <nlohmann/json.hpp>

@@ -1,8 +1,8 @@
-// Parser: reads HTTP in pieces with http_parser, and puts the message's head together. Only for the
+// Parser: reads HTTP in pieces with llhttp, and puts the message's head together. Only for the
 // files of this folder. No other file uses that library.
 #pragma once
 
-#include <http_parser.h>
+#include <llhttp.h>
 
 #include <cstdint>
 #include <string>
@@ -25,6 +25,7 @@ public:
     std::size_t feed(std::string_view bytes);
     // The peer has closed the connection. That ends a body without a length.
     void feed_eof();
+    // Call pause(true) in on_end(), so that feed() stops after this message.
     void pause(bool yes);
     bool failed() const;
     std::string fault() const;  // what is wrong if failed()
@@ -46,12 +47,17 @@ protected:
     std::uint64_t content_length() const;  // 0 if the head has none
 
 private:
-    static Parser& of(http_parser* parser);
+    static Parser& of(llhttp_t* parser);
+    static llhttp_settings_t callbacks();
+    std::size_t execute(std::string_view bytes);
+    std::size_t feed_head_line(std::string_view bytes);
     void add_name(std::string_view piece);
-    void end_head();
+    bool end_head();
 
-    http_parser parser_{};
+    llhttp_t parser_{};
     bool in_name_ = false;
+    bool after_cr_ = false;  // the head's last byte so far is a CR
+    bool paused_ = false;
 };
 
 // "Not Found" for 404.

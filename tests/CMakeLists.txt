@@ -4,7 +4,14 @@ if(JETWAY_FUZZ)
 endif()
 
 add_library(test_main OBJECT main.cpp)  # doctest itself, built only once
-target_link_libraries(test_main PUBLIC jetway_flags doctest::doctest)
+target_link_libraries(test_main PUBLIC jetway_flags doctest::doctest test_root)
+target_compile_options(test_main PRIVATE -O0)
+jetway_profile(testing -O0 <nlohmann/json.hpp> <doctest/doctest.h>)  # a third of the build time of -O2
+target_compile_definitions(jetway_testing PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
+
+# The only unit with the path of the sources, so that ccache can share the others between clones.
+file(CONFIGURE OUTPUT root.cpp CONTENT "extern const char source_root[] = R\"(${PROJECT_SOURCE_DIR})\";\n")
+add_library(test_root STATIC ${CMAKE_CURRENT_BINARY_DIR}/root.cpp)
 
 # Builds a test program for each room from tests/ROOM/*.cpp. ctest runs it as one test.
 function(jetway_test room)
@@ -12,11 +19,8 @@ function(jetway_test room)
   if(sources)
     add_executable(test_${room} ${sources})
     target_link_libraries(test_${room} PRIVATE ${ARGN} test_main)
-    target_compile_options(test_${room} PRIVATE $<$<CONFIG:Release>:-O0>)  # a third of the build time of -O2
+    jetway_use_profile(test_${room} testing)
     target_compile_definitions(test_${room} PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
-    if(NOT CMAKE_UNITY_BUILD)  # in a unity build, this costs more time than it saves
-      target_precompile_headers(test_${room} PRIVATE <doctest/doctest.h> <functional> <map> <memory> <string> <vector>)
-    endif()
     add_test(NAME ${room} COMMAND test_${room})
     set_tests_properties(${room} PROPERTIES TIMEOUT 600)
   endif()
@@ -24,7 +28,7 @@ endfunction()
 
 # This test tries a million decisions, so it is optimized.
 set_source_files_properties(router/decision_test.cpp PROPERTIES
-                            SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O2>)
+                            SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O2>)
 # allocations.cpp replaces `operator new`. The compiler must not see that while it compiles other files.
 set_source_files_properties(envelope/allocations.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
@@ -56,12 +60,10 @@ endif()
 jetway_test(console jetway_console)
 jetway_test(config jetway_config)
 jetway_test(ingress jetway_ingress)
-target_compile_definitions(test_config PRIVATE JETWAY_ROOT="${PROJECT_SOURCE_DIR}")
 jetway_test(io jetway_io)
 jetway_test(transport jetway_daemon jetway_client)
 jetway_test(client jetway_client)
 jetway_test(cli jetway_cli)
-target_compile_definitions(test_cli PRIVATE JETWAY_ROOT="${PROJECT_SOURCE_DIR}")
 
 if(JETWAY_SANITIZE)
   add_subdirectory(fuzz)
@@ -73,7 +75,7 @@ add_subdirectory(compat)
 add_subdirectory(faults)
 add_executable(test_layers layers_test.cpp)
 target_link_libraries(test_layers PRIVATE test_main)
-target_compile_definitions(test_layers PRIVATE JETWAY_ROOT="${PROJECT_SOURCE_DIR}")
+target_compile_options(test_layers PRIVATE -Og)
 add_test(NAME layers COMMAND test_layers)
 
 # Runs the simulator with a room that lacks one rule. The linker uses these objects instead of the library's.
@@ -82,7 +84,7 @@ function(jetway_broken_test room rule define)
   add_executable(test_sim_without_${rule} sim_broken/without_${rule}.cpp ${sources})
   target_link_libraries(test_sim_without_${rule} PRIVATE jetway_sim test_main)
   target_compile_definitions(test_sim_without_${rule} PRIVATE ${define})
-  set_target_properties(test_sim_without_${rule} PROPERTIES UNITY_BUILD_BATCH_SIZE 16)
+  jetway_use_profile(test_sim_without_${rule} cold)
   add_test(NAME sim_without_${rule} COMMAND test_sim_without_${rule})
 endfunction()
 

@@ -11,11 +11,13 @@
 #include <string>
 #include <vector>
 
+#include "tests/root.h"
+
 namespace {
 
 namespace fs = std::filesystem;
 
-const fs::path root = JETWAY_ROOT;
+const fs::path root = source_root;
 
 const std::set<std::string> mesh = {"base", "envelope", "terminal", "gossip", "services", "router"};
 

@@ -2,6 +2,7 @@
 //
 // The sender and the receiver are both in this process. So it knows how much is on its way, and
 // never sends enough to fill a router's queue. With --relay, the same code measures jetway-relay.
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <random>

@@ -1,4 +1,5 @@
 // `jetway plan`: shows what a deployment file does before any machine runs it.
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <nlohmann/json.hpp>
 

@@ -1,4 +1,5 @@
 // `jetway prove`: simulates every failure of links and machines in a deployment.
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <mutex>
 #include <nlohmann/json.hpp>

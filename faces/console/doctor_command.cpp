@@ -17,7 +17,7 @@ namespace {
 
 using envelope::Json;
 
-constexpr std::size_t at_once = 128;  // requests without an answer
+constexpr std::size_t asked_at_once = 128;  // requests without an answer
 
 constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 6> questions = {
     {{"status", &RouterAnswers::status},
@@ -99,7 +99,7 @@ private:
     }
 
     void ask_more(Host& host) {
-        while (asked_.size() < at_once && !waiting_.empty()) {
+        while (asked_.size() < asked_at_once && !waiting_.empty()) {
             const Question next = waiting_.front();
             waiting_.pop_front();
             asked_.emplace(host.ask({.name = questions[next.question].first,

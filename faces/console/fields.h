@@ -4,17 +4,18 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "envelope/json.h"
 
 namespace jetway::console {
 
-std::string text_at(const envelope::Json& object, const std::string& key);
-std::uint64_t number_at(const envelope::Json& object, const std::string& key);
-bool flag_at(const envelope::Json& object, const std::string& key);
-const envelope::Json& object_at(const envelope::Json& object, const std::string& key);
-const envelope::Json& list_at(const envelope::Json& object, const std::string& key);
+std::string text_at(const envelope::Json& object, std::string_view key);
+std::uint64_t number_at(const envelope::Json& object, std::string_view key);
+bool flag_at(const envelope::Json& object, std::string_view key);
+const envelope::Json& object_at(const envelope::Json& object, std::string_view key);
+const envelope::Json& list_at(const envelope::Json& object, std::string_view key);
 // An array of texts as "a, b".
-std::string joined_at(const envelope::Json& object, const std::string& key);
+std::string joined_at(const envelope::Json& object, std::string_view key);
 
 }  // namespace jetway::console

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <CLI/CLI.hpp>
+
 namespace jetway::cli {
 
 using namespace std::chrono_literals;

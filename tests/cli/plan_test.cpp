@@ -9,6 +9,7 @@
 #include "cli/plan/output.h"
 #include "cli/plan/rehearsal.h"
 #include "cli/plan/study.h"
+#include "tests/root.h"
 
 namespace jetway::cli {
 
@@ -23,7 +24,7 @@ config::Deployment parsed(const std::string& text) {
 }
 
 config::Deployment deployed(const std::string& name) {
-    std::ifstream file(std::string(JETWAY_ROOT) + "/deploy/" + name);
+    std::ifstream file(std::string(source_root) + "/deploy/" + name);
     REQUIRE(file.good());
     std::ostringstream text;
     text << file.rdbuf();

@@ -17,6 +17,7 @@
 #include "runtime/daemon/server.h"
 #include "services/catalog_shares.h"
 #include "streams/streams.h"
+#include "tests/root.h"
 
 namespace jetway::daemon {
 
@@ -108,7 +109,7 @@ std::string numbers_in(const std::string& row) {
 
 TEST_SUITE("docs.security") {
     TEST_CASE("the numbers in the tables of docs/security.md are those of the code") {
-        std::ifstream file(std::string(JETWAY_ROOT) + "/docs/security.md");
+        std::ifstream file(std::string(source_root) + "/docs/security.md");
         std::map<std::string, std::string> left = limits();
         for (std::string line; std::getline(file, line);) {
             const std::string numbers = line.starts_with("| ") ? numbers_in(line) : "";

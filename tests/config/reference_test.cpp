@@ -9,12 +9,13 @@
 #include <iterator>
 
 #include "config/settings.h"
+#include "tests/root.h"
 
 namespace jetway::config {
 
 TEST_SUITE("config.reference") {
     TEST_CASE("the tables of docs/deployment.md are those of the code") {
-        const std::string path = std::string(JETWAY_ROOT) + "/docs/deployment.md";
+        const std::string path = std::string(source_root) + "/docs/deployment.md";
         std::ifstream in(path);
         const std::string text{std::istreambuf_iterator<char>(in), {}};
         std::string wanted = text;

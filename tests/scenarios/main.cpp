@@ -8,6 +8,7 @@
 #include <iterator>
 #include <string>
 
+#include "tests/root.h"
 #include "tests/scenarios/script.h"
 #include "tests/scenarios/stage.h"
 #include "tests/watchdog.h"
@@ -84,11 +85,12 @@ int run(const std::vector<std::string>& arguments) {
         if (argument == "--rewrite") {
             rewrite = true;
         } else {
-            files.push_back(fs::path(JETWAY_SCENARIOS) / (argument + ".txt"));
+            files.push_back(fs::path(source_root) / "tests/scenarios" / (argument + ".txt"));
         }
     }
     if (files.empty()) {
-        for (const auto& entry : fs::directory_iterator(JETWAY_SCENARIOS)) {
+        for (const auto& entry :
+             fs::directory_iterator(fs::path(source_root) / "tests/scenarios")) {
             if (entry.path().extension() == ".txt" && entry.path().filename() != "CMakeLists.txt") {
                 files.push_back(entry.path());
             }

@@ -1,0 +1,95 @@
+#include "cli/command_line.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cstdio>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/near_miss.h"
+#include "cli/manual.h"
+#include "cli/output.h"
+#include "cli/usage.h"
+#include "cli/verbs.h"
+
+namespace jetway::cli {
+
+namespace {
+
+const char* const main_footer =
+    "Exit codes: 0 yes, 1 no (no route, refused), 2 wrong usage, 3 invalid deployment file,\n"
+    "4 no router, 5 timeout, 6 not permitted, 7 only some answered.\n"
+    "Environment: JETWAY_SOCKET names the router. JETWAY_TOKEN, JETWAY_CA, JETWAY_CERT,\n"
+    "JETWAY_KEY and JETWAY_TLS_NAME are for connecting to it. NO_COLOR turns colours off.\n\n"
+    "Examples:\n"
+    "  jetway up deployment.yml\n"
+    "  jetway request gpu-server 'hello'\n"
+    "  jetway help request";
+
+// If a standard descriptor were closed, a socket would get its number.
+void open_standard_descriptors() {
+    for (int descriptor = STDIN_FILENO; descriptor <= STDERR_FILENO; ++descriptor) {
+        if (::fcntl(descriptor, F_GETFD) < 0) {
+            static_cast<void>(::open("/dev/null", O_RDWR));
+        }
+    }
+}
+
+// True if stdout is a file that has not taken everything. The reader of a pipe may have had enough.
+bool has_lost_output() {
+    return std::ferror(stdout) != 0 && ::lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
+}
+
+}  // namespace
+
+int run_command_line(int argc, char** argv) {
+    open_standard_descriptors();
+    Context context = make_context();
+    CLI::App app("Jetway passes messages between services on many machines.", "jetway");
+    app.formatter(help_formatter());
+    app.set_version_flag("--version", "jetway " JETWAY_VERSION);
+    app.require_subcommand(1);
+    app.failure_message(
+        [](const CLI::App* verb, const CLI::Error& error) { return usage_error(*verb, error); });
+    app.footer(main_footer);
+#define JETWAY_ADD(function, name, heading, summary) \
+    add_##function(*app.add_subcommand(name, summary)->group(heading), context);
+    JETWAY_VERBS(JETWAY_ADD)
+#undef JETWAY_ADD
+    add_router_verbs(app, context);
+    add_write_manual(app, context.exit_code);
+
+    std::vector<std::string> arguments(argv + 1, argv + argc);
+    if (!arguments.empty() && arguments.front() == "help") {
+        arguments.erase(arguments.begin());
+        arguments.emplace_back("--help");
+    }
+    if (!arguments.empty() && !arguments.front().starts_with("-")) {
+        std::vector<std::string_view> verbs;
+        for (const CLI::App* verb : app.get_subcommands([](CLI::App*) { return true; })) {
+            verbs.emplace_back(verb->get_name());
+        }
+        if (std::find(verbs.begin(), verbs.end(), arguments.front()) == verbs.end()) {
+            complain("there is no verb `" + arguments.front() + "`" +
+                     base::suggestion(arguments.front(), verbs));
+            return exit_usage;
+        }
+    }
+    std::reverse(arguments.begin(), arguments.end());  // CLI11 takes them from last to first
+    try {
+        app.parse(std::move(arguments));
+    } catch (const CLI::ParseError& error) {
+        return app.exit(error) == 0 ? exit_yes : exit_usage;
+    }
+    if (context.exit_code == exit_yes && has_lost_output()) {
+        complain("can't write to stdout: is the disk full?");
+        return exit_negative;
+    }
+    return context.exit_code;
+}
+
+}  // namespace jetway::cli

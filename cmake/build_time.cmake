@@ -1,0 +1,39 @@
+# What keeps the build short: unity builds, precompiled headers, optimization only where it pays, and ccache.
+
+# A module is compiled as one unit, so it reads its headers and instantiates their templates once.
+option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
+
+find_program(JETWAY_CCACHE ccache DOC "the compiler cache, or OFF")
+if(JETWAY_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+  # With the base directory, ccache makes all paths relative, so that other clones hit the cache.
+  # Precompiled headers need the sloppiness.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+    CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${JETWAY_CCACHE})
+  set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
+  add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fpch-preprocess>
+    "$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
+endif()
+add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
+
+# A profile is the optimization of a release build, with a precompiled header that fits it. The other
+# arguments are headers besides the standard ones.
+function(jetway_profile profile optimization)
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/empty.cpp CONTENT "")
+  add_library(jetway_${profile} OBJECT EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/empty.cpp)
+  target_link_libraries(jetway_${profile} PRIVATE jetway_flags nlohmann_json::nlohmann_json)
+  target_compile_options(jetway_${profile} PRIVATE "$<$<CONFIG:Release>:${optimization}>")
+  set_target_properties(jetway_${profile} PROPERTIES OPTIMIZATION "${optimization}" UNITY_BUILD OFF)
+  target_precompile_headers(jetway_${profile} PRIVATE
+    <algorithm> <chrono> <deque> <functional> <map> <memory> <optional> <set> <span> <string> <unordered_map>
+    <unordered_set> <variant> <vector> ${ARGN})
+endfunction()
+
+function(jetway_use_profile target profile)
+  get_target_property(optimization jetway_${profile} OPTIMIZATION)
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:${optimization}>")
+  target_precompile_headers(${target} REUSE_FROM jetway_${profile})
+endfunction()
+
+jetway_profile(hot -O2)  # traffic goes through it
+jetway_profile(cold -Os <nlohmann/json.hpp>)  # it runs rarely
