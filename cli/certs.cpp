@@ -298,7 +298,7 @@ void add_certs(CLI::App& verb, Context& context) {
     verb.add_option("--days", options->days, "how long the certificates are valid")
         ->capture_default_str()
         ->check(CLI::Range(1, 36'500));
-    verb.add_flag("--force", options->force, "make all certificates anew, but keep the CA");
+    verb.add_flag("--force", options->force, "reissue all certificates, but keep the CA");
     verb.callback([options, &context] { context.exit_code = certs(*options); });
 }
 

@@ -44,6 +44,20 @@ bool has_lost_output() {
     return std::ferror(stdout) != 0 && ::lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
 }
 
+void add_subcommands(CLI::App& app, Context& context, std::string_view group) {
+    const auto add_row = [&](auto add_options, const char* name, std::string_view heading,
+                             const char* summary) {
+        if (heading == group) {
+            add_options(*app.add_subcommand(name, summary)->group(std::string(group)), context);
+        }
+    };
+#define JETWAY_ADD(function, name, heading, summary) \
+    add_row(add_##function, name, help_group::heading, summary);
+    JETWAY_VERBS(JETWAY_ADD)
+#undef JETWAY_ADD
+    add_router_verbs(app, context, group);
+}
+
 }  // namespace
 
 int run_command_line(int argc, char** argv) {
@@ -56,11 +70,9 @@ int run_command_line(int argc, char** argv) {
     app.failure_message(
         [](const CLI::App* verb, const CLI::Error& error) { return usage_error(*verb, error); });
     app.footer(main_footer);
-#define JETWAY_ADD(function, name, heading, summary) \
-    add_##function(*app.add_subcommand(name, summary)->group(heading), context);
-    JETWAY_VERBS(JETWAY_ADD)
-#undef JETWAY_ADD
-    add_router_verbs(app, context);
+    for (const std::string_view group : help_group::all) {
+        add_subcommands(app, context, group);
+    }
     add_write_manual(app, context.exit_code);
 
     std::vector<std::string> arguments(argv + 1, argv + argc);
@@ -74,7 +86,7 @@ int run_command_line(int argc, char** argv) {
             verbs.emplace_back(verb->get_name());
         }
         if (std::find(verbs.begin(), verbs.end(), arguments.front()) == verbs.end()) {
-            complain("there is no verb `" + arguments.front() + "`" +
+            complain("there is no subcommand `" + arguments.front() + "`" +
                      base::suggestion(arguments.front(), verbs));
             return exit_usage;
         }

@@ -183,15 +183,15 @@ void add_connect(CLI::App& verb, Context& context) {
     verb.add_option("SERVICE", options->service, "service or service@machine")
         ->required()
         ->check(destination_check());
-    verb.add_flag("--progress", options->progress, "show how many bytes went each way");
+    verb.add_flag("--progress", options->progress, "show the bytes sent and received");
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_connect(*options); });
 }
 
 void add_forward(CLI::App& verb, Context& context) {
     verb.footer(
-        "Everybody who can connect to the port has your rights there. Ctrl-C ends it. To open a\n"
-        "port for good, write `forwards:` into the deployment file.\n\n"
+        "Everybody who can connect to the port has your permissions. Ctrl-C ends it. To open a\n"
+        "port permanently, write `forwards:` into the deployment file.\n\n"
         "Examples:\n"
         "  jetway forward 15432 db\n"
         "  jetway forward 127.0.0.1:8080 web@machine-c\n"

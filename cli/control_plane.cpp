@@ -59,7 +59,7 @@ void add_control_plane(CLI::App& verb, Context& context) {
     verb.footer(
         "Each `jetway ingress --control-plane URL` gets the rules of FILE, and new ones when the "
         "file\n"
-        "changes. With wss://, both sides show certificates of the same CA.\n\n"
+        "changes. With wss://, both sides present certificates of the same CA.\n\n"
         "Examples:\n"
         "  jetway control-plane routing.json\n"
         "  jetway control-plane routing.json --listen wss://0.0.0.0:8900 --ca ca.pem --cert "
@@ -72,7 +72,8 @@ void add_control_plane(CLI::App& verb, Context& context) {
         ->capture_default_str();
     verb.add_option("--ca", options->tls.ca, "the CA whose certificates may connect")
         ->type_name("FILE");
-    verb.add_option("--cert", options->tls.certificate, "our certificate")->type_name("FILE");
+    verb.add_option("--cert", options->tls.certificate, "the server certificate")
+        ->type_name("FILE");
     verb.add_option("--key", options->tls.key, "its key")->type_name("FILE");
     verb.callback([options, &context] { context.exit_code = run_plane(*options); });
 }

@@ -273,8 +273,9 @@ int run_debug(const DebugOptions& options, const Context& context) {
 
 void add_debug(CLI::App& verb, Context& context) {
     verb.footer(
-        "Type `help` for the verbs. Tab completes verbs, services and machines. Ctrl-C ends a\n"
-        "command, Ctrl-D ends the terminal. From a pipe, an empty line follows each answer.\n\n"
+        "Type `help` for the subcommands. Tab completes subcommands, services and machines.\n"
+        "Ctrl-C ends a command, Ctrl-D ends the terminal.\n"
+        "From a pipe, an empty line follows each answer.\n\n"
         "Examples:\n"
         "  jetway debug\n"
         "  jetway debug machine-c\n"

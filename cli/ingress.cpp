@@ -131,7 +131,7 @@ void add_ingress(CLI::App& verb, Context& context) {
     verb.footer(
         "Puts several web applications behind one address. The header X-Routing-Key says which\n"
         "one gets a request, and FILE lists the keys. Changes are used\n"
-        "within a second. HAProxy carries the requests. It is a process of its own, and goes on\n"
+        "within a second. HAProxy proxies the requests. It is a separate process, and continues\n"
         "when this command ends.\n\n"
         "Examples:\n"
         "  jetway ingress config/routing.json\n"
@@ -142,15 +142,15 @@ void add_ingress(CLI::App& verb, Context& context) {
         "  jetway ingress --stop");
     const auto options = std::make_shared<IngressOptions>();
     CLI::Option* file = verb.add_option("FILE", options->file, "the routing file, JSON or YAML");
-    verb.add_option("--listen", options->listen,
-                    "where to take requests, http:// or https://HOST:PORT")
+    verb.add_option("--listen", options->listen, "the listen address, http:// or https://HOST:PORT")
         ->type_name("URL")
         ->capture_default_str();
     verb.add_option("--folder", options->folder, "for HAProxy's files and sockets")
         ->type_name("DIR")
         ->capture_default_str();
-    verb.add_option("--certificate", options->certificate,
-                    "that browsers see, for https://: a PEM file with its key, or a folder of them")
+    verb.add_option(
+            "--certificate", options->certificate,
+            "the server certificate for https://: a PEM file with its key, or a folder of them")
         ->type_name("PATH");
     CLI::Option* plane = verb.add_option("--control-plane", options->plane,
                                          "take the rules from there, not from FILE")

@@ -143,8 +143,8 @@ std::string command_text(const Command& command) {
 std::string manual_page(const CLI::App& app) {
     std::string page = title("jetway", 1, "pass messages between services on many machines") +
                        ".SH SYNOPSIS\n" + bold("jetway") +
-                       " \\fIVERB\\fR [\\fIOPTIONS\\fR]\n.br\n" + bold("jetway help") +
-                       " [\\fIVERB\\fR]\n.SH DESCRIPTION\n" + prose(app.get_description()) +
+                       " \\fISUBCOMMAND\\fR [\\fIOPTIONS\\fR]\n.br\n" + bold("jetway help") +
+                       " [\\fISUBCOMMAND\\fR]\n.SH DESCRIPTION\n" + prose(app.get_description()) +
                        "\n.PP\n" + closing(app.get_footer());
     std::string connection;
     std::string group;
@@ -187,7 +187,7 @@ std::string deployment_page() {
                        "  machine\\-b: {}\n"
                        ".EE\n.PP\n" +
                        bold("jetway check") +
-                       " finds mistakes. Below are the keys of each map in the file. The top of "
+                       " validates it. Below are the keys of each map in the file. The top of "
                        "the file and each machine can also have all settings.\n";
     const auto add = [&page](const config::Key& key, const std::string& missing) {
         page += ".TP\n" + bold(key.name) + ": " + prose(key.value) + "\n" + line(prose(key.help)) +

@@ -250,7 +250,7 @@ void add_names(CLI::App& verb, Context& context) {
                     "which machine of the file this is; the host name by default")
         ->envname("JETWAY_MACHINE");
     CLI::Option* apply = verb.add_flag("--apply", options->apply, "write the file");
-    CLI::Option* undo = verb.add_flag("--undo", options->undo, "take it back")->excludes(apply);
+    CLI::Option* undo = verb.add_flag("--undo", options->undo, "undo --apply")->excludes(apply);
     verb.add_option("--root", options->root, "the folder of another system, such as an image")
         ->type_name("DIR");
     verb.callback([options, file, undo, &context] {

@@ -347,7 +347,7 @@ void add_ninep(CLI::App& group, Context& context) {
     const auto add = [&](const char* name, const char* what,
                          const std::function<int(const NinepVerb&)>& run) {
         const auto options = std::make_shared<NinepVerb>();
-        CLI::App* verb = group.add_subcommand(name, what);
+        CLI::App* verb = group.add_subcommand(name, what)->group("Subcommands");
         add_server(*verb, *options);
         verb->callback([options, run, verb, &context] {
             const CLI::Option* data = verb->get_option_no_throw("DATA");
@@ -372,7 +372,7 @@ void add_ninep(CLI::App& group, Context& context) {
     rdwr->add_flag("--whole", rdwr_options->whole, "write all of stdin at once");
     const auto [tail, tail_options] = add("tail", "Show a file as it grows", run_tail);
     tail_options->server.may_park = true;
-    tail->add_option("--count", tail_options->lines, "end after so many lines")->type_name("N");
+    tail->add_option("--count", tail_options->lines, "exit after N lines")->type_name("N");
 }
 
 }  // namespace jetway::cli

@@ -58,7 +58,7 @@ void add_router_options(CLI::App& verb, RouterOptions& options) {
         "a file with the router's token; $JETWAY_TOKEN by default");
     add("--ca", options.ca, "FILE", "JETWAY_CA",
         "the CA of the router's certificate; the system's by default");
-    add("--cert", options.cert, "FILE", "JETWAY_CERT", "the certificate to show to the router");
+    add("--cert", options.cert, "FILE", "JETWAY_CERT", "the client certificate for the router");
     add("--key", options.key, "FILE", "JETWAY_KEY", "the key of that certificate");
     add("--tls-name", options.tls_name, "NAME", "JETWAY_TLS_NAME",
         "the name in the router's certificate; the host by default");

@@ -1,6 +1,7 @@
 // The verbs that ask routers something. They come from the same table as the verbs of the debug
 // terminal (faces/console/verbs.h).
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -91,11 +92,27 @@ void add_http(CLI::App& explain, Typed& typed) {
                    "\n  jetway explain --http 'GET /api/v2/x' --header 'X-Routing-Key: acme'");
 }
 
+std::string_view help_group_of(const Verb& verb) {
+    const auto is_one_of = [&verb](std::initializer_list<std::string_view> names) {
+        return std::find(names.begin(), names.end(), verb.name) != names.end();
+    };
+    const router::RequestKind* request = router::find_request(verb.name);
+    if ((request != nullptr && request->can_change()) || is_one_of({"split", "rollout"})) {
+        return help_group::manage;
+    }
+    if (is_one_of(
+            {"doctor", "explain", "ping", "trace", "refusals", "events", "history", "ledger"})) {
+        return help_group::troubleshoot;
+    }
+    return help_group::inspect;
+}
+
 void add(CLI::App& app, Context& context, const Verb& verb) {
     const auto typed = std::make_shared<Typed>();
     typed->words.verb = verb.name;
     typed->router.timeout = verb.timeout;
-    CLI::App* sub = app.add_subcommand(verb.name, verb.summary)->group("Look into routers");
+    CLI::App* sub =
+        app.add_subcommand(verb.name, verb.summary)->group(std::string(help_group_of(verb)));
     sub->footer(footer(verb));
     if (verb.most > 0) {
         sub->add_option("words", typed->words.plain)->group("");
@@ -143,9 +160,9 @@ void add(CLI::App& app, Context& context, const Verb& verb) {
 
 }  // namespace
 
-void add_router_verbs(CLI::App& app, Context& context) {
+void add_router_verbs(CLI::App& app, Context& context, std::string_view group) {
     for (const Verb& verb : console::verbs()) {
-        if (verb.make) {
+        if (verb.make && help_group_of(verb) == group) {
             add(app, context, verb);
         }
     }

@@ -11,7 +11,7 @@ namespace jetway::cli {
 
 void add_run(CLI::App& verb, Context& context) {
     verb.footer(
-        "SIGTERM and SIGINT drain the router and stop it. SIGHUP loads the file again.\n\n"
+        "SIGTERM and SIGINT drain the router and stop it. SIGHUP reloads the file.\n\n"
         "Examples:\n"
         "  jetway run deployment.yml\n"
         "  jetway run deployment.yml --machine machine-a --socket /tmp/a.sock\n"

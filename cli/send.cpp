@@ -276,7 +276,7 @@ int run_request(const RequestOptions& options, const Context& context) {
 
 void add_request(CLI::App& verb, Context& context) {
     verb.footer(
-        "Prints text and bytes as they are, and everything else as JSON. With @* it prints a\n"
+        "Prints strings and bytes as they are, and everything else as JSON. With @* it prints a\n"
         "line for each machine; the exit code is 7 if some did not answer. With --reply-to it\n"
         "does not wait for the answer.\n\n"
         "Examples:\n"

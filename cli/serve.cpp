@@ -181,7 +181,7 @@ int run_listen(const ListenOptions& options) {
 
 void add_listen(CLI::App& verb, Context& context) {
     verb.footer(
-        "Ctrl-C ends it. When the router restarts, it connects again.\n\n"
+        "Ctrl-C ends it. When the router restarts, it reconnects.\n\n"
         "Examples:\n"
         "  jetway listen display-server\n"
         "  jetway listen display-server --json --count 1 --for 10s");
@@ -189,8 +189,8 @@ void add_listen(CLI::App& verb, Context& context) {
     verb.add_option("NAME", options->name, "the name of the service")
         ->required()
         ->check(service_name_check());
-    verb.add_option("--count", options->count, "end after so many envelopes")->type_name("N");
-    add_duration(verb, "--for", options->time_limit, "end after this time, with exit code 5")
+    verb.add_option("--count", options->count, "exit after N envelopes")->type_name("N");
+    add_duration(verb, "--for", options->time_limit, "exit after this time, with exit code 5")
         ->default_str("");
     verb.add_flag("--json", options->json, "print each envelope as a line of JSON");
     add_router_options(verb, options->router);
@@ -282,8 +282,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
         "the sender gets the error failed. The command also runs for an answer that comes by\n"
         "--reply-to; its output is then discarded.\n\n"
-        "The service waits for its router, and connects again when the router restarts.\n"
-        "After SIGTERM or Ctrl-C, it first answers what has come.\n\n"
+        "The service waits for its router, and reconnects when the router restarts.\n"
+        "After SIGTERM or Ctrl-C, it first answers the pending requests.\n\n"
         "Examples:\n"
         "  jetway serve pty-server --echo\n"
         "  jetway serve upper --exec 'tr a-z A-Z'\n"

@@ -96,10 +96,10 @@ int run_many(const SimOptions& options, const Context& context) {
 void add_sim(CLI::App& verb, Context& context) {
     verb.footer(
         "Each seed makes a mesh of real routers and its faults: links that break, machines\n"
-        "that stop, damaged bytes, neighbours that lie. After every step it checks that no\n"
+        "that stop, corrupted bytes, neighbours that lie. After every step it checks that no\n"
         "routes form a loop, that no envelope is missing, and that no queue is too long. When\n"
         "the faults are over, every route must be the shortest. The exit code is 1 if a check\n"
-        "fails; the output then has the command that shows it again.\n\n"
+        "fails; the output then has the command that reproduces it.\n\n"
         "Examples:\n"
         "  jetway sim --seeds 10000\n"
         "  jetway sim --seeds 1000000 --first 1\n"
@@ -113,7 +113,7 @@ void add_sim(CLI::App& verb, Context& context) {
         ->needs(seeds);
     verb.add_option("--jobs", options->jobs, "threads; one for each core by default")
         ->check(CLI::Range(1, 1024));
-    verb.add_flag("--story", options->story, "print what happens")->needs(seed);
+    verb.add_flag("--story", options->story, "print the event trace")->needs(seed);
     verb.add_option("--least", options->run.least_machines, "machines in a mesh, at least")
         ->check(CLI::Range(2, 1000))
         ->capture_default_str();

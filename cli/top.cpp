@@ -225,7 +225,7 @@ void add_top(CLI::App& verb, Context& context) {
     verb.add_flag("--mesh", options->mesh, "show every router that can be reached");
     verb.add_flag("--once", options->once, "print one page");
     verb.add_flag("--json", options->json, "print one page as JSON");
-    add_duration(verb, "--interval", options->interval, "how often to ask");
+    add_duration(verb, "--interval", options->interval, "the refresh interval");
     verb.callback([options, &context] { context.exit_code = run_top(*options, context); });
 }
 

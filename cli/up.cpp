@@ -314,7 +314,7 @@ int run_up(UpOptions options, const Context& context) {
 void add_up(CLI::App& verb, Context& context) {
     verb.footer(
         "Each machine gets its own address in 127.0.0.0/8, so the file works as it is. Ctrl-C\n"
-        "stops all routers. If one ends by itself, the others go on.\n\n"
+        "stops all routers. If one exits, the others keep running.\n\n"
         "To see what a failure does, type `stop MACHINE` while it runs, and later\n"
         "`start MACHINE`.\n\n"
         "Examples:\n"

@@ -53,7 +53,7 @@ std::string usage_of(const CLI::App& app) {
     }
     const bool has_verbs =  // a verb without a name is a group of options
         !app.get_subcommands([](const CLI::App* one) { return !one->get_name().empty(); }).empty();
-    return usage + (has_verbs ? " VERB [OPTIONS]" : " [OPTIONS]");
+    return usage + (has_verbs ? " SUBCOMMAND [OPTIONS]" : " [OPTIONS]");
 }
 
 std::shared_ptr<CLI::FormatterBase> help_formatter() {

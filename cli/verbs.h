@@ -5,41 +5,55 @@
 // a callback that runs the verb and sets the exit code in the Context.
 #pragma once
 
+#include <array>
+#include <string_view>
+
 #include "cli/cli11_fwd.h"
 #include "cli/output.h"
 
 // A row: function, name, group in the help, one line of help.
-#define JETWAY_VERBS(ROW)                                                                        \
-    ROW(run, "run", "Run routers", "Run the router of this machine")                             \
-    ROW(ingress, "ingress", "Run routers", "Take HTTP requests from outside")                    \
-    ROW(control_plane, "control-plane", "Run routers", "Give every ingress its rules")           \
-    ROW(up, "up", "Run routers", "Run all machines of a deployment on this host, for trying")    \
-    ROW(check, "check", "Run routers", "Check a deployment or routing file")                     \
-    ROW(certs, "certs", "Run routers", "Make certificates for all machines of a deployment")     \
-    ROW(names, "names", "Run routers", "Let this machine's programs find services by name")      \
-    ROW(plan, "plan", "Run routers", "Show who reaches whom, and what happens if one fails")     \
-    ROW(prove, "prove", "Run routers", "Simulate every failure of links and machines")           \
-    ROW(send, "send", "Use services", "Send data to a service, without waiting for an answer")   \
-    ROW(request, "request", "Use services", "Ask a service, and print its answer")               \
-    ROW(listen, "listen", "Use services", "Be a service, and print what arrives")                \
-    ROW(serve, "serve", "Use services", "Be a service, and answer what arrives")                 \
-    ROW(watch, "watch", "Use services", "Tell a program when the instances of a service change") \
-    ROW(connect, "connect", "Use services", "Connect to a service that speaks its own protocol") \
-    ROW(forward, "forward", "Use services", "Open a local port that leads to such a service")    \
-    ROW(ninep, "9p", "Use services", "Read and write files of /svc, or of any 9P server")        \
-    ROW(debug, "debug", "Look into routers", "Type many commands, with history and completion")  \
-    ROW(top, "top", "Look into routers", "Show rates, queues and round trips, live")             \
-    ROW(bench, "bench", "Test Jetway", "Measure throughput, round trips and CPU time")           \
-    ROW(sim, "sim", "Test Jetway", "Simulate meshes with random faults, and check every step")
+#define JETWAY_VERBS(ROW)                                                                  \
+    ROW(run, "run", deploy, "Run the router of this machine")                              \
+    ROW(ingress, "ingress", deploy, "Run the HTTP ingress")                                \
+    ROW(control_plane, "control-plane", deploy, "Serve the routing file to every ingress") \
+    ROW(up, "up", deploy, "Run all machines of a deployment on this host")                 \
+    ROW(check, "check", deploy, "Check a deployment or routing file")                      \
+    ROW(certs, "certs", deploy, "Issue TLS certificates for all machines of a deployment") \
+    ROW(names, "names", deploy, "Configure this machine's DNS for service names")          \
+    ROW(plan, "plan", simulate, "Show reachability and single points of failure")          \
+    ROW(prove, "prove", simulate, "Simulate every failure of links and machines")          \
+    ROW(send, "send", use, "Send data to a service, without waiting for an answer")        \
+    ROW(request, "request", use, "Send a request, and print the answer")                   \
+    ROW(listen, "listen", use, "Attach a service, and print its messages")                 \
+    ROW(serve, "serve", use, "Attach a service, and answer its requests")                  \
+    ROW(watch, "watch", use, "Watch the instances of a service for changes")               \
+    ROW(connect, "connect", use, "Connect stdin and stdout to a TCP service")              \
+    ROW(forward, "forward", use, "Forward a local port to a TCP service")                  \
+    ROW(ninep, "9p", use, "Read and write files of /svc, or of any 9P server")             \
+    ROW(debug, "debug", troubleshoot, "Open the interactive debug terminal")               \
+    ROW(top, "top", inspect, "Show rates, queues and round trips, live")                   \
+    ROW(bench, "bench", simulate, "Measure throughput, round trips and CPU time")          \
+    ROW(sim, "sim", simulate, "Simulate meshes with random faults")
 
 namespace jetway::cli {
+
+// The headings of `jetway --help` and of the manual page. `all` has them in their order.
+namespace help_group {
+inline constexpr std::string_view deploy = "Deploy";
+inline constexpr std::string_view use = "Call and serve";
+inline constexpr std::string_view manage = "Manage services and traffic";
+inline constexpr std::string_view inspect = "Inspect";
+inline constexpr std::string_view troubleshoot = "Troubleshoot";
+inline constexpr std::string_view simulate = "Simulate and benchmark";
+inline constexpr std::array all = {deploy, use, manage, inspect, troubleshoot, simulate};
+}  // namespace help_group
 
 #define JETWAY_DECLARE(function, name, group, summary) \
     void add_##function(CLI::App& verb, Context& context);
 JETWAY_VERBS(JETWAY_DECLARE)
 #undef JETWAY_DECLARE
 
-// Adds the verbs of faces/console/verbs.h.
-void add_router_verbs(CLI::App& app, Context& context);
+// Adds the verbs of faces/console/verbs.h that belong to `group`.
+void add_router_verbs(CLI::App& app, Context& context, std::string_view group);
 
 }  // namespace jetway::cli

@@ -157,7 +157,7 @@ void add_watch(CLI::App& verb, Context& context) {
         ->check(service_name_check());
     verb.add_option("--exec", options->exec.command, "the command to run, for /bin/sh")
         ->type_name("CMD");
-    verb.add_flag("--once", options->once, "end after the first line");
+    verb.add_flag("--once", options->once, "exit after the first line");
     add_router_options(verb, options->router);
     verb.callback([options, &context] {
         int exit_code = exit_yes;

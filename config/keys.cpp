@@ -15,10 +15,11 @@ struct KeyTable {
 const std::string required = "required";
 const std::string pattern_list = "list of [patterns](rights.md)";
 
-const Key token_key = {"token", "text", "none", "Connections must give this token."};
+const Key token_key = {"token", "string", "none", "Connections must give this token."};
 const Key token_file_key = {"token_file", "the path of a file", "none",
                             "The file with the token, on one line and with mode 0600."};
-const Key allow_key = {"allow", "map, see [rights](#rights)", "everything is allowed",
+const Key allow_key = {"allow", "map, see [access control](#access-control)",
+                       "everything is allowed",
                        "Who may connect, which services may attach, and where they may send."};
 
 const std::vector<KeyTable>& tables() {
@@ -37,7 +38,7 @@ const std::vector<KeyTable>& tables() {
            "where the terminals of other machines dial this one",
            "Where neighbours connect. `[]`: nowhere."},
           {"forwards", "list of [forwards](#forwards)", "none",
-           "Ports of this machine that lead to services."}}},
+           "Ports of this machine that are forwarded to services."}}},
         {"forward",
          {{"listen", "a port, `host:port` or `unix:///path`", required,
            "Where programs connect. A port alone is one of 127.0.0.1."},
@@ -50,8 +51,8 @@ const std::vector<KeyTable>& tables() {
            "this machine never dials: the neighbour must",
            "Where this machine dials the neighbour."},
           {"peer", "a machine", "the terminal's name after `to-`", "The neighbour."},
-          {"cost", "1 to 65534", "1", "Envelopes take the way with the least total cost."},
-          {"announce", "map, see [rights](#rights)", "everything is allowed",
+          {"cost", "1 to 65534", "1", "Envelopes take the path with the lowest total cost."},
+          {"announce", "map, see [access control](#access-control)", "everything is allowed",
            "What the neighbour may announce to this machine."}}},
         {"local terminal",
          {{"address",
@@ -72,16 +73,16 @@ const std::vector<KeyTable>& tables() {
           allow_key}},
         {"service",
          {{"name", "[name](#values)", required, "Unique on this machine."},
-          {"capabilities", "list of texts", "none",
+          {"capabilities", "list of strings", "none",
            "What else programs should know, such as `h264`. `metrics=/PATH` is for "
            "[Prometheus](admin.md#prometheus)."},
-          {"version", "text", "none", "For a [split](#versions), and for people."},
+          {"version", "string", "none", "For a [split](#versions), and for people."},
           {"weight", "1 to 65535", "1", "The instance's share under the policy `weighted`."},
           {"policy", "a [policy](#policies)",
            "`nearest`; `round-robin` if all instances are 9P servers",
-           "How routers choose an instance."},
+           "Load balancing: how routers choose an instance."},
           {"split", "map of versions to weights, such as `{v1: 80, v2: 20}`", "none",
-           "The versions of the service share its callers: see [versions](#versions)."},
+           "Splits traffic between the versions of the service: see [versions](#versions)."},
           {"rules", "list such as `[\"x-beta=yes:version=v2\"]`", "none",
            "Requests with a header go to a version, a capability or another service: see "
            "[rules](#rules)."},
@@ -91,16 +92,16 @@ const std::vector<KeyTable>& tables() {
           {"domain", "a domain such as `web.example`", "none",
            "The service has this [name](names.md) in DNS, besides `NAME.mesh.internal`."},
           {"breaker", "a [breaker](#breakers)", "none",
-           "Routers stop using an instance that fails, for a while."},
+           "Circuit breaker: routers eject a failing instance for a while."},
           {"retry", "`{attempts: 1 to 10, budget: 0% to 100%}`", "`{attempts: 3, budget: 20%}`",
            "If an instance refuses a connection, the router tries another one. `attempts` is the "
            "highest number of instances that it tries. `budget` is the highest share of "
-           "connections that it tries again."},
+           "connections that it retries."},
           {"address", "an [address](#addresses-of-services), or a list of them",
            "a program attaches the service",
-           "Where a server listens that knows nothing of Jetway, such as a database."},
+           "Where an unmodified server listens, such as a database."},
           {"check", "a [check](#checks)", "the one of the machine",
-           "How the machine finds out whether the server works."}}},
+           "The health check of the server."}}},
         {"check",
          {{"tcp", "nothing, or `true`", "this one",
            "The server must accept connections. A 9P server must also serve its tree."},
@@ -113,8 +114,8 @@ const std::vector<KeyTable>& tables() {
           {"interval", "duration, 10ms to 1h", "`30s`", "Time between two checks."},
           {"timeout", "duration, 10ms to 1h", "`5s`", "A check that takes longer has failed."},
           {"healthy", "1 to 1000", "`2`",
-           "After this number of good checks in a row, an unhealthy instance is used again. A new "
-           "one is used after its first."},
+           "After this number of successful checks in a row, an unhealthy instance is used again. "
+           "A new one is used after its first."},
           {"unhealthy", "1 to 1000", "`3`",
            "After this number of failures in a row, an instance isn't used any more. After the "
            "first failure, the router checks every second."}}},
@@ -125,14 +126,14 @@ const std::vector<KeyTable>& tables() {
           {"interval", "duration", "`10s`",
            "If more time passes between two failures, the count begins again."},
           {"eject", "duration", "`30s`",
-           "How long the instance isn't used. Then one request tries it. If that fails, the time "
+           "How long the instance is ejected. Then one request tries it. If that fails, the time "
            "is twice as long, then three times, up to ten times."},
           {"max_ejected", "0% to 100%", "`50%`",
-           "Breakers leave out at most this share of the instances, and never the last one."},
+           "Breakers eject at most this share of the instances, and never the last one."},
           {"connections", "1 to 1000000", "any number",
            "Connections from one router to one instance at a time."},
           {"requests", "1 to 1000000", "any number",
-           "Requests from one router to one instance that wait for their answers."},
+           "Requests in flight from one router to one instance."},
           {"pending", "1 to 1000000", "any number",
            "Messages that wait at one router while an instance is too busy to take them."}}},
         {"listener",
@@ -140,7 +141,7 @@ const std::vector<KeyTable>& tables() {
            "Where to listen."},
           {"write", "`false` or `true`", "`false`",
            "Clients over TCP and TLS may change the router, not only read."},
-          {"token", "text", "none",
+          {"token", "string", "none",
            "For HTTP: a change needs the header `Authorization: Bearer TOKEN`. Required with "
            "`write: true`, unless only this machine can reach the address."},
           token_file_key,
@@ -160,8 +161,8 @@ const std::vector<KeyTable>& tables() {
         {"expectation",
          {{"from", "a machine", "every machine", "Where the requests start."},
           {"to", "`service` or `service@machine`", required, "What they must reach."},
-          {"max_hops", "0 to 255", "any", "The most links on the way."},
-          {"max_cost", "0 to 65534", "any", "The greatest total cost of the way."},
+          {"max_hops", "0 to 255", "any", "The most hops on the path."},
+          {"max_cost", "0 to 65534", "any", "The highest total cost of the path."},
           {"survive", "`any-one-link` or `any-one-machine`", "nothing",
            "The rest must hold when any one link, or any one other machine, is down."}}},
     };

@@ -81,15 +81,15 @@ std::vector<Setting> make_settings() {
             "control_group", Text{"the name of a group"}, FIELD(control_group),
             "Members of this group may change the router. Root and the router's own user always "
             "may."),
-        setting(
-            "admin.listen", Listeners{"HTTP"}, FIELD(admin.listen),
-            "Where the router answers [metrics and requests](admin.md) over HTTP. `[]`: nowhere."),
+        setting("admin.listen", Listeners{"HTTP"}, FIELD(admin.listen),
+                "Where the router serves [metrics and the admin API](admin.md) over HTTP. `[]`: "
+                "nowhere."),
         setting("admin.remote", Machines{}, FIELD(router.control.remote),
                 "Machines whose users may change this router, over links with TLS."),
         setting("ninep.listen", Listeners{"9P"}, FIELD(ninep),
                 "Where the router serves the [`/svc` tree](svc.md), besides its own Unix socket."),
         setting("names.listen", Addresses{.listens = true}, FIELD(names.listen),
-                "Where this machine answers [DNS questions](names.md) about services."),
+                "Where this machine answers [DNS queries](names.md) about services."),
         setting("names.domain", Domain{}, FIELD(names.domain),
                 "The domain of the services: `db` is `db.mesh.internal`."),
         setting("names.domains", Names{}, FIELD(names.domains),
@@ -97,19 +97,19 @@ std::vector<Setting> make_settings() {
                 "`internal`, "
                 "`lan`, `home.arpa`, `test` and `example`, which nobody has on the Internet."),
         setting("names.doors", AddressRange{}, FIELD(names.doors),
-                "The addresses that services get on this machine. It needs root."),
-        setting(
-            "names.answer", Choice{"doors", "endpoints"}, FIELD(names.endpoints),
-            "Whether a name leads to an address of this machine, or to those of the instances."),
+                "The virtual IPs of services on this machine. It needs root."),
+        setting("names.answer", Choice{"doors", "endpoints"}, FIELD(names.endpoints),
+                "Whether a name resolves to a virtual IP (`doors`), or to the addresses of the "
+                "instances."),
         setting("names.upstream", Addresses{}, FIELD(names.upstream),
                 "The DNS servers that answer for all other names."),
         setting("names.ttl", Time{seconds(1), hours(24)}, FIELD(names.ttl),
-                "How long a program may keep an answer."),
+                "How long a program may cache an answer."),
         setting("ingress.routes", Text{"the path of a file"}, FIELD(ingress.routes),
-                "The [routing file](ingress.md#the-routing-file) for HTTP requests from outside. A "
+                "The [routing file](ingress.md#the-routing-file) of the HTTP ingress. A "
                 "relative path starts at the folder of this file."),
         setting("ingress.listen", WebAddresses{}, FIELD(ingress.listen),
-                "Where `jetway ingress` takes these requests."),
+                "Where `jetway ingress` listens."),
         setting("ingress.certificate", Text{"the path of a file or folder"},
                 FIELD(ingress.certificate), "The certificate with its key, for `https://`."),
         setting("ingress.control_plane", WebSocketAddress{}, FIELD(ingress.control_plane),
@@ -120,14 +120,14 @@ std::vector<Setting> make_settings() {
                 "several machines."),
         setting("discovery.etcd", Urls{}, FIELD(etcd),
                 "An etcd cluster where the machines [find each other](discovery.md#etcd)."),
-        setting("discovery.prefix", Text{"a text"}, FIELD(etcd_prefix),
-                "The beginning of Jetway's keys in etcd."),
+        setting("discovery.prefix", Text{"a string"}, FIELD(etcd_prefix),
+                "The prefix of Jetway's keys in etcd."),
         setting(
             "neighbours", Count{1, 64}, FIELD(neighbours),
             "With `seeds` or `discovery`: how many other machines this one has a link to, about."),
         setting("state", Text{"the path of a folder"}, FIELD(state),
-                "Where the router keeps what it must remember after a restart: the addresses that "
-                "services have got, and the last good rules of the `ingress`."),
+                "Where the router keeps its persistent state: the virtual IPs of services, and the "
+                "last good rules of the `ingress`."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "
@@ -157,8 +157,8 @@ std::vector<Setting> make_settings() {
                 FIELD(router.terminal.dead_after),
                 "A link on which nothing arrives for this time is down."),
         setting("streams.patience", Time{milliseconds(100), hours(24)}, FIELD(streams.patience),
-                "How long the programs of a [byte stream](streams.md) see nothing of a broken way "
-                "between them. Then their connections break."),
+                "The timeout of a [byte stream](streams.md) whose path is broken. Then the "
+                "connections at both ends break."),
         setting("limits.queue", Size{KiB, 64 * GiB}, FIELD(router.terminal.queue),
                 "Bytes queued for one connection."),
         setting("limits.max_frame", Size{KiB, GiB}, FIELD(router.terminal.max_frame),

@@ -224,13 +224,13 @@ void add_load_options(CLI::App& verb, BenchOptions& options) {
     verb.add_option("-c,--count", options.load.count, "how many messages to send instead")
         ->excludes(seconds)
         ->check(CLI::Range(1U, 4'000'000'000U));
-    verb.add_option("--outstanding", options.load.outstanding, "requests without an answer")
+    verb.add_option("--outstanding", options.load.outstanding, "concurrent requests")
         ->capture_default_str()
         ->check(CLI::Range(1, 100'000));
-    verb.add_option("--window", options.load.window_bytes, "bytes on their way, at most")
+    verb.add_option("--window", options.load.window_bytes, "bytes in flight, at most")
         ->capture_default_str()
         ->check(CLI::Range(1, 1 << 30));
-    verb.add_option("--window-frames", options.load.window_frames, "messages on their way, at most")
+    verb.add_option("--window-frames", options.load.window_frames, "messages in flight, at most")
         ->capture_default_str()
         ->check(CLI::Range(1, 1 << 30));
     add_duration(verb, "--timeout", options.load.timeout,

@@ -150,7 +150,7 @@ void add_prove(CLI::App& verb, Context& context) {
     verb.footer(
         "Simulates every set of up to --failures links and machines that fail together and\n"
         "come back, in --seeds orders of events. No routes may form a loop, and afterwards\n"
-        "every machine must be reached by the shortest way. The exit code is 1 if that fails;\n"
+        "every machine must be reached by the shortest path. The exit code is 1 if that fails;\n"
         "--replay shows the run.\n\n"
         "Examples:\n"
         "  jetway prove deployment.yml\n"

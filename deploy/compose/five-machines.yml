@@ -1,4 +1,4 @@
-# Five machines in a ring, with two ways between any two. Each link has its own network, so you can
+# Five machines in a ring, with two paths between any two. Each link has its own network, so you can
 # cut one link and keep the others. README.md in this folder says how to use it.
 
 x-jetway: &jetway

@@ -234,7 +234,7 @@ void DebugSession::run_line(const LineReader::Line& line) {
     std::vector<std::string> words = split_words(line.text);
     if (words.empty()) {
         if (options_.ending == Ending::empty_line) {
-            output_ += printable(machine_) + ": `help` lists the verbs\n";
+            output_ += printable(machine_) + ": `help` lists the subcommands\n";
         }
         end_answer();
         return;

@@ -47,7 +47,7 @@ const std::vector<Verb>& own_verbs() {
          .at = "--at,--from"},
         {.name = "ping",
          .words = "DEST [COUNT]",
-         .more = "Every router on the way reports. The service itself gets nothing.\n",
+         .more = "Every router on the path reports. The service itself gets nothing.\n",
          .examples = {"ping gpu-server", "ping router@machine-c -c 100 --interval 10ms",
                       "ping gpu-server@machine-c --json"},
          .least = 1,
@@ -61,9 +61,9 @@ const std::vector<Verb>& own_verbs() {
         {.name = "trace",
          .words = "DEST",
          .more = "Shows each hop to the service and back: how long the envelope was there,\n"
-                 "what waits there, and why it went that way. The service gets nothing\n"
+                 "what waits there, and why it took that path. The service gets nothing\n"
                  "without --deliver.\n"
-                 "Exit codes: 1 refused, 5 the way ends in silence, 7 a router did not\n"
+                 "Exit codes: 1 refused, 5 the trace timed out, 7 a router did not\n"
                  "report.\n",
          .examples = {"trace gpu-server", "trace gpu-server --reply-to mp4-encoder@machine-a",
                       "trace gpu-server@machine-c --from machine-b --json",
@@ -73,7 +73,7 @@ const std::vector<Verb>& own_verbs() {
          .kinds = {Kind::destination},
          .options = {{"--reply-to", "ADDRESS", "where the answer goes; here by default"},
                      {"--deliver", "", "send the service an envelope, and time its answer"},
-                     {"--data", "TEXT", "what that envelope says"},
+                     {"--data", "TEXT", "the payload of that envelope"},
                      json_option},
          .at = "--from,--at",
          .make = make_trace},
@@ -83,7 +83,7 @@ const std::vector<Verb>& own_verbs() {
          .examples = {"refusals", "refusals --at machine-b --json"}},
         {.name = "events",
          .words = "[LEVEL]",
-         .summary = "Follow what happens at a router",
+         .summary = "Follow the events of a router",
          .more = "Shows the last events, then new ones. LEVEL is debug, info, warning or\n"
                  "error. The router keeps 4,096 events. If you read too slowly, it says\n"
                  "how many you missed.\n",
@@ -93,7 +93,7 @@ const std::vector<Verb>& own_verbs() {
          .kinds = {Kind::level},
          .options = {{"--level", "LEVEL", "the lowest level to show"},
                      {"--last", "N", "how many earlier events to show, 10 by default"},
-                     {"--no-follow", "", "end after the earlier events"},
+                     {"--no-follow", "", "exit after the earlier events"},
                      {"--json", "", "print each event as a line of JSON"}},
          .make = make_events},
         {.name = "history",
@@ -134,7 +134,7 @@ const std::vector<Verb>& own_verbs() {
          .words = "[SERVICE [POLICY] [OPTION=VALUE]...]",
          .more = "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, or\n"
                  "sticky with uname, source or header:NAME. The options are split, rules,\n"
-                 "breaker, retry, timeout and domain; an empty value brings back the default.\n"
+                 "breaker, retry, timeout and domain; an empty value restores the default.\n"
                  "What you don't name stays as it is. It holds in the whole mesh until this\n"
                  "router stops. To keep it, write it into the deployment file.\n",
          .examples = {"policy", "policy web least-conn", "policy gpu-server sticky header:user",
@@ -145,7 +145,7 @@ const std::vector<Verb>& own_verbs() {
          .make = make_policy},
         {.name = "split",
          .words = "SERVICE [VERSION=WEIGHT]...",
-         .summary = "Share out the callers of a service among its versions",
+         .summary = "Split a service's traffic between its versions",
          .more = "A caller stays with its version. If no instance of that version is up, the\n"
                  "others take over. Without versions, the split ends. It sets `split` in the\n"
                  "policy of the service.\n",
@@ -157,22 +157,22 @@ const std::vector<Verb>& own_verbs() {
          .make = make_split},
         {.name = "rollout",
          .words = "SERVICE VERSION",
-         .summary = "Give a service's callers a new version, step by step",
-         .more = "Changes the service's split at each step. It goes back to the old split if\n"
+         .summary = "Shift a service's traffic to a new version, step by step",
+         .more = "Changes the service's split at each step. It rolls back to the old split if\n"
                  "too many requests to the new version fail. If you stop it, the split stays\n"
                  "as it is.\n"
-                 "Exit codes: 0 everybody has the new version, 1 it went back.\n",
+                 "Exit codes: 0 everybody has the new version, 1 it rolled back.\n",
          .examples = {"rollout web v2", "rollout web v2 --steps 1,10,50,100 --every 10m"},
          .least = 2,
          .most = 2,
          .kinds = {Kind::service, Kind::word},
          .options = {{"--steps", "LIST", "percent of the callers, 1,10,50,100 by default"},
                      {"--every", "DURATION", "time for each step, 5m by default"},
-                     {"--abort-errors", "PERCENT", "go back above this share of failures, 2%"}},
+                     {"--abort-errors", "PERCENT", "roll back above this error rate, 2%"}},
          .make = make_rollout},
         {.name = "drain",
          .words = "SERVICE|all",
-         .more = "Other routers stop choosing a drained service. What is on its way still\n"
+         .more = "Other routers stop choosing a drained service. Traffic in flight still\n"
                  "arrives. Then the service is detached, and gets an error envelope that\n"
                  "says so.\n"
                  "Exit codes: 0 drained, 1 no such service, 5 not in time, 6 not\n"
@@ -186,7 +186,7 @@ const std::vector<Verb>& own_verbs() {
          .options = {{"--all", "", "drain every service, and the router itself"},
                      {"--undo", "", "put it back into use, as `undrain` does"},
                      {"--quiet", "DURATION",
-                      "wait until the service was quiet for so long, 1s by default"},
+                      "wait until the service was idle for this time, 1s by default"},
                      json_option},
          .timeout = std::chrono::seconds(30),
          .make = make_drain},
@@ -207,7 +207,7 @@ const std::vector<Verb>& own_verbs() {
         {.name = "deregister", .examples = {"deregister db tcp://127.0.0.1:5432"}},
         {.name = "doctor",
          .words = "[MACHINE]",
-         .summary = "Find out what is wrong in the mesh",
+         .summary = "Diagnose problems in the mesh",
          .more = "Asks every machine. Each finding comes with a command that shows more.\n"
                  "The exit code is 1 if something is wrong.\n",
          .examples = {"doctor", "doctor --at machine-b", "doctor --json"},
@@ -234,8 +234,8 @@ const std::vector<Verb>& own_verbs() {
          .kinds = {Kind::word},
          .choices = {"on", "off"}},
         {.name = "help",
-         .words = "[VERB]",
-         .summary = "List the verbs, or explain one",
+         .words = "[SUBCOMMAND]",
+         .summary = "List the subcommands, or explain one",
          .most = 1,
          .kinds = {Kind::word}},
         {.name = "quit", .summary = "Ends"},
@@ -325,7 +325,7 @@ base::Error no_such_verb(std::string_view name) {
     for (const Verb& verb : verbs()) {
         names.push_back(verb.name);
     }
-    return usage("there is no verb " + escaped(name) + base::suggestion(name, names));
+    return usage("there is no subcommand " + escaped(name) + base::suggestion(name, names));
 }
 
 }  // namespace jetway::console

@@ -107,7 +107,7 @@ private:
                 number(envelopes, "returned"));
         counter("jetway_envelopes_forwarded_total", "Envelopes sent to neighbours.",
                 number(envelopes, "forwarded"));
-        counter("jetway_envelopes_delivered_total", "Envelopes delivered here, by to what.");
+        counter("jetway_envelopes_delivered_total", "Envelopes delivered here, by recipient.");
         const double router = number(envelopes, "toRouter");
         const double loopback = number(envelopes, "toLoopback");
         out_.add({{"to", "service"}}, number(envelopes, "delivered") - router - loopback);
@@ -129,7 +129,7 @@ private:
     void stream_ends() {
         const Json& ends = at(all_, "streamEnds");
         gauge("jetway_streams", "Byte streams that end here now.", number(ends, "open"));
-        counter("jetway_streams_total", "What happened to byte streams that end here.");
+        counter("jetway_streams_total", "Lifecycle events of byte streams that end here.");
         each(at(ends, "events"), "event");
         counter("jetway_stream_ends_bytes_total",
                 "Bytes that programs here have sent and received over byte streams.");
@@ -147,16 +147,17 @@ private:
                                                                    "forwarded"};
         const Json& all = at(all_, "streams");
         counter("jetway_stream_frames_total",
-                "Frames of byte streams that began here, ended here or were passed on.");
+                "Frames of byte streams that began here, ended here or were forwarded.");
         for (const std::string_view event : events) {
             out_.add({{"event", event}}, number(at(all, event), "frames"));
         }
-        counter("jetway_stream_bytes_total", "Bytes of these frames.");
+        counter("jetway_stream_bytes_total",
+                "Bytes of stream frames that began here, ended here or were forwarded.");
         for (const std::string_view event : events) {
             out_.add({{"event", event}}, number(at(all, event), "bytes"));
         }
         counter("jetway_stream_drops_total",
-                "Frames of byte streams that could not be passed on, by reason.");
+                "Frames of byte streams that could not be forwarded, by reason.");
         each(at(all, "dropped"), "code");
         counter("jetway_link_stream_bytes_total", "Bytes of byte streams by link.");
         for (const Json& link : at(all_, "links")) {
@@ -166,7 +167,7 @@ private:
             }
         }
         counter("jetway_link_stream_drops_total",
-                "Frames of byte streams that could not be passed on, by the link to take.");
+                "Frames of byte streams that could not be forwarded, by outgoing link.");
         for (const Json& link : at(all_, "links")) {
             for (const auto& [code, count] : at(at(link, "streams"), "dropped").items()) {
                 out_.add({{"neighbour", text(link, "machineId")}, {"code", code}}, number(count));
@@ -186,8 +187,8 @@ private:
 
     void times() {
         histogram("jetway_forwarding_seconds",
-                  "Time of the turn that an envelope was handled in: from the first bytes read to "
-                  "the last write.",
+                  "Duration of the event loop iteration that handled an envelope: from the first "
+                  "bytes read to the last write.",
                   at(all_, "forwarding"));
         histogram("jetway_waiting_seconds",
                   "Time that an envelope waited for a route or a held destination.",
@@ -239,7 +240,8 @@ private:
                      "bytesOut");
         counter("jetway_terminal_refused_total", "Envelopes from a terminal that were refused.");
         by_terminal("refused");
-        counter("jetway_terminal_skipped_total", "Frames that mean nothing here, by terminal.");
+        counter("jetway_terminal_skipped_total",
+                "Skipped frames of an unknown or unexpected kind, by terminal.");
         by_terminal("skipped");
         gauge("jetway_terminal_connections", "Connections that are open, by terminal.");
         by_terminal("connections");
@@ -252,11 +254,10 @@ private:
         counter("jetway_requests_total", "Control requests answered here, apart from changes.",
                 number(requests, "answered"));
         counter("jetway_requests_refused_total",
-                "Control requests refused because too many of the asker waited.",
+                "Control requests refused because the caller had too many pending.",
                 number(requests, "refused"));
-        gauge("jetway_requests_waiting", "Control requests that wait for their turn.",
-              number(requests, "waiting"));
-        counter("jetway_requests_seconds_total", "Time that answers have taken.",
+        gauge("jetway_requests_waiting", "Queued control requests.", number(requests, "waiting"));
+        counter("jetway_requests_seconds_total", "Time spent answering control requests.",
                 number(requests, "microseconds") * micro);
     }
 
@@ -270,7 +271,8 @@ private:
                 number(holds, "toldEver"));
         gauge("jetway_held_envelopes", "Envelopes that wait for held destinations.",
               number(holds, "waiting"));
-        gauge("jetway_held_bytes", "Bytes of them.", number(holds, "waitingBytes"));
+        gauge("jetway_held_bytes", "Bytes that wait for held destinations.",
+              number(holds, "waitingBytes"));
     }
 
     void by_link(std::string_view key, double unit = 1) {
@@ -289,11 +291,12 @@ private:
                          text(link, "state") == state ? 1 : 0);
             }
         }
-        gauge("jetway_link_round_trip_seconds", "Time until a PING is answered, smoothed.");
+        gauge("jetway_link_round_trip_seconds", "Smoothed round-trip time of a link.");
         by_round_trip("smoothed");
-        gauge("jetway_link_round_trip_variation_seconds", "How far that varies.");
+        gauge("jetway_link_round_trip_variation_seconds", "Variation of a link's round-trip time.");
         by_round_trip("variation");
-        gauge("jetway_link_round_trip_min_seconds", "The shortest of the connection.");
+        gauge("jetway_link_round_trip_min_seconds",
+              "Minimum round-trip time of a link's connection.");
         by_round_trip("least");
         gauge("jetway_link_announcement_age_seconds",
               "Time since a neighbour's last announcement.");
@@ -305,11 +308,11 @@ private:
         by_link("up");
         counter("jetway_link_down_total", "Times that a link died.");
         by_link("down");
-        counter("jetway_link_resumed_total", "Times that another connection carried a link on.");
+        counter("jetway_link_resumed_total", "Times that a link resumed on a new connection.");
         by_link("resumed");
-        counter("jetway_link_resent_total", "Frames sent again on a new connection.");
+        counter("jetway_link_resent_total", "Frames retransmitted on a new connection.");
         by_link("resent");
-        counter("jetway_link_failed_dials_total", "Attempts to connect that led to no neighbour.");
+        counter("jetway_link_failed_dials_total", "Failed attempts to connect to a neighbour.");
         by_link("failedDials");
     }
 
@@ -327,7 +330,7 @@ private:
         gauge("jetway_machines", "Machines by whether they can be reached.");
         out_.add({{"state", "reachable"}}, number(routes, "machines"));
         out_.add({{"state", "awaited"}}, number(routes, "awaited"));
-        gauge("jetway_routes", "Ways to machines by state.");
+        gauge("jetway_routes", "Routes to machines by state.");
         for (const std::string_view state : {"selected", "alternative", "unfeasible"}) {
             out_.add({{"state", state}}, number(routes, state));
         }
@@ -339,7 +342,7 @@ private:
         counter("jetway_announcements_total", "Announcements to and from neighbours.");
         out_.add({{"direction", "in"}}, number(gossip, "received"));
         out_.add({{"direction", "out"}}, number(gossip, "sent"));
-        counter("jetway_announcements_malformed_total", "Announcements that couldn't be taken.",
+        counter("jetway_announcements_malformed_total", "Malformed announcements.",
                 number(gossip, "malformed"));
         counter("jetway_announcement_entries_refused_total",
                 "Entries of announcements that the rules refused.", number(gossip, "refused"));
@@ -350,7 +353,7 @@ private:
               "What attached services take in this machine's catalog, at most.",
               number(catalog, "attachedBytes"));
         counter("jetway_catalog_refused_total",
-                "Times that services were refused because their user's share of the catalog was "
+                "Times that services were refused because their user's catalog quota was "
                 "used up.",
                 number(catalog, "refused"));
     }
@@ -361,28 +364,29 @@ private:
         out_.add({{"result", "applied"}}, number(configuration, "loaded"));
         out_.add({{"result", "refused"}}, number(configuration, "failed"));
         gauge("jetway_configuration_last_load_timestamp_seconds",
-              "When it was last applied, or refused; 0: never.");
+              "When the deployment file was last applied, or refused; 0: never.");
         out_.add({{"result", "applied"}}, number(configuration, "lastLoadedUnixMs") * milli);
         out_.add({{"result", "refused"}}, number(configuration, "lastFailedUnixMs") * milli);
     }
 
     void listeners() {
         const Json& handshakes = at(all_, "handshakes");
-        counter("jetway_handshakes_total", "Connections at listeners that became streams.",
+        counter("jetway_handshakes_total", "Completed transport handshakes at listeners.",
                 number(handshakes, "accepted"));
-        counter("jetway_handshakes_refused_total", "Those that did not, by why.");
+        counter("jetway_handshakes_refused_total", "Failed transport handshakes, by reason.");
         each(at(handshakes, "refused"), "code");
-        gauge("jetway_handshakes_unfinished", "Those that are under way.",
+        gauge("jetway_handshakes_unfinished", "Transport handshakes in progress.",
               number(handshakes, "unfinished"));
-        gauge("jetway_clients", "Connections of clients that speak something else than frames.");
+        gauge("jetway_clients", "Open 9P, HTTP and debug connections.");
         each(at(all_, "clients"), "protocol");
         counter("jetway_clients_refused_total",
-                "Those that were turned away: there were too many, or they may not come.");
+                "9P, HTTP and debug connections refused by a limit or by access control.");
         each(at(all_, "clientsRefused"), "protocol");
-        counter("jetway_clients_stalled_total", "Those that were closed since they didn't read.");
+        counter("jetway_clients_stalled_total",
+                "9P, HTTP and debug connections closed because they stopped reading.");
         each(at(all_, "clientsStalled"), "protocol");
         counter("jetway_clients_denied_total",
-                "Their requests that were not permitted, or went over a limit.");
+                "9P and HTTP requests that were not permitted, or went over a limit.");
         each(at(all_, "clientsDenied"), "protocol");
         counter("jetway_limits_reached_total",
                 "Times that somebody was refused or disconnected because of a limit.");
@@ -401,8 +405,9 @@ private:
                 "Log lines that came too fast, or that the reader of the log did not take.",
                 number(process, "logLinesDropped"));
         gauge("process_open_fds", "Open files.", number(process, "openFiles"));
-        gauge("process_max_fds", "Open files that there may be.", number(process, "mostOpenFiles"));
-        gauge("process_start_time_seconds", "When the process started, since 1970.",
+        gauge("process_max_fds", "Maximum number of open file descriptors.",
+              number(process, "mostOpenFiles"));
+        gauge("process_start_time_seconds", "Start time of the process, in Unix time.",
               number(process, "startedUnixMs") * milli);
     }
 

@@ -78,7 +78,7 @@ std::map<std::string, std::string> limits() {
                                  count(NinepServer::client_limit)},
         {"DNS connections",
          count(NameServer::client_limit) + " " + count(DnsForwarder::pending_max)},
-        {"address on this machine", count(names::AddressBook::most)},
+        {"virtual IP", count(names::AddressBook::most)},
         {"file descriptors", count(kept_for_neighbours)},
         {"unfinished before HELLO",
          size(router::ConnectionLimits::most_before_hello) + " " + size(envelope::max_hello)},
@@ -88,7 +88,7 @@ std::map<std::string, std::string> limits() {
         {"the catalog of one machine", size(gossip::max_catalog)},
         {"the number of a catalog", "100years"},
         {"announcements that wait", "64KiB"},
-        {"messages on their way", size(owner.memory.most)},
+        {"messages in flight", size(owner.memory.most)},
         {"requests without an answer", count(owner.conversations.most) + " " +
                                            count(owner.requests.most) + " " +
                                            size(owner.bytes.most)},

@@ -61,7 +61,7 @@ TEST_SUITE("console.session") {
         };
         const Case cases[] = {
             {"statsu",
-             "error: there is no verb `statsu`: did you mean `status`?; `help` lists "
+             "error: there is no subcommand `statsu`: did you mean `status`?; `help` lists "
              "them\n\n"},
             {"explain", "error: expected `explain DEST`\n\n"},
             {"explain a@b@c",
@@ -76,7 +76,7 @@ TEST_SUITE("console.session") {
             {"log debug for ever", "error: expected `log LEVEL for 60s`, and at most 24h\n\n"},
             {"log debug for 25h", "error: expected `log LEVEL for 60s`, and at most 24h\n\n"},
             {"at a@b", "error: expected the name of a machine, not `a@b`\n\n"},
-            {"", "machine-a: `help` lists the verbs\n\n"},
+            {"", "machine-a: `help` lists the subcommands\n\n"},
         };
         for (const Case& one : cases) {
             INFO(one.line);

@@ -488,7 +488,7 @@ class AtATerminal(Mesh):
         tmux.last_line("machine-c>")
         tmux.type("statsu")
         tmux.keys("Enter")
-        tmux.shows("there is no verb `statsu`: did you mean `status`?")
+        tmux.shows("there is no subcommand `statsu`: did you mean `status`?")
         # Earlier lines, the newest first.
         tmux.keys("Up", "Up")
         tmux.last_line("machine-c> at machine-c")
@@ -551,7 +551,7 @@ class AtATerminal(Mesh):
         at, status, wrong, last, rest = done.stdout.split("\n\n")
         self.assertEqual(at, "at machine-c")
         self.assertIn("machine     machine-c", status)
-        self.assertTrue(wrong.startswith("error: there is no verb `nonsense`"))
+        self.assertTrue(wrong.startswith("error: there is no subcommand `nonsense`"))
         self.assertEqual(last, "quit\n  Ends")
         self.assertEqual(rest, "")
         file = self.world.write("lines", "help quit\n")

@@ -1,6 +1,6 @@
-# Requests from outside find their cell by a routing key. README.md in this folder says how to try it.
+# External requests are routed to a cell by a routing key. README.md in this folder says how to try it.
 #
-#   router       HAProxy. It carries the requests.
+#   router       HAProxy. It proxies the requests.
 #   ingress      Jetway. It gives HAProxy the rules of config/routing.json, and may stop at any time.
 #   cell-...     Four web servers. Each logs what was forwarded to it.
 
