@@ -21,10 +21,8 @@ Parser::Parser(Kind kind) {
     llhttp_init(&parser_, kind == Kind::request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser_.data = this;
 #if LLHTTP_VERSION_MAJOR >= 9
-    // Some peers fold header lines, or pad chunk sizes. end_head() refuses the control characters
-    // that this also lets in.
+    // Some peers fold header lines. end_head() refuses what else this lets in.
     llhttp_set_lenient_headers(&parser_, 1);
-    llhttp_set_lenient_spaces_after_chunk_size(&parser_, 1);
 #endif
 }
 
@@ -93,6 +91,10 @@ llhttp_settings_t Parser::callbacks() {
     settings.on_body = [](llhttp_t* p, const char* at, std::size_t length) {
         return of(p).on_body({at, length}) ? 0 : -1;
     };
+    settings.on_chunk_complete = [](llhttp_t* p) {
+        of(p).in_chunk_ = InChunk::size;
+        return 0;
+    };
     settings.on_message_complete = [](llhttp_t* p) -> int {
         of(p).on_end();
         return of(p).paused_ ? HPE_PAUSED : HPE_OK;
@@ -123,10 +125,30 @@ std::size_t Parser::feed_head_line(std::string_view bytes) {
     return 1;
 }
 
+// Leaves out what follows a chunk's size in its line. Some servers write blanks there, which llhttp
+// refuses, and no extension means anything to us.
+std::size_t Parser::feed_chunked(std::string_view bytes) {
+    if (in_chunk_ == InChunk::data) {  // a chunk can end only at a LF
+        return execute(bytes.substr(0, std::min(bytes.find('\n'), bytes.size()) + 1));
+    }
+    const char next = bytes.front();
+    if (next == '\r' || next == '\n') {
+        in_chunk_ = InChunk::data;
+    } else if (next == ' ' || next == '\t' || next == ';') {
+        in_chunk_ = InChunk::extensions;
+    }
+    return in_chunk_ == InChunk::extensions ? 1 : execute(bytes.substr(0, 1));
+}
+
 std::size_t Parser::feed(std::string_view bytes) {
     std::string_view rest = bytes;
     while (!rest.empty() && llhttp_get_errno(&parser_) == HPE_OK) {
-        rest.remove_prefix(head_whole ? execute(rest) : feed_head_line(rest));
+        if (!head_whole) {
+            rest.remove_prefix(feed_head_line(rest));
+        } else {
+            rest.remove_prefix((parser_.flags & F_CHUNKED) != 0 ? feed_chunked(rest)
+                                                                : execute(rest));
+        }
     }
     return bytes.size() - rest.size();
 }

@@ -51,12 +51,14 @@ private:
     static llhttp_settings_t callbacks();
     std::size_t execute(std::string_view bytes);
     std::size_t feed_head_line(std::string_view bytes);
+    std::size_t feed_chunked(std::string_view bytes);
     void add_name(std::string_view piece);
     bool end_head();
 
     llhttp_t parser_{};
     bool in_name_ = false;
     bool after_cr_ = false;  // the head's last byte so far is a CR
+    enum class InChunk { size, extensions, data } in_chunk_ = InChunk::size;
     bool paused_ = false;
 };
 

@@ -68,7 +68,7 @@ TEST_SUITE("http.parser") {
     TEST_CASE("reason phrases and origins") {
         CHECK(reason_phrase(200) == "OK");
         CHECK(reason_phrase(414) == "URI Too Long");
-        CHECK(reason_phrase(299) == "Unknown");
+        CHECK(reason_phrase(298) == "Unknown");
         CHECK(host_of_origin("https://a.example") == "a.example");
         CHECK(host_of_origin("http://[::1]") == "::1");
         CHECK(host_of_origin("http://[::1]:8080") == "::1");
