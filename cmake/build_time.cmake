@@ -15,6 +15,8 @@ if(JETWAY_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
     "$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 endif()
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
+# g++ spends a tenth of its time collecting garbage, unless it may use 512 MiB first.
+add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=524288>)
 
 # A profile is the optimization of a release build, with a precompiled header that fits it. The other
 # arguments are headers besides the standard ones.
