@@ -8,6 +8,7 @@ import multiprocessing
 import os
 import pathlib
 import sys
+import unittest
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
@@ -21,6 +22,9 @@ class Attack:
     which that user may not be able to read. Use it in a `with` block, which ends the process."""
 
     def __init__(self, work, *arguments, uid=NOBODY):
+        if os.geteuid() != 0:
+            raise unittest.SkipTest("to be another user takes root")
+
         def run(answers):
             try:
                 os.setgroups([])

@@ -35,6 +35,7 @@ def link(folder, to):
     return True
 
 
+@unittest.skipIf(os.geteuid() != 0, "to be another user takes root")
 class Folder(TestCase):
     def setUp(self):
         super().setUp()

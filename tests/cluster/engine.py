@@ -26,10 +26,12 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
 
 from harness import BINARY, ROOT, SANITIZED, until  # noqa: E402
+from packages import MULTIARCH  # noqa: E402
 
+FAKETIME = pathlib.Path("/usr/lib", MULTIARCH, "faketime/libfaketime.so.1")
 BASE = "debian:bookworm-slim"
 PACKAGES = {"docker": "docker.io", "dockerd": "docker.io", "docker-compose": "docker-compose", "iptables": "iptables",
-            "debootstrap": "debootstrap", "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1": "libfaketime"}
+            "debootstrap": "debootstrap", str(FAKETIME): "libfaketime"}
 CACHE = pathlib.Path.home() / ".cache" / "jetway-tests"
 PREFIX = f"jetway-tests-{os.getpid()}-"
 # Debian's own small image leaves these out too.
@@ -146,13 +148,13 @@ class Engine:
         if SANITIZED:
             raise Unusable("the image holds a release build, and this one is sanitized")
         if not BINARY.exists():
-            raise Unusable(f"no jetway at {BINARY}")
+            raise Unusable(f"missing: jetway at {BINARY}")
         there = shutil.which("docker") and self._answers()
         compose = _compose(self.environment)
         if not there or not compose:
             may = _may_start()
             if not may and there:
-                raise Unusable("there is an engine, but neither docker-compose nor docker's compose plugin")
+                raise Unusable("missing: docker-compose or docker's compose plugin")
             if not may:
                 raise Unusable("there is no Docker engine, and only root on Debian can start one")
             with self._timed("packages"):
@@ -202,7 +204,7 @@ class Engine:
             self.on_close(lambda: self.docker("image", "rm", BASE, check=False))
             return
         if not _may_start():
-            raise Unusable(f"{BASE} can't be pulled, and only root on Debian can make it")
+            raise Unusable(f"missing: {BASE} can't be pulled, and only root on Debian can make it")
         tar = CACHE / "debian-bookworm-slim.tar"
         if not tar.exists():
             _install()
@@ -219,7 +221,7 @@ def make_base(tar):
         try:
             run(["debootstrap", "--variant=minbase", "bookworm", root], timeout=600)
         except (RuntimeError, subprocess.TimeoutExpired) as error:
-            raise Unusable(f"{BASE} can't be made: {error}") from None
+            raise Unusable(f"missing: {BASE} can't be made: {error}") from None
         run(["tar", "--create", "--file", made, "--directory", root,
              *(f"--exclude=./{path}" for path in LEFT_OUT), "."])
         partial = tar.with_suffix(f".{os.getpid()}")
@@ -256,7 +258,7 @@ def _install():
         run(["apt-get", "update"], env=environment)
         run(["apt-get", "install", "-y", "--no-install-recommends", *missing], env=environment, timeout=600)
     except (RuntimeError, subprocess.TimeoutExpired) as error:
-        raise Unusable(f"{', '.join(missing)} can't be installed: {error}") from None
+        raise Unusable(f"missing: {', '.join(missing)} can't be installed: {error}") from None
     finally:
         if ours:
             policy.unlink(missing_ok=True)

@@ -9,7 +9,7 @@ import threading
 import time
 
 from cluster import COMPOSE, NUMBERED, Cluster, Machines
-from engine import until
+from engine import FAKETIME, until
 from load import Load
 
 LETTERS = "abcde"
@@ -17,7 +17,6 @@ MACHINES = [f"machine-{letter}" for letter in LETTERS]
 LINKS = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e"), ("e", "a")]
 SERVICES = {f"work-{letter}": [f"machine-{letter}"] for letter in LETTERS} | {"spread": ["machine-b", "machine-d"]}
 RATE = 10  # requests a second, from each machine to each service
-FAKETIME = pathlib.Path("/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1")
 
 
 def pause_for(seconds):

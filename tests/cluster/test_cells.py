@@ -12,7 +12,7 @@ from engine import run, until
 class Cells(TestCase):
     def setUp(self):
         if not (os.path.exists("/usr/sbin/nginx") and os.path.exists("/usr/sbin/haproxy")):
-            self.skipTest("nginx and haproxy are not installed (run scripts/setup)")
+            self.skipTest("missing: nginx or haproxy")
         self.engine.image_of("nginx", "/usr/sbin/nginx", "nginx", "-g", "daemon off;")
         self.engine.image_of("haproxy:2.6", "/usr/sbin/haproxy", "haproxy")
         self.folder = self.engine.temporary_folder() / "cells"

@@ -100,7 +100,7 @@ class Load:
 class Containers(TestCase):
     def setUp(self):
         if not shutil.which("nginx"):
-            self.skipTest("nginx is not installed")
+            self.skipTest("missing: nginx")
         self.folder = self.engine.temporary_folder()
         (self.folder / "nginx.conf").write_text(NGINX)
         socket_of_engine = self.engine.environment.get("DOCKER_HOST", "unix:///var/run/docker.sock")

@@ -243,7 +243,7 @@ class Reliability(TestCase):
 
     def test_10_a_clock_is_set_back(self):
         if self.mesh.clocked is None:
-            self.skipTest(f"no {FAKETIME}")
+            self.skipTest(f"missing: {FAKETIME}")
         with Fault(self.mesh, "machine-e killed, started with its clock a day back") as fault:
             fault.kill("machine-e")
             clock = self.mesh.folder / "clock"

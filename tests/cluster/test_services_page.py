@@ -40,7 +40,7 @@ class ServicesPage(TestCase):
         if not self.engine.inside:
             self.skipTest("the page's names would change this host")
         if not os.path.exists("/usr/sbin/nginx"):
-            self.skipTest("nginx is not installed")
+            self.skipTest("missing: nginx")
         self.engine.image_of("nginx", "/usr/sbin/nginx", "/usr/sbin/nginx", "-c", "/nginx.conf",
                              files={"/nginx.conf": NGINX})
         folder = self.engine.temporary_folder()

@@ -1,6 +1,6 @@
 """Today's routers in one mesh with those of the last release.
 
-The release is built from git, which takes minutes. So these tests run only with `scripts/test --all`, or if
+The release is built from git, which takes minutes. So these tests run only with `scripts/test mixed-mesh`, or if
 JETWAY_RELEASED names its program.
 """
 
@@ -33,7 +33,9 @@ def build_release():
     return folder / "build/release/cli/jetway"
 
 
-@unittest.skipUnless({"JETWAY_LONG", "JETWAY_RELEASED"} & set(os.environ), "builds a release: scripts/test --all")
+@unittest.skipUnless(
+    {"JETWAY_BUILD_RELEASED", "JETWAY_RELEASED"} & set(os.environ), "builds a release: scripts/test mixed-mesh"
+)
 class MixedMesh(TestCase):
     @classmethod
     def setUpClass(cls):

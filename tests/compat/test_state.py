@@ -44,7 +44,7 @@ machines:
         self.world.write("routing.yml", "keys: [")
         folder = self.world.folder / "ingress"
         ingress = self.world.process("ingress", BINARY, "ingress", self.file, "--machine", "a", "--folder", folder)
-        self.addCleanup(run_jetway, "ingress", "--stop", "--folder", folder)
+        self.world.ingress_folders.append(folder)
         until(lambda: "HAProxy started" in ingress.text(), what="HAProxy")
         client = http.client.HTTPConnection(self.host, self.http, timeout=10 * SLOW)
         self.addCleanup(client.close)

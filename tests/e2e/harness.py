@@ -28,6 +28,7 @@ from plain import Client, JetwayError  # noqa: F401
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 BINARY = pathlib.Path(os.environ.get("JETWAY", ROOT / "build" / "release" / "cli" / "jetway")).resolve()
+os.environ["PATH"] += ":/usr/sbin:/sbin"  # an ordinary user's PATH lacks the servers
 
 
 def _sanitized():
@@ -42,6 +43,14 @@ SANITIZERS_SAY = ("ERROR: AddressSanitizer", "ERROR: LeakSanitizer", "runtime er
 if SANITIZED:  # libedit doesn't free its last line
     os.environ.setdefault("LSAN_OPTIONS", f"suppressions={pathlib.Path(__file__).with_name('leaks.txt')}")
 SLOW = 5.0 if SANITIZED else 1.0  # time limits are multiplied by this
+
+
+def time_limit(seconds):
+    """Marks a test or a class as long by design. scripts/test stops other tests after a minute."""
+    def mark(test):
+        test.time_limit = seconds * SLOW
+        return test
+    return mark
 
 
 def until(condition, deadline=10.0, what="the condition", every=0.01):
@@ -205,6 +214,7 @@ class World:
         self.processes, self.askers = [], {}
         self.lock = threading.Lock()
         self.stack = contextlib.ExitStack()  # closed before the processes end
+        self.ingress_folders = []  # the HAProxy of each is stopped at the end
         self.said = ""
 
     def write(self, name, text):
@@ -255,6 +265,8 @@ class World:
                 if process.alive():
                     process.signal(signal.SIGTERM)
             faults += [fault for process in group if (fault := process.end())]
+        for folder in self.ingress_folders:  # only now: a running ingress would start HAProxy again
+            stop_haproxy(folder)
         for process in self.processes:
             text = process.text()
             for mark in SANITIZERS_SAY:
@@ -263,6 +275,14 @@ class World:
             self.said += f"--- {process.name} (exit {process.popen.returncode})\n{text[-20000:]}\n"
         shutil.rmtree(self.folder, ignore_errors=True)
         return faults
+
+
+def stop_haproxy(folder):
+    """Stops the HAProxy of an ingress, and waits for its end. It doesn't answer while it starts or reloads."""
+    def stopped():
+        run_jetway("ingress", "--stop", "--folder", folder)
+        return subprocess.run(["pgrep", "-f", f"{folder}/"], capture_output=True, check=False).returncode == 1
+    until(stopped, 20, "the end of HAProxy", every=0.1)
 
 
 def cut(client):
@@ -357,7 +377,7 @@ class Netns:
         if os.geteuid() != 0:
             return "network namespaces need root"
         if not shutil.which("ip") or not shutil.which("ss"):
-            return "network namespaces need iproute2's ip and ss"
+            return "missing: iproute2"
         probe = f"jetway-probe-{os.getpid()}"
         done = subprocess.run(["ip", "netns", "add", probe], capture_output=True, text=True, check=False)
         if done.returncode != 0:

@@ -4,13 +4,18 @@
     folder / "usr/sbin/unbound"                 if why_not is None
 """
 
+import fcntl
 import functools
 import os
 import pathlib
+import re
 import subprocess
+import sysconfig
 import tempfile
 
 from harness import ROOT
+
+MULTIARCH = sysconfig.get_config_var("MULTIARCH")  # such as x86_64-linux-gnu
 
 
 @functools.cache
@@ -18,15 +23,24 @@ def unpack(name, *packages):
     """Returns the folder build/NAME with the files of these packages, and the reason why it can't be had, or None."""
     folder = ROOT / "build" / name
     try:
-        if not folder.exists():
-            _download(folder, packages)
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        with open(folder.with_suffix(".lock"), "wb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
+            if not folder.exists():
+                _download(folder, {*packages, *_missing_libraries(packages)})
     except (OSError, subprocess.SubprocessError) as error:
-        return folder, f"the packages {' '.join(packages)} can't be had here: {error}"
+        return folder, f"missing: {' '.join(packages)} can't be downloaded: {error}"
     return folder, None
 
 
+def _missing_libraries(packages):
+    """The libraries that apt would install with the packages. Their names differ between Debian's releases."""
+    plan = subprocess.run(["apt-get", "--simulate", "--no-install-recommends", "install", *packages],
+                          capture_output=True, text=True, check=True, timeout=120).stdout
+    return re.findall(r"^Inst (lib(?!js-)\S+) \(", plan, re.MULTILINE)
+
+
 def _download(folder, packages):
-    folder.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as beside:
         subprocess.run(["apt-get", "-q", "-o", "APT::Sandbox::User=root", "download", *packages], cwd=beside,
                        capture_output=True, check=True, timeout=120)
@@ -38,5 +52,5 @@ def _download(folder, packages):
 
 def libraries(folder, *more):
     """The environment in which programs find the libraries that were unpacked with them."""
-    paths = [folder / "usr/lib/x86_64-linux-gnu", *(folder / "usr/lib" / path for path in more)]
+    paths = [folder / "usr/lib" / MULTIARCH, folder / "lib" / MULTIARCH, *(folder / "usr/lib" / path for path in more)]
     return {**os.environ, "LD_LIBRARY_PATH": ":".join(map(str, paths))}

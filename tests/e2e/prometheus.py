@@ -19,4 +19,4 @@ def why_not():
     if missing:
         return missing
     done = subprocess.run([PROMETHEUS, "--version"], capture_output=True, check=False)
-    return f"Prometheus does not run here: {done.stderr.decode(errors='replace')}" if done.returncode else None
+    return f"missing: a Prometheus that runs: {done.stderr.decode(errors='replace')}" if done.returncode else None

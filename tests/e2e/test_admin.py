@@ -267,11 +267,15 @@ class Listening(Admin):
         host, (port, taken) = free_addresses(1, ports=2)[0]
         with socket.socket() as other:
             other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            with contextlib.suppress(OSError):  # or another router already has the port
-                other.bind(("127.0.0.1", 7930))
-                other.listen()
-            router = self.world.router(self.world.write("d.yml", f"machines: {{m: {{listen: '{host}:{port}'}}}}\n"),
-                                       "m").ready()
+            file = self.world.write("d.yml", f"machines: {{m: {{listen: '{host}:{port}'}}}}\n")
+            for _ in range(10):  # the router of another test may have the port, and give it up meanwhile
+                with contextlib.suppress(OSError):
+                    other.bind(("127.0.0.1", 7930))
+                    other.listen()
+                router = self.world.router(file, "m").ready()
+                if "no metrics" in router.text():
+                    break
+                router.end()
             self.assertIn("no metrics", router.text())
             self.assertIn("write `admin: {listen: [HOST:PORT]}` for this machine", router.text())
         with socket.socket() as other:

@@ -265,7 +265,7 @@ class DebugTerminal(Mesh):
         self.assertIn("machine     machine-a", terminal.ask("status"))
         self.assertLess(self.routers["a"].resident() - before, 8 << 20)
 
-    @unittest.skipUnless(shutil.which("nc"), "needs nc")
+    @unittest.skipUnless(shutil.which("nc"), "missing: nc")
     def test_nc_is_enough(self):
         done = subprocess.run(["nc", "-N", "-U", str(self.debug())], input=b"routes gpu-server\nservices\n",
                               capture_output=True, timeout=20 * SLOW, check=True)
@@ -438,7 +438,7 @@ class Tmux:
         self.until(lambda screen: screen.splitlines()[-1:] == [text], f"{text!r} as the last line of the screen")
 
 
-@unittest.skipUnless(shutil.which("tmux"), "needs tmux")
+@unittest.skipUnless(shutil.which("tmux"), "missing: tmux")
 class AtATerminal(Mesh):
     """`jetway debug` in a pseudo-terminal."""
 

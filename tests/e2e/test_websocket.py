@@ -32,13 +32,16 @@ MANY = 2000
 def built_client():
     """The compiled JavaScript client: a folder with modules. Skips the test if it can't be built."""
     if not shutil.which("node") or not shutil.which("npm"):
-        raise unittest.SkipTest("no node and npm: scripts/setup installs them")
+        raise unittest.SkipTest("missing: node or npm")
     with open(CLIENT / "package.json", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # other tests may be here, too
+        built = CLIENT / "dist" / "index.js"
+        if built.exists() and all(file.stat().st_mtime <= built.stat().st_mtime for file in CLIENT.glob("src/*")):
+            return built.parent  # a build would rewrite files that other tests are loading
         if not (CLIENT / "node_modules" / "typescript").exists():
             done = npm("ci", "--no-audit", "--no-fund")
             if done.returncode != 0:
-                raise unittest.SkipTest(f"npm can't install TypeScript: {done.stderr.strip()[-200:]}")
+                raise unittest.SkipTest(f"missing: TypeScript: {done.stderr.strip()[-200:]}")
         done = npm("run", "build")
         if done.returncode != 0:
             raise AssertionError(f"the JavaScript client doesn't compile:\n{done.stdout}{done.stderr}")
@@ -168,13 +171,14 @@ class Clients(OverWebSocket):
         client = built_client()
         chromium = shutil.which("chromium")
         if not chromium:
-            raise unittest.SkipTest("no chromium: scripts/setup installs it")
+            raise unittest.SkipTest("missing: chromium")
         pages = Pages({"/page.html": HERE / "page.html", **{f"/jetway-client/{file.name}": file for file in client.glob("*.js")}})
         self.addCleanup(pages.server_close)
         self.addCleanup(pages.shutdown)
         browser = self.world.process(
             "chromium", chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
             "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage",
+            "--no-proxy-server", f"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE {host}",
             *(["--ignore-certificate-errors"] if self.ca else []), f"--user-data-dir={self.world.folder / 'chromium'}", "--remote-debugging-port=0",
             f"http://{host}:{pages.server_port}/page.html?router={url}")
         browser.expected = (0, -15)

@@ -60,14 +60,18 @@ class Done:
 
 def why_not():
     """The reason why the kernel can't run here, or None. May download the kernel."""
+    if not os.environ.get("JETWAY_QEMU"):
+        return "starts a virtual machine: scripts/test qemu"
+    if os.uname().machine != "x86_64":
+        return "the virtual machine is made of this host's packages, and only for x86-64"
     if not shutil.which("qemu-system-x86_64"):
-        return "the kernel's 9P client needs qemu-system-x86"
+        return "missing: qemu-system-x86"
     if not BUSYBOX.exists() or b"/lib64/ld-linux" in BUSYBOX.read_bytes()[:4096]:
-        return "the kernel's 9P client needs busybox-static"
+        return "missing: busybox-static"
     try:
         prepare()
     except (OSError, subprocess.SubprocessError, ValueError, lzma.LZMAError) as error:
-        return f"the kernel's 9P client needs Debian's kernel: {error}"
+        return f"missing: Debian's kernel: {error}"
     return None
 
 

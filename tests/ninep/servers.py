@@ -10,13 +10,14 @@ diod's tools don't. Ganesha is not installed, because an installed Ganesha would
 
 import os
 import pathlib
+import pwd
 import shutil
 import socket
 import subprocess
 
 import raw9p
 from harness import ROOT, free_addresses, in_namespace, until  # raw9p has set the path
-from packages import libraries, unpack
+from packages import MULTIARCH, libraries, unpack
 
 GANESHA = ROOT / "build" / "ganesha"
 
@@ -82,29 +83,31 @@ class Diod(Server):
 
     @staticmethod
     def why_not():
-        return None if shutil.which("diod", path=os.environ["PATH"] + ":/usr/sbin") else "diod is not installed"
+        return None if shutil.which("diod") else "missing: diod"
 
     def command(self, world):
-        return ["/usr/sbin/diod", "-f", "-n", "-N", "-S", "-U", "root", "-L", "stderr", "-l", self.address,
+        user = pwd.getpwuid(os.geteuid()).pw_name
+        return ["diod", "-f", "-n", "-N", "-S", "-U", user, "-L", "stderr", "-l", self.address,
                 "-c", "/dev/null", "-e", self.folder], None
 
 
 class Ganesha(Server):
-    PACKAGES = ("nfs-ganesha", "nfs-ganesha-vfs", "libntirpc4.3", "libnfsidmap1", "liburcu8", "libwbclient0",
-                "libbsd0", "libmd0", "libcap2", "libdbus-1-3")
+    PACKAGES = ("nfs-ganesha", "nfs-ganesha-vfs")
 
     # Ganesha finds its plugins by name.
-    ENVIRONMENT = libraries(GANESHA, "ganesha", "x86_64-linux-gnu/libnfsidmap")
+    ENVIRONMENT = libraries(GANESHA, "ganesha", f"{MULTIARCH}/libnfsidmap")
 
     @classmethod
     def why_not(cls):
+        if os.geteuid() != 0:
+            return "NFS-Ganesha needs root, to open files by their handles"
         _, missing = unpack(GANESHA.name, *cls.PACKAGES)
         if missing:
             return missing
         found = subprocess.run(["ldd", GANESHA / "usr/bin/ganesha.nfsd"], env=cls.ENVIRONMENT, capture_output=True,
                                text=True, check=True).stdout
         lacks = [line.split()[0] for line in found.splitlines() if "not found" in line]
-        return f"NFS-Ganesha lacks {' '.join(lacks)} here" if lacks else None
+        return f"missing: {' '.join(lacks)} for NFS-Ganesha" if lacks else None
 
     def command(self, world):
         if not self.namespace:  # Ganesha needs a port that is free on every address of the host
@@ -114,7 +117,7 @@ class Ganesha(Server):
         config = own / "ganesha.conf"
         config.write_text(f"""
 NFS_CORE_PARAM {{ Protocols = 9P; Bind_addr = {self.host}; Enable_NLM = false; Enable_RQUOTA = false;
-                  Plugins_Dir = {GANESHA}/usr/lib/x86_64-linux-gnu/ganesha; }}
+                  Plugins_Dir = {GANESHA}/usr/lib/{MULTIARCH}/ganesha; }}
 _9P {{ _9P_TCP_Port = {self.port}; Nb_Worker = 4; }}
 EXPORT {{ Export_Id = 1; Path = {self.folder}; Pseudo = {self.folder}; Protocols = 9P; Access_Type = RW;
           Squash = None; FSAL {{ Name = VFS; }} }}
@@ -125,7 +128,7 @@ LOG {{ Default_Log_Level = FATAL; }}
 
 def run_tool(name, *arguments, timeout=20, inside=(), stdin=None):
     """Runs one of diod's tools and waits for its end."""
-    path = shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin")
+    path = shutil.which(name)
     return subprocess.run([*inside, path, *map(str, arguments)], capture_output=True, text=True, timeout=timeout,
                           input=stdin, check=False)
 

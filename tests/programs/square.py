@@ -59,9 +59,8 @@ BY_NAME = 'names: {listen: ["127.0.0.1:53"]}'
 
 def why_not():
     """The reason why these tests can't run here, or None."""
-    path = os.environ["PATH"] + ":/usr/sbin"
-    missing = [package for program, package in PROGRAMS.items() if not shutil.which(program, path=path)]
-    return f"not installed: {' '.join(missing)} (run scripts/setup)" if missing else Netns.why_not()
+    missing = [package for program, package in PROGRAMS.items() if not shutil.which(program)]
+    return f"missing: {' '.join(missing)} (run scripts/setup)" if missing else Netns.why_not()
 
 
 WHY_NOT = why_not()

@@ -15,7 +15,7 @@ import time
 import unittest
 
 from square import BINARY, LONG, WHY_NOT, Netns, TestCase, until
-from harness import Client, free_addresses, run_jetway
+from harness import Client, free_addresses, run_jetway, stop_haproxy
 
 CELL = """\
 import http.server, json, sys, time
@@ -53,8 +53,8 @@ http.server.ThreadingHTTPServer((sys.argv[2], int(sys.argv[3])), Cell).serve_for
 class Ingress(TestCase):
     def setUp(self):
         super().setUp()
-        if not shutil.which("haproxy", path="/usr/sbin:/usr/bin"):
-            self.skipTest("haproxy is not installed (run scripts/setup)")
+        if not shutil.which("haproxy"):
+            self.skipTest("missing: haproxy")
         self.host, (self.port, *ports) = free_addresses(1, 5)[0]
         self.cells = dict(zip(("visa", "tier1", "tier2", "tier3"), ports))
         for cell, port in self.cells.items():
@@ -73,7 +73,7 @@ class Ingress(TestCase):
         self.write()
         self.ingress = self.world.process("ingress", BINARY, "ingress", *(source or [self.file]), "--folder", self.folder,
                                           "--listen", f"http://{self.host}:{self.port}", *more)
-        self.addCleanup(run_jetway, "ingress", "--stop", "--folder", self.folder)
+        self.world.ingress_folders.append(self.folder)
         until(lambda: "HAProxy started" in self.ingress.text(), 10, "HAProxy")
 
     def write(self):
@@ -424,7 +424,7 @@ machines:
         self.ingress.signal(15)
         until(lambda: not self.ingress.alive(), 5, "the end of the ingress")
         self.assertEqual(self.where("visa"), ("tier1", "tier"))
-        run_jetway("ingress", "--stop", "--folder", self.folder)
+        stop_haproxy(self.folder)
         self.start(source=source)
         self.assertEqual(self.where("visa"), ("tier1", "tier"))
 
@@ -509,8 +509,8 @@ class Deployment(TestCase):
     """The deployment file has the ingress, and `jetway up` runs everything."""
 
     def test_up(self):
-        if not shutil.which("haproxy", path="/usr/sbin:/usr/bin"):
-            self.skipTest("haproxy is not installed (run scripts/setup)")
+        if not shutil.which("haproxy"):
+            self.skipTest("missing: haproxy")
         (host, (cell, between, a, b)), = free_addresses(1, 4)
         self.world.process("cell", "/usr/bin/python3", "-c", CELL, "web", host, cell).expected = (0, -15)
         rules = {"version": "1", "default": "all", "placements": {"all": {"endpoints": ["mesh:web"]}}}
@@ -579,7 +579,7 @@ class Mesh(TestCase):
         folder = self.world.folder / "ingress"
         command = [*self.net.inside("a"), BINARY, "ingress"]
         self.ingress = self.world.process("ingress", *command, rules, "--folder", folder, "--socket", self.routers[0].socket)
-        self.addCleanup(subprocess.run, [*command, "--stop", "--folder", folder], check=False)
+        self.world.ingress_folders.append(folder)
         until(lambda: self.ask() == 200, 20, "an answer from machine d", every=0.1)
 
     def cell(self, port):

@@ -7,10 +7,9 @@ import subprocess
 import unittest
 
 from square import BINARY, WHY_NOT, Netns, TestCase, until
-from packages import libraries, unpack
+from packages import MULTIARCH, libraries, unpack
 
-PACKAGES = ("unbound", "dnsmasq-base", "libnftables1", "libnftnl11", "libjansson4", "libnetfilter-conntrack3",
-            "libnfnetlink0", "systemd-resolved", "libsystemd-shared")
+PACKAGES = ("unbound", "dnsmasq-base", "systemd-resolved", "libsystemd-shared")
 MACHINE = """\
 machines:
   a:
@@ -120,7 +119,7 @@ machines:
 
     def server(self, name, *command, at="127.0.0.1"):
         """Starts a DNS server that forwards to the router, and asks it."""
-        server = self.world.process(name, *self.net.inside("a"), *command, env=libraries(self.folder, "x86_64-linux-gnu/systemd"))
+        server = self.world.process(name, *self.net.inside("a"), *command, env=libraries(self.folder, f"{MULTIARCH}/systemd"))
         server.expected = (0, -15)
         ask = f"dig +tries=1 +timeout=2 @{at} "
         until(lambda: self.say(ask + "+short db.mesh.internal") == self.address, what=f"the address of `db`, from {name}")
@@ -167,7 +166,7 @@ include: "{root}/etc/unbound/unbound.conf.d/*.conf"
         for file in ("passwd", "group"):
             (self.etc / file).write_text(pathlib.Path("/etc", file).read_text() + "systemd-resolve:x:996:996::/:/bin/false\n")
         self.server("systemd-resolved", "bash", "-c", f"mount -t tmpfs none /run && mkdir /run/systemd && "
-                    f"exec {self.folder}/lib/systemd/systemd-resolved", at="127.0.0.53")
+                    f"exec {next(self.folder.glob('**/lib/systemd/systemd-resolved'))}", at="127.0.0.53")
 
 
 if __name__ == "__main__":

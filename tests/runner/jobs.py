@@ -1,0 +1,80 @@
+"""Runs commands in parallel, the longest first, each under supervise.py."""
+
+import dataclasses
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+
+
+@dataclasses.dataclass
+class Job:
+    name: str
+    command: list
+    count: Callable = lambda _text: None  # from counts.py. With None, the job counts as one.
+    unit: str = "tests"  # what is counted
+    timeout: float = 900
+    environment: dict = dataclasses.field(default_factory=dict)
+    folder: Path = ROOT
+    expected_seconds: float = 0
+    heavy: bool = False  # it saturates the CPU, or suffers from that. Only one such job runs at a time.
+
+
+@dataclasses.dataclass
+class Outcome:
+    job: Job
+    exit_code: int
+    output: str
+    seconds: float
+
+
+class Running:
+    def __init__(self, job):
+        self.job, self.began, self.log = job, time.monotonic(), tempfile.TemporaryFile()
+        self.process = subprocess.Popen(
+            [sys.executable, HERE / "supervise.py", str(job.timeout), *job.command],
+            cwd=job.folder,
+            env={**os.environ, **job.environment},
+            stdin=subprocess.DEVNULL,
+            stdout=self.log,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+
+    def finish(self):
+        exit_code = self.process.wait()  # the supervisor has the deadline
+        with self.log:
+            self.log.seek(0)
+            return Outcome(self.job, exit_code, self.log.read().decode(errors="replace"), time.monotonic() - self.began)
+
+
+def next_job(waiting, running, slots):
+    """The job to start now, or None. Heavy jobs go first, because they can't catch up in parallel."""
+    if len(running) >= slots:
+        return None
+    ready = [job for job in waiting if not (job.heavy and any(other.heavy for other in running))]
+    return max(ready, key=lambda job: (job.heavy, job.expected_seconds), default=None)
+
+
+def run_jobs(jobs, slots, on_outcome):
+    waiting, running = list(jobs), []
+    try:
+        while waiting or running:
+            while job := next_job(waiting, [each.job for each in running], slots):
+                waiting.remove(job)
+                running.append(Running(job))
+            time.sleep(0.05)
+            for ended in [each for each in running if each.process.poll() is not None]:
+                running.remove(ended)
+                on_outcome(ended.finish())
+    finally:
+        for each in running:
+            each.process.terminate()
+        for each in running:
+            each.finish()

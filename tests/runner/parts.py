@@ -1,0 +1,152 @@
+"""The parts of a test run: which builds each one needs, and which jobs it has."""
+
+import dataclasses
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+
+import counts
+from jobs import HERE, ROOT, Job
+
+IN_CI = os.environ.get("CI", "").lower() in ("true", "1")
+JETWAY = "build/release/cli/jetway"
+JS_CLIENT = ROOT / "clients/js"
+HOUR = 3600
+
+# Rough durations in seconds. They only decide the order.
+LONG_JOBS = {}
+HEAVY_JOBS = {"tests/faults/test_discovery.py", "tests/faults/test_crowd.py", "tests/attacks/test_all_at_once.py"}
+
+
+def cmake_build(preset, *options):
+    options = [*options, "-DJETWAY_WERROR=ON"] if IN_CI else options
+    script = f"cmake --preset {preset} -DJETWAY_TESTS=ON {' '.join(options)} && cmake --build --preset {preset}"
+    return Job(f"{preset} build", ["sh", "-c", script], unit="builds", timeout=3 * HOUR)
+
+
+NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
+BUILDS = {
+    "release": cmake_build("release", "-DJETWAY_BENCH=OFF"),
+    "benchmarks": dataclasses.replace(cmake_build("release", "-DJETWAY_BENCH=ON"), name="benchmarks build"),
+    "asan": cmake_build("asan"),
+    "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
+}
+
+
+def is_long_run():
+    return bool(os.environ.get("JETWAY_LONG"))
+
+
+def units(preset="release"):
+    """A job for each program that ctest knows."""
+    listing = subprocess.check_output(["ctest", "--show-only=json-v1"], cwd=ROOT / "build" / preset, timeout=60)
+    for test in json.loads(listing)["tests"]:
+        job = Job(f"{preset} units: {test['name']}", test["command"], counts.cpp)
+        if test["name"].startswith("sim") or test["name"] in ("router", "gossip"):  # they compute for long
+            job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
+            job.expected_seconds = 15
+        yield job
+
+
+def python_job(folder, pattern="test*.py", limit=60, preset="release", **environment):
+    """One process for all files that match. `limit` is the time limit of each test, in seconds."""
+    name = f"{folder}/{pattern}"
+    limit = max(limit, 900) if is_long_run() else limit
+    return Job(
+        name if preset == "release" else f"{name} with {preset}",
+        [sys.executable, "-B", HERE / "python_tests.py", str(limit), folder, pattern],
+        counts.python,
+        timeout=15 * limit,
+        environment={"JETWAY": str(ROOT / "build" / preset / "cli/jetway"), **environment},
+        expected_seconds=LONG_JOBS.get(name, 0),
+        heavy=name in HEAVY_JOBS,
+    )
+
+
+def python_files(folder, pattern="test*.py", **how):
+    return [python_job(folder, file.name, **how) for file in sorted((ROOT / folder).glob(pattern))]
+
+
+def node_job(file):
+    command = ["node", "--test-reporter=tap", "--require", HERE / "watchdog.cjs", file]
+    return Job(os.path.relpath(file, ROOT), command, counts.node, folder=JS_CLIENT)
+
+
+def clients():
+    yield from map(node_job, sorted(JS_CLIENT.glob("test/*.test.*js")))
+    yield from python_files("clients/python/tests")
+    yield from python_files("tests/clients", limit=300)  # they compile and install
+
+
+def conformance():
+    drivers = {
+        "Python": ["clients/python/conformance.py"],
+        "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
+        "JavaScript": ["--without", "compute", "node", "clients/js/conformance.js"],
+        "C++": ["--without", "cancel", "build/release/clients/cpp/jetway-conformance"],
+    }
+    for name, driver in drivers.items():
+        for router, options in (("mock", []), ("real", ["--real", JETWAY])):
+            command = ["clients/conformance/run", *options, *driver]
+            yield Job(f"conformance of {name}, {router} router", command, counts.python, expected_seconds=20)
+
+
+def simulation(seeds, *options):
+    command = ["nice", JETWAY, "sim", "--seeds", str(seeds), *options]
+    return Job("simulator", command, counts.seeds, "seeds", timeout=seeds, expected_seconds=seeds / 30)
+
+
+def sanitizers():
+    yield from units("asan")
+    yield from python_files("tests/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
+
+
+def qemu():
+    return [python_job("tests/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
+
+
+def mixed_mesh():
+    return [python_job("tests/compat", "test_mixed_mesh.py", HOUR, JETWAY_BUILD_RELEASED="1")]
+
+
+def soak():
+    scale = ["build/release/tests/bench/jetway-scale", "--machines", "1000", "--services", "10000", "--failures", "0"]
+    yield Job("soak, 30 minutes", ["scripts/soak", "30"], timeout=HOUR, expected_seconds=1800)
+    yield simulation(20_000)
+    yield Job("a thousand machines", ["nice", *scale], timeout=HOUR)
+
+
+@dataclasses.dataclass
+class Part:
+    jobs: Callable  # is called after the builds
+    builds: tuple = ("release",)
+
+
+# These run together.
+DEFAULT = {
+    "units": Part(units),
+    "sim": Part(lambda: [simulation(3000, "--first", "1")]),
+    "e2e": Part(lambda: python_files("tests/e2e"), ("release", "js")),
+    "ninep": Part(lambda: python_files("tests/ninep")),
+    "compat": Part(lambda: python_files("tests/compat")),
+    "attacks": Part(lambda: python_files("tests/attacks")),
+    "faults": Part(lambda: python_files("tests/faults")),
+    "programs": Part(lambda: python_files("tests/programs")),
+    "clients": Part(clients, ("release", "js")),
+    "conformance": Part(conformance, ("release", "js")),
+    "runner": Part(lambda: python_files("tests/runner"), ()),
+}
+# These run one after the other.
+EXTRA = {
+    "sanitizers": Part(sanitizers, ("asan",)),
+    "qemu": Part(qemu),
+    "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)]),
+    "cluster": Part(lambda: [python_job("tests/cluster", limit=900)]),  # the files share a Docker engine
+    "mixed-mesh": Part(mixed_mesh),
+    "benchmarks": Part(list, ("benchmarks",)),
+    "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
+    "soak": Part(soak, ("benchmarks",)),
+}
+QUICK = [DEFAULT["units"], Part(lambda: [simulation(300, "--first", "1")])]

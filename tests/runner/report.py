@@ -1,0 +1,65 @@
+"""Prints the result of each job, and the totals."""
+
+import collections
+import re
+
+from counts import Counts
+
+MISSING = ": missing: "  # in the reason for a skip, if a tool is not installed or a download has failed
+SHOWN_LINES = 300
+PASSED_NODE_TEST = re.compile(r"^ *# Subtest: .*\n *ok \d+ .*\n +---\n(?: +\w+: .*\n)* +\.\.\.\n", re.MULTILINE)
+
+
+def judge(outcome, in_ci):
+    """The counts of a job. It has also failed if it ends badly or finds no tests."""
+    counts = outcome.job.count(outcome.output) or Counts(int(outcome.exit_code == 0))
+    if in_ci:
+        counts.failed += sum(MISSING in skip for skip in counts.skipped)
+        counts.skipped = [skip for skip in counts.skipped if MISSING not in skip]
+    if outcome.exit_code != 0 or not (counts.passed or counts.skipped):
+        counts.failed = max(counts.failed, 1)
+    return counts
+
+
+def excerpt(output):
+    lines = PASSED_NODE_TEST.sub("", output).splitlines()
+    if len(lines) > SHOWN_LINES:
+        lines[SHOWN_LINES // 2 : -SHOWN_LINES // 2] = [f"[{len(lines) - SHOWN_LINES} more lines]"]
+    return "\n".join(f"    | {line}" for line in lines)
+
+
+class Report:
+    def __init__(self, log_folder, in_ci):
+        self.log_folder, self.in_ci = log_folder, in_ci
+        self.totals = collections.defaultdict(lambda: Counts(0))
+        self.failed_jobs = []
+
+    def add(self, outcome):
+        job, counts = outcome.job, judge(outcome, self.in_ci)
+        total = self.totals[job.unit]
+        total.passed += counts.passed
+        total.failed += counts.failed
+        total.skipped += counts.skipped
+        amount = "" if job.unit == "builds" else f"{counts.passed} of {counts.passed + counts.failed} {job.unit}, "
+        verdict = "FAILED" if counts.failed else "ok" if counts.passed else "skip"
+        print(f"{verdict:6} {job.name} ({amount}{outcome.seconds:.0f} s)")
+        for skip in counts.skipped:
+            print(f"         skipped: {skip}")
+        if counts.failed:
+            self._show_failure(outcome)
+
+    def _show_failure(self, outcome):
+        self.failed_jobs.append(outcome.job.name)
+        log = self.log_folder / (re.sub(r"\W+", "-", outcome.job.name) + ".log")
+        log.parent.mkdir(parents=True, exist_ok=True)
+        log.write_text(outcome.output)
+        print(excerpt(outcome.output))
+        print(f"    exit code {outcome.exit_code}; the whole output is in {log}")
+
+    def summary(self):
+        tests = self.totals["tests"]
+        lines = [f"FAILED {name}" for name in self.failed_jobs]
+        for unit, total in self.totals.items():
+            if total is not tests:
+                lines.append(f"{unit}: {total.passed} of {total.passed + total.failed} ok")
+        return "\n".join([*lines, f"{tests.passed} passed, {tests.failed} failed, {len(tests.skipped)} skipped"])

@@ -1,0 +1,163 @@
+"""The test runner, with tests that fail, hang, crash and leave processes behind."""
+
+import contextlib
+import io
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+from pathlib import Path
+
+import counts
+from jobs import HERE, Job, Outcome, Running, next_job
+from parts import node_job, python_job
+from report import Report, excerpt, judge
+
+# Connects to the test, and leaves the connection to a daemon. So the connection ends when the daemon does.
+DAEMON = """
+import os, signal, socket, sys
+connection = socket.socket(socket.AF_UNIX)
+connection.connect(sys.argv[1])
+if os.fork() == 0:
+    os.setsid()
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    connection.send(b"!")
+    os.fork()
+    signal.pause()
+if sys.argv[2] == "stay":
+    signal.pause()
+"""
+
+
+class WithFolder(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+
+class Processes(WithFolder):
+    def setUp(self):
+        super().setUp()
+        path = str(self.folder / "socket")
+        self.listener = self.enterContext(socket.create_server(path, family=socket.AF_UNIX))
+        self.listener.settimeout(30)
+        self.command = [sys.executable, "-c", DAEMON, path]
+
+    def accept_daemon(self):
+        connection = self.enterContext(self.listener.accept()[0])
+        connection.settimeout(30)
+        self.assertEqual(connection.recv(1), b"!")
+        return connection
+
+    def test_a_daemon_that_is_left_behind_is_killed_and_fails_the_job(self):
+        running = Running(Job("leaks", [*self.command, "leave"]))
+        daemon, outcome = self.accept_daemon(), running.finish()
+        self.assertEqual((daemon.recv(1), outcome.exit_code), (b"", 1))
+        self.assertIn("left behind: ", outcome.output)
+
+    def test_no_process_outlives_a_runner_that_gets_a_signal(self):
+        runner = (
+            "import jobs, signal, sys; signal.signal(signal.SIGINT, signal.default_int_handler);"
+            "jobs.run_jobs([jobs.Job('stays', sys.argv[1:])], 1, print)"
+        )
+        command = [sys.executable, "-Bc", runner, *self.command, "stay"]
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGKILL):
+            with self.subTest(number), subprocess.Popen(command, cwd=HERE, stderr=subprocess.DEVNULL) as process:
+                daemon = self.accept_daemon()
+                process.send_signal(number)
+                self.assertEqual(daemon.recv(1), b"")
+
+    def test_a_job_has_a_timeout(self):
+        outcome = Running(Job("hangs", ["sleep", "1000"], timeout=0.1)).finish()
+        self.assertEqual((outcome.exit_code, outcome.output), (1, "TIMEOUT after 0.1 s\n"))
+
+    def test_a_missing_program_is_named(self):
+        outcome = Running(Job("absent", ["/nonexistent"])).finish()
+        self.assertEqual(outcome.exit_code, 1)
+        self.assertIn("can't start /nonexistent", outcome.output)
+
+
+class TestFiles(WithFolder):
+    def run_python(self, methods, limit=60):
+        head = "import os, signal, unittest\nclass Sample(unittest.TestCase):\n"
+        (self.folder / "test_sample.py").write_text(head + textwrap.indent(textwrap.dedent(methods), "    "))
+        job = python_job(self.folder)
+        job.command[-3] = str(limit)
+        return Running(job).finish()
+
+    def test_only_the_output_of_a_failing_test_is_kept(self):
+        outcome = self.run_python("""
+            def test_a(self): os.system("echo noise")
+            def test_b(self):
+                os.system("echo evidence >&2")
+                for number in range(2):
+                    with self.subTest(number): self.fail("wrong")
+            def test_c(self): print("noise")
+        """)
+        self.assertEqual(judge(outcome, in_ci=False), counts.Counts(2, 1))
+        self.assertIn("=== test_sample.Sample.test_b\nevidence\n", outcome.output)
+        self.assertNotIn("noise", outcome.output)
+
+    def test_a_hanging_test_is_named_with_its_stack_and_cleans_up(self):
+        methods = "def test_hangs(self):\n self.addCleanup(print, 'cleaned')\n signal.pause()"
+        outcome = self.run_python(methods, limit=1)
+        self.assertEqual(judge(outcome, in_ci=False), counts.Counts(0, 1))
+        for text in ("TIMEOUT after 1 s: test_sample.Sample.test_hangs", "line 5 in test_hangs", "cleaned\n"):
+            self.assertIn(text, outcome.output)
+
+    def test_a_long_test_gets_the_time_that_it_declares(self):
+        outcome = self.run_python("time_limit = 500\ndef test_long(self): assert signal.alarm(0) > 400")
+        self.assertEqual(judge(outcome, in_ci=False), counts.Counts(1))
+
+    def test_a_crashing_test_is_named(self):
+        outcome = self.run_python("def test_crashes(self): os.kill(os.getpid(), signal.SIGKILL)")
+        self.assertEqual(outcome.output, "=== test_sample.Sample.test_crashes\nended by a signal: Killed\n")
+
+    def test_a_file_without_tests_fails(self):
+        self.assertEqual(judge(self.run_python("pass"), in_ci=False), counts.Counts(0, 1))
+
+    def test_a_missing_tool_fails_only_in_ci(self):
+        outcome = self.run_python("""
+            def test_a(self): self.skipTest("missing: tmux")
+            def test_b(self): self.skipTest("needs root")
+        """)
+        skips = ["test_sample.Sample.test_a: missing: tmux", "test_sample.Sample.test_b: needs root"]
+        self.assertEqual(judge(outcome, in_ci=False), counts.Counts(0, 0, skips))
+        self.assertEqual(judge(outcome, in_ci=True), counts.Counts(0, 1, skips[1:]))
+
+    def run_node(self, tests, limit=60):
+        file = self.folder / "sample.mjs"
+        file.write_text(f'import {{ test }} from "node:test"; {tests}')
+        job = node_job(file)
+        job.environment["JETWAY_TEST_TIMEOUT"] = str(limit)
+        return Running(job).finish()
+
+    def test_node_tests_are_counted_and_the_failing_one_is_shown(self):
+        outcome = self.run_node('test("good", () => {}); test("bad", () => oops); test("later", {skip: "why"});')
+        self.assertEqual(judge(outcome, in_ci=False), counts.Counts(1, 1, ["later: why"]))
+        self.assertIn("oops is not defined", excerpt(outcome.output))
+        self.assertNotIn("good", excerpt(outcome.output))
+
+    def test_a_hanging_node_test_is_named(self):
+        outcome = self.run_node('test("blocks", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0));', 5)
+        self.assertIn("TIMEOUT after 5 s: blocks", outcome.output)
+
+
+class Bookkeeping(WithFolder):
+    def test_the_longest_job_starts_first_and_heavy_ones_take_turns(self):
+        short, long, heavy = Job("short", []), Job("long", [], expected_seconds=9), Job("heavy", [], heavy=True)
+        self.assertIs(next_job([short, long, heavy], [], 2), heavy)
+        self.assertIs(next_job([short, long, heavy], [heavy], 2), long)
+        self.assertIsNone(next_job([short], [heavy, long], 2))
+
+    def test_seeds_and_builds_are_not_counted_as_tests(self):
+        report = Report(self.folder, in_ci=False)
+        with contextlib.redirect_stdout(io.StringIO()):
+            report.add(Outcome(Job("build", [], unit="builds"), 0, "", 1))
+            report.add(Outcome(Job("sim", [], counts.seeds, "seeds"), 1, "3,000 runs, 9 s\n2 violations", 1))
+            report.add(Outcome(Job("io", [], counts.cpp), 0, "[doctest] test cases: 7 | 7 passed | 0 failed", 1))
+        self.assertEqual(
+            report.summary(), "FAILED sim\nbuilds: 1 of 1 ok\nseeds: 2998 of 3000 ok\n7 passed, 0 failed, 0 skipped"
+        )
