@@ -27,17 +27,17 @@ def unpack(name, *packages):
         with open(folder.with_suffix(".lock"), "wb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
             if not folder.exists():
-                _download(folder, {*packages, *_missing_libraries(packages)})
+                _download(folder, {*packages, *_missing_dependencies(packages)})
     except (OSError, subprocess.SubprocessError) as error:
         return folder, f"missing: {' '.join(packages)} can't be downloaded: {error}"
     return folder, None
 
 
-def _missing_libraries(packages):
-    """The libraries that apt would install with the packages. Their names differ between Debian's releases."""
+def _missing_dependencies(packages):
+    """What apt would install too, besides the files of web pages. The names differ between Debian's releases."""
     plan = subprocess.run(["apt-get", "--simulate", "--no-install-recommends", "install", *packages],
                           capture_output=True, text=True, check=True, timeout=120).stdout
-    return re.findall(r"^Inst (lib(?!js-)\S+) \(", plan, re.MULTILINE)
+    return re.findall(r"^Inst (?!libjs-|node-|fonts-)(\S+) \(", plan, re.MULTILINE)
 
 
 def _download(folder, packages):

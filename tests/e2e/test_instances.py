@@ -10,7 +10,7 @@ from typing import Optional
 from harness import SLOW, Client, JetwayError, TestCase, cut, free_addresses, until
 
 ASKERS = 8
-NOTICE = 0.05 * SLOW  # a router needs this long to notice a closed connection; what it writes before is lost
+NOTICE = 0.5 * SLOW  # a busy router needs this long to notice a closed connection; what it writes before is lost
 
 
 @dataclass

@@ -87,7 +87,8 @@ class Diod(Server):
 
     def command(self, world):
         user = pwd.getpwuid(os.geteuid()).pw_name
-        return ["diod", "-f", "-n", "-N", "-S", "-U", user, "-L", "stderr", "-l", self.address,
+        no_userdb = ["-N"] if os.geteuid() == 0 else []  # with it, diod knows no user but root
+        return ["diod", "-f", "-n", *no_userdb, "-S", "-U", user, "-L", "stderr", "-l", self.address,
                 "-c", "/dev/null", "-e", self.folder], None
 
 

@@ -1,5 +1,6 @@
 """Who may change the router through files, and who may only read them and send requests."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -34,6 +35,7 @@ class Looking(OneRouter):
             self.assertNotIn("web", client.ls("/"))
             self.assertIn("quick", client.read("/route/policy").decode())
 
+    @unittest.skipIf(os.geteuid() != 0, "to be another user takes root")
     def test_the_socket_lets_its_own_user_change_things_and_refuses_others(self):
         with Client.at(str(self.unix)) as own:
             own.write("/route/ctl", b"policy quick random\n")

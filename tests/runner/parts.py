@@ -76,7 +76,7 @@ def node_job(file):
 
 def clients():
     yield from map(node_job, sorted(JS_CLIENT.glob("test/*.test.*js")))
-    yield from python_files("clients/python/tests")
+    yield from python_files("clients/python/tests", PYTHONPATH=str(ROOT / "clients/python"))
     yield from python_files("tests/clients", limit=300)  # they compile and install
 
 
