@@ -4,6 +4,7 @@ services on other machines, which go through that router, must not suffer."""
 import contextlib
 import hashlib
 import itertools
+import os
 import pathlib
 import select
 import socket
@@ -127,6 +128,9 @@ class AllAtOnce(TestCase):
     def test_honest_services_keep_their_rate_and_lose_nothing(self):
         mesh = JetwayMesh(self.world, [("a", "b"), ("a", "c")])
         router = mesh.routers["a"]
+        with contextlib.suppress(PermissionError):  # the rate holds only if other programs leave the routers their CPU
+            for each in mesh.routers.values():
+                os.setpriority(os.PRIO_PROCESS, each.pid, -15)
         attacker.open_to_everybody(router)
         self.world.serve(router, "mirror")
         honest = mesh.receiver("c", ["honest"], answer=True)

@@ -9,7 +9,7 @@ import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
-from harness import BINARY, ROOT, TestCase, free_addresses, until
+from harness import BINARY, ROOT, TestCase, free_addresses, time_limit, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILD = BINARY.parents[1]
@@ -72,6 +72,7 @@ class Programs(TestCase):
     def test_cpp_of_178577a(self):
         self.assertEqual(self.output(BUILD / "tests/compat/compat-client"), "42\nno-stock\nno-route\n")
 
+    @time_limit(300)
     def test_javascript(self):
         """Builds in a copy, because other tests use the compiled client meanwhile."""
         copy = self.world.folder

@@ -28,7 +28,7 @@ from plain import Client, JetwayError  # noqa: F401
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 BINARY = pathlib.Path(os.environ.get("JETWAY", ROOT / "build" / "release" / "cli" / "jetway")).resolve()
-os.environ["PATH"] += ":/usr/sbin:/sbin"  # an ordinary user's PATH lacks the servers
+os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"  # an ordinary user's PATH lacks the servers
 
 
 def _sanitized():

@@ -14,7 +14,7 @@ import unittest
 import urllib.request
 
 import prometheus
-from harness import SLOW, Client, TestCase, free_addresses, run_jetway, until
+from harness import SLOW, Client, TestCase, free_addresses, run_jetway, time_limit, until
 
 LINE = """\
 machines:
@@ -381,6 +381,7 @@ class Figures(Admin):
                 client.request("echo", 1)
         self.assertEqual(set(self.metrics()), lines)
 
+    @time_limit(240)
     def test_promtool_finds_nothing_to_say(self):
         if why := prometheus.why_not():
             self.skipTest(why)
@@ -390,6 +391,7 @@ class Figures(Admin):
                               check=False)
         self.assertEqual((done.returncode, done.stdout, done.stderr), (0, b"", b""))
 
+    @time_limit(240)
     def test_prometheus_finds_every_router_and_service_at_one_address(self):
         if why := prometheus.why_not():
             self.skipTest(why)
@@ -430,6 +432,7 @@ scrape_configs:
         self.assertEqual(set(query("jetway_hops_count")), {"a", "b", "c"})
         self.assertTrue(a.alive())
 
+    @time_limit(240)
     def test_prometheus_scrapes_the_mesh_and_knows_the_rates_that_were_sent(self):
         if why := prometheus.why_not():
             self.skipTest(why)

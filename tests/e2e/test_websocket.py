@@ -19,7 +19,7 @@ import unittest
 
 import msgpack
 
-from harness import ROOT, SANITIZED, SLOW, TestCase, free_addresses, plain, run_jetway, until
+from harness import ROOT, SANITIZED, SLOW, TestCase, free_addresses, plain, run_jetway, time_limit, until
 from peers import frames_in
 from websocket_peer import BINARY, CLOSE, PING, PONG, TEXT, WebSocketPeer, message, request
 
@@ -184,6 +184,7 @@ class Clients(OverWebSocket):
         browser.expected = (0, -15)
         return pages
 
+    @time_limit(120)
     def test_a_page_in_chromium(self):
         pages = self.page(self.url, "127.0.0.1")
         until(lambda: "one" in pages.merged() or "failed" in pages.merged(), 60, "all that the page does")
@@ -198,6 +199,7 @@ class Clients(OverWebSocket):
         self.alpha, = self.world.routers(self.alpha.file, ["alpha"])
         until(lambda: from_beta.request("page", "again", timeout=1).data == "again, said the page", 20, "the page's answer")
 
+    @time_limit(120)
     def test_a_page_of_a_foreign_origin_in_chromium(self):
         pages = self.page(self.url, "elsewhere.localhost")
         until(lambda: pages.told, 60, "what the page tells")

@@ -18,7 +18,7 @@ import unittest
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
-from harness import Netns, TestCase, until  # noqa: E402
+from harness import Netns, TestCase, time_limit, until  # noqa: E402
 from packages import unpack  # noqa: E402
 
 COUNT = 50
@@ -68,6 +68,7 @@ class Bridge:
 
 @unittest.skipIf(Netns.why_not(), Netns.why_not())
 class Discovery(TestCase):
+    @time_limit(240)
     def test_fifty_machines_that_know_one_name_are_one_mesh_and_stay_one(self):
         net = Bridge(COUNT, seeds=2)
         self.addCleanup(net.close)
@@ -131,6 +132,7 @@ class Etcd(TestCase):
         first, end = (base64.b64encode(key).decode() for key in (b"/jetway/machines/", b"/jetway/machines0"))
         return int(self.call("/v3/kv/range", key=first, range_end=end, count_only=True).get("count", 0))
 
+    @time_limit(240)
     def test_fifty_machines_that_know_an_etcd_are_one_mesh_whatever_happens_to_it(self):
         folder, why_not = unpack("etcd", "etcd-server")
         if why_not:

@@ -118,6 +118,7 @@ class Ganesha(Server):
         config = own / "ganesha.conf"
         config.write_text(f"""
 NFS_CORE_PARAM {{ Protocols = 9P; Bind_addr = {self.host}; Enable_NLM = false; Enable_RQUOTA = false;
+                  Allow_Set_Io_Flusher_Fail = true;
                   Plugins_Dir = {GANESHA}/usr/lib/{MULTIARCH}/ganesha; }}
 _9P {{ _9P_TCP_Port = {self.port}; Nb_Worker = 4; }}
 EXPORT {{ Export_Id = 1; Path = {self.folder}; Pseudo = {self.folder}; Protocols = 9P; Access_Type = RW;

@@ -22,7 +22,7 @@ import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
-from harness import BINARY, SLOW, Client, JetwayError, Netns, TestCase, in_namespace, until  # noqa: E402,F401
+from harness import BINARY, SLOW, Client, JetwayError, Netns, TestCase, in_namespace, time_limit, until  # noqa: E402,F401
 
 LONG = bool(os.environ.get("JETWAY_LONG"))
 ADDRESSES = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3", "d": "10.0.0.4"}

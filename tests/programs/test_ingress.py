@@ -15,7 +15,7 @@ import time
 import unittest
 
 from square import BINARY, LONG, WHY_NOT, Netns, TestCase, until
-from harness import Client, free_addresses, run_jetway, stop_haproxy
+from harness import Client, free_addresses, run_jetway, stop_haproxy, time_limit
 
 CELL = """\
 import http.server, json, sys, time
@@ -169,6 +169,7 @@ class Ingress(TestCase):
         until(lambda: self.ask("else")[1]["X-Error"] == "circuit-open", 2, "an open breaker")
         until(lambda: all(self.ask("else")[0] == 200 for _ in range(3)), 10, "a closed breaker", every=0.1)
 
+    @time_limit(180)
     def test_a_canary_keeps_its_users(self):
         placements = self.rules["placements"]
         placements["tier1"]["canary"] = {"to": "visa", "share": "10%"}
@@ -198,6 +199,7 @@ class Ingress(TestCase):
         self.assertLessEqual(before, after)  # nobody goes back
         self.assertLessEqual(len(after - before), 120)
 
+    @time_limit(180)
     def test_nothing_fails_while_everything_changes(self):
         """Requests, open connections and a long download go on while keys, endpoints and HAProxy's configuration change,
         an endpoint is killed, the control plane is gone for a minute and then sends a mistake, and Jetway ends. Only

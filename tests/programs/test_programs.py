@@ -7,7 +7,7 @@ import re
 import subprocess
 import unittest
 
-from square import BINARY, LONG, Square, until
+from square import BINARY, LONG, Square, time_limit, until
 
 MIB = 1 << 20
 SIZE = (1024 if LONG else 64) * MIB
@@ -29,6 +29,7 @@ def checksum(path):
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
+@time_limit(120)
 class Programs(Square):
     def test_psql_and_pgbench(self):
         self.serve_postgres()

@@ -6,7 +6,7 @@ import signal
 import subprocess
 import unittest
 
-from square import BINARY, WHY_NOT, Netns, TestCase, until
+from square import BINARY, WHY_NOT, Netns, TestCase, time_limit, until
 from packages import MULTIARCH, libraries, unpack
 
 PACKAGES = ("unbound", "dnsmasq-base", "systemd-resolved", "libsystemd-shared")
@@ -134,6 +134,7 @@ machines:
             self.skipTest(missing)
         self.address = self.start(8600)
 
+    @time_limit(180)
     def test_dnsmasq(self):
         self.start_for_servers()
         root = self.set_up("etc/dnsmasq.d")

@@ -23,7 +23,7 @@ class Job:
     environment: dict = dataclasses.field(default_factory=dict)
     folder: Path = ROOT
     expected_seconds: float = 0
-    heavy: bool = False  # it saturates the CPU, or suffers from that. Only one such job runs at a time.
+    alone: bool = False  # it checks a rate or a latency, so no other job runs beside it
 
 
 @dataclasses.dataclass
@@ -55,11 +55,11 @@ class Running:
 
 
 def next_job(waiting, running, slots):
-    """The job to start now, or None. Heavy jobs go first, because they can't catch up in parallel."""
-    if len(running) >= slots:
+    """The job to start now, or None."""
+    if len(running) >= slots or any(job.alone for job in running):
         return None
-    ready = [job for job in waiting if not (job.heavy and any(other.heavy for other in running))]
-    return max(ready, key=lambda job: (job.heavy, job.expected_seconds), default=None)
+    ready = [job for job in waiting if not (job.alone and running)]
+    return max(ready, key=lambda job: (job.alone, job.expected_seconds), default=None)
 
 
 def run_jobs(jobs, slots, on_outcome):

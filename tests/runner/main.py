@@ -8,7 +8,7 @@ import sys
 import time
 
 from jobs import ROOT, run_jobs
-from parts import BUILDS, DEFAULT, EXTRA, IN_CI, QUICK, is_long_run
+from parts import BUILDS, DEFAULT, EXTRA, IN_CI, QUICK
 from report import Report
 
 CORES = len(os.sched_getaffinity(0))
@@ -53,9 +53,7 @@ class Run:
     def together(self, parts, slots):
         jobs = [job for part in parts if all(map(self.build, part.builds)) for job in part.jobs()]
         began = time.monotonic()
-        alone = [job for job in jobs if job.heavy and is_long_run()]  # there, they have strict bounds on speed
-        run_jobs([job for job in jobs if job not in alone], slots, self.report.add)
-        run_jobs(alone, 1, self.report.add)
+        run_jobs(jobs, slots, self.report.add)
         self.test_seconds += time.monotonic() - began
 
 

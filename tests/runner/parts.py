@@ -16,8 +16,26 @@ JS_CLIENT = ROOT / "clients/js"
 HOUR = 3600
 
 # Rough durations in seconds. They only decide the order.
-LONG_JOBS = {}
-HEAVY_JOBS = {"tests/faults/test_discovery.py", "tests/faults/test_crowd.py", "tests/attacks/test_all_at_once.py"}
+LONG_JOBS = {
+    "tests/programs/test_programs.py": 70,
+    "tests/e2e/test_websocket.py": 70,
+    "tests/programs/test_ingress.py": 60,
+    "tests/faults/test_discovery.py": 50,
+    "tests/e2e/test_admin.py": 40,
+    "tests/clients/test_cpp.py": 30,
+    "tests/clients/test_js.py": 30,
+    "tests/clients/test_restarts.py": 30,
+    "tests/ninep/test_replicas.py": 30,
+    "tests/programs/test_restarts.py": 25,
+    "tests/attacks/test_names.py": 25,
+    "clients/python/tests/test_clients.py": 40,
+}
+ALONE = {"tests/attacks/test_all_at_once.py"}
+ALONE_IN_LONG_RUN = {
+    "tests/faults/test_crowd.py",
+    "tests/faults/test_slow_service.py",
+    "tests/programs/test_beside_streams.py",
+}
 
 
 def cmake_build(preset, *options):
@@ -61,7 +79,7 @@ def python_job(folder, pattern="test*.py", limit=60, preset="release", **environ
         timeout=15 * limit,
         environment={"JETWAY": str(ROOT / "build" / preset / "cli/jetway"), **environment},
         expected_seconds=LONG_JOBS.get(name, 0),
-        heavy=name in HEAVY_JOBS,
+        alone=name in ALONE or (is_long_run() and name in ALONE_IN_LONG_RUN),
     )
 
 

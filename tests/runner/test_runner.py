@@ -146,11 +146,12 @@ class TestFiles(WithFolder):
 
 
 class Bookkeeping(WithFolder):
-    def test_the_longest_job_starts_first_and_heavy_ones_take_turns(self):
-        short, long, heavy = Job("short", []), Job("long", [], expected_seconds=9), Job("heavy", [], heavy=True)
-        self.assertIs(next_job([short, long, heavy], [], 2), heavy)
-        self.assertIs(next_job([short, long, heavy], [heavy], 2), long)
-        self.assertIsNone(next_job([short], [heavy, long], 2))
+    def test_the_longest_job_starts_first_and_some_run_alone(self):
+        short, long, alone = Job("short", []), Job("long", [], expected_seconds=9), Job("alone", [], alone=True)
+        self.assertIs(next_job([short, long, alone], [], 2), alone)
+        self.assertIs(next_job([short, long, alone], [short], 2), long)
+        self.assertIsNone(next_job([short], [alone], 2))
+        self.assertIsNone(next_job([short], [short, long], 2))
 
     def test_seeds_and_builds_are_not_counted_as_tests(self):
         report = Report(self.folder, in_ci=False)
