@@ -105,6 +105,8 @@ class Ganesha(Server):
         _, missing = unpack(GANESHA.name, *cls.PACKAGES)
         if missing:
             return missing
+        if not any(GANESHA.glob("usr/lib/**/libganesha_nfsd.so.[34].*")):
+            return "newer NFS-Ganesha crashes at a 9P read: https://github.com/nfs-ganesha/nfs-ganesha/issues/1042"
         found = subprocess.run(["ldd", GANESHA / "usr/bin/ganesha.nfsd"], env=cls.ENVIRONMENT, capture_output=True,
                                text=True, check=True).stdout
         lacks = [line.split()[0] for line in found.splitlines() if "not found" in line]
@@ -118,7 +120,6 @@ class Ganesha(Server):
         config = own / "ganesha.conf"
         config.write_text(f"""
 NFS_CORE_PARAM {{ Protocols = 9P; Bind_addr = {self.host}; Enable_NLM = false; Enable_RQUOTA = false;
-                  Allow_Set_Io_Flusher_Fail = true;
                   Plugins_Dir = {GANESHA}/usr/lib/{MULTIARCH}/ganesha; }}
 _9P {{ _9P_TCP_Port = {self.port}; Nb_Worker = 4; }}
 EXPORT {{ Export_Id = 1; Path = {self.folder}; Pseudo = {self.folder}; Protocols = 9P; Access_Type = RW;

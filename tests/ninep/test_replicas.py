@@ -12,15 +12,15 @@ REQUESTS = 10000 if LONG else 1200
 
 class Replicas(Row):
     def setUp(self):
-        for kind in (Diod, Ganesha):
-            if reason := kind.why_not():
-                self.skipTest(reason)
+        if reason := Diod.why_not():
+            self.skipTest(reason)
+        second = Diod if Ganesha.why_not() else Ganesha  # test_tool.py reports the reason
         super().setUp()
         # The instance on a speaks 9P2000, and those on b and c speak 9P2000.L. From a, c is two hops away, and
         # a can't reach c's address directly.
         self.one = self.instance("one", host="10.0.0.1", namespace=self.at("a"))
-        self.two = Ganesha(self.world, "two", {"health": "ok\n", "who": "two"}, host="10.0.0.2", port=5650,
-                           namespace=self.at("b")).ready()
+        self.two = second(self.world, "two", {"health": "ok\n", "who": "two"}, host="10.0.0.2", port=5650,
+                          namespace=self.at("b")).ready()
         self.three = Diod(self.world, "three", {"health": "ok\n", "who": "three"}, host="10.0.0.3", port=5650,
                           namespace=self.at("c")).ready()
         self.tell("a", f"register web {self.one.registered}")
