@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::array<std::string_view, 3> choices = {"version", "capability", "service"};
 
-bool printable(std::string_view text) {
+bool is_rule_text(std::string_view text) {
     return !text.empty() &&
            std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
 }
@@ -52,7 +52,7 @@ base::Result<Rules> parse_rules(std::string_view text) {
         const auto [choice, what] = pair_of(target, '=');
         const auto* const known = std::find(choices.begin(), choices.end(), choice);
         const auto chooses = static_cast<Rule::Chooses>(known - choices.begin());
-        if (!printable(header) || !printable(value) || known == choices.end() || !printable(what) ||
+        if (!is_rule_text(header) || !printable(value) || known == choices.end() || !printable(what) ||
             (chooses == Rule::Chooses::service &&
              (!envelope::valid_name(what) || envelope::reserved_name(what))) ||
             rules.rules_.size() == Rules::most || text.size() > Rules::longest_text) {
