@@ -205,21 +205,24 @@ class Engine:
             return
         if not _may_start():
             raise Unusable(f"missing: {BASE} can't be pulled, and only root on Debian can make it")
-        tar = CACHE / "debian-bookworm-slim.tar"
+        # This engine has no network, so the Dockerfile must find its libraries installed.
+        libraries = re.search(r'LIBRARIES="(.*)"', (ROOT / "deploy/docker/Dockerfile").read_text())[1].split()
+        tar = CACHE / f"debian-bookworm-{'-'.join(libraries)}.tar"
         if not tar.exists():
             _install()
-            make_base(tar)
+            make_base(tar, *libraries)
         self.docker("import", "--change", 'CMD ["bash"]', tar, BASE)
         self.on_close(lambda: self.docker("image", "rm", BASE, check=False))
 
 
-def make_base(tar):
-    """Makes a minimal Debian 12 as a file for `docker import`."""
+def make_base(tar, *packages, release="bookworm"):
+    """Makes a minimal Debian as a file for `docker import`."""
     tar.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=PREFIX) as folder:
         root, made = pathlib.Path(folder) / "root", pathlib.Path(folder) / "made.tar"
         try:
-            run(["debootstrap", "--variant=minbase", "bookworm", root], timeout=600)
+            run(["debootstrap", "--variant=minbase", f"--include={','.join(['apt', *packages])}", release, root],
+                timeout=600)
         except (RuntimeError, subprocess.TimeoutExpired) as error:
             raise Unusable(f"missing: {BASE} can't be made: {error}") from None
         run(["tar", "--create", "--file", made, "--directory", root,

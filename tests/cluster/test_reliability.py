@@ -275,7 +275,7 @@ class Reliability(TestCase):
 HEAD = """# What happens to requests when something fails
 
 This table shows a test with five real routers, while one thing after another was broken on purpose. The routers run in
-containers and form a ring ([five-machines.yml](../deploy/compose/five-machines.yml)), so there are always two ways from one machine to another.
+containers and form a ring ([five-machines.yml](../deploy/compose/five-machines.yml)), so there are always two paths from one machine to another.
 On each machine a client sends requests to {services}, {rate_all} requests a second in all. Most services run on one
 machine only; `spread` has two instances.
 
@@ -302,7 +302,7 @@ The columns:
 
 With the [client libraries](../clients/README.md), no request fails when routers restart one after another. New requests wait until
 the router is back. (The table's client is simpler: it counts these requests as *not taken*.) This also holds when the router is the
-only way between two machines. There are limits:
+only path between two machines. There are limits:
 
 - The router must be back within 5 s, and within the request's timeout.
 - A router waits 2 s (half of `shutdown_grace`) for the answers that its own clients expect. Slower requests fail with `link-lost`.

@@ -24,7 +24,8 @@ TEST_CASE("a name of /etc/hosts is found, with the port") {
 TEST_CASE("a lookup that is destroyed makes no call, and leaves nothing open") {
     Loop loop;  // its destructor checks that
     int answers = 0;
-    for (const char* host : {"localhost", "nobody.invalid"}) {
+    // c-ares asks no server for a name in .onion (RFC 7686).
+    for (const char* host : {"localhost", "nobody.onion"}) {
         const Lookup lookup(loop, Endpoint::tcp(host, 1), [&answers](auto) { ++answers; });
     }
     loop.run_once(std::chrono::milliseconds(20));

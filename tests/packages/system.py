@@ -1,8 +1,9 @@
 """Makes Jetway's packages, and Debian systems that can install them. A system is a folder in which systemd-nspawn
-starts processes of their own, without a network. Needs root on Debian 12."""
+starts processes of their own, without a network. Needs root on Debian."""
 
 import os
 import pathlib
+import platform
 import shutil
 import subprocess
 import sys
@@ -13,7 +14,8 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from engine import BINARY, CACHE, PREFIX, ROOT, SANITIZED, Unusable, make_base, run, until  # noqa: E402
 from engine import _remove_groups as remove_groups  # noqa: E402
 
-TOOLS = {"dh": "debhelper", "debootstrap": "debootstrap", "lintian": "lintian", "systemd-nspawn": "systemd-container"}
+TOOLS = {"dh": "debhelper", "debootstrap": "debootstrap", "lintian": "lintian", "systemd-nspawn": "systemd-container",
+         "hardening-check": "devscripts"}
 
 # Runs a command in a control group of its own, whose name is $0.
 OWN_GROUP = """
@@ -28,11 +30,11 @@ def check_tools():
     """Raises Unusable if packages can't be made and tried here."""
     missing = [package for tool, package in TOOLS.items() if not shutil.which(tool)]
     if SANITIZED or not BINARY.exists():
-        raise Unusable(f"no release build at {BINARY}")
+        raise Unusable(f"missing: no release build at {BINARY}")
     if os.geteuid() != 0:
         raise Unusable("only root can start a Debian system")
     if missing:
-        raise Unusable(f"scripts/setup has not installed {', '.join(missing)}")
+        raise Unusable(f"missing: scripts/setup has not installed {', '.join(missing)}")
 
 
 def jetway_packages(folder):
@@ -56,9 +58,10 @@ class System:
             raise
 
     def _install(self, packages):
-        base = CACHE / "debian-bookworm-slim.tar"
+        release = platform.freedesktop_os_release()["VERSION_CODENAME"]
+        base = CACHE / f"debian-{release}-slim.tar"
         if not base.exists():
-            make_base(base)
+            make_base(base, release=release)
         (self.root / "packages" / "partial").mkdir(parents=True)
         run(["tar", "--extract", "--file", base, "--directory", self.root])
         run(["apt-get", "install", "--download-only", "--yes", "--no-install-recommends", "-o", "Debug::NoLocking=1",

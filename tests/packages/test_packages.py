@@ -42,9 +42,11 @@ class Packages(unittest.TestCase):
         folder = tempfile.TemporaryDirectory(prefix=PREFIX)
         cls.addClassCleanup(folder.cleanup)
         cls.packages = jetway_packages(pathlib.Path(folder.name))
+        cls.router, = (path for path in cls.packages if path.name.startswith("jetway_"))
+        cls.libraries = re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", cls.router, "Depends"]).stdout)
 
     def system(self, *packages):
-        system = System(*packages)
+        system = System(*packages, *self.libraries)
         self.addCleanup(system.close)
         return system
 
@@ -68,6 +70,14 @@ class Packages(unittest.TestCase):
         self.assertTrue((system.root / "etc/jetway/deployment.yml").exists(), "`remove` keeps the configuration")
         system.run("apt-get", "purge", "--yes", "jetway")
         self.assertEqual(self.files(system) - before - {"etc/shadow-", "etc/gshadow-"}, set())  # userdel's own backups
+
+    def test_the_program_is_hardened_and_apt_patches_its_libraries(self):
+        for library in ("libssl", "libuv", "libc-?ares", "libyaml-cpp"):
+            self.assertRegex(" ".join(self.libraries), library)
+        with tempfile.TemporaryDirectory(prefix=PREFIX) as folder:
+            run(["dpkg-deb", "--extract", self.router, folder])
+            said = run(["hardening-check", "--nocfprotection", f"{folder}/usr/bin/jetway"], check=False)
+        self.assertEqual(said.returncode, 0, said.stdout)
 
     def test_lintian_finds_no_error(self):
         said = run(["lintian", "--allow-root", "--fail-on", "error", *self.packages], check=False)
