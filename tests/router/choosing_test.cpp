@@ -9,9 +9,9 @@ using Json = nlohmann::json;
 
 const std::string here = "tcp://127.0.0.1:5432";
 
-// Three routers in a line. Each has registered a server of its own as an instance of `web`.
-struct Three {
-    explicit Three(const std::string& policy = "nearest") {
+// ThreeHosts routers in a line. Each has registered a server of its own as an instance of `web`.
+struct ThreeHosts {
+    explicit ThreeHosts(const std::string& policy = "nearest") {
         line(mesh);
         for (const std::string at : {"a", "b", "c"}) {
             ControlRequest request = asking("register", {{"service", "web"}, {"address", here}});
@@ -46,7 +46,7 @@ using Shares = std::map<std::string, int>;
 
 TEST_SUITE("router.choosing") {
     TEST_CASE("the answer names the machine, the instance and its address") {
-        Three three;
+        ThreeHosts three;
         enrol(three.mesh, "c", "unix:///run/db.sock");
         std::map<std::string, std::uint64_t> numbers;  // by address
         for (int i = 0; i < 4; ++i) {
@@ -60,7 +60,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("the service's policy chooses") {
-        Three three;
+        ThreeHosts three;
         CHECK(three.shares(10) == Shares{{"a", 10}});
         three.set("round-robin");
         CHECK(three.shares(30) == Shares{{"a", 10}, {"b", 10}, {"c", 10}});
@@ -79,7 +79,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("fastest goes where connections are answered soonest, and tries the others again") {
-        Three three("fastest");
+        ThreeHosts three("fastest");
         const std::map<std::string, base::Duration> takes = {
             {"a", milliseconds(50)}, {"b", milliseconds(5)}, {"c", milliseconds(20)}};
         Shares shares;
@@ -98,7 +98,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("least-conn counts the streams that are open") {
-        Three three("least-conn");
+        ThreeHosts three("least-conn");
         std::vector<Router::ChosenInstance> open;
         for (int i = 0; i < 6; ++i) {
             open.push_back(*three.mesh["a"].choose_instance("web", {}));
@@ -112,7 +112,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("the versions share the callers, and a caller stays with its version") {
-        Three three("round-robin");
+        ThreeHosts three("round-robin");
         for (const std::string at : {"a", "b", "c"}) {
             ControlRequest request = asking("register", {{"service", "web"}, {"address", here}});
             request.texts["version"] = at == "c" ? "v2" : "v1";
@@ -136,7 +136,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("an instance that refuses connections is left out until one succeeds") {
-        Three three("nearest breaker=errors:2,interval:10s,eject:30s,max_ejected:50%");
+        ThreeHosts three("nearest breaker=errors:2,interval:10s,eject:30s,max_ejected:50%");
         const auto connect = [&](const std::string& asker, bool good) {
             const auto chosen = three.mesh["a"].choose_instance("web", asker);
             REQUIRE(chosen);
@@ -155,7 +155,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("a refused connection goes to other instances, as often as the policy says") {
-        Three three("nearest");
+        ThreeHosts three("nearest");
         std::vector<std::uint64_t> tried;
         std::string machines;
         while (const auto chosen = three.mesh["a"].choose_instance("web", {}, tried)) {
@@ -177,7 +177,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("an instance that is unhealthy, draining or out of reach isn't chosen") {
-        Three three("round-robin");
+        ThreeHosts three("round-robin");
         ask(three.mesh, "a",
             asking("health", {{"service", "web"}, {"address", here}, {"health", "unhealthy"}}));
         CHECK(three.shares(10) == Shares{{"b", 5}, {"c", 5}});
@@ -212,7 +212,7 @@ TEST_SUITE("router.choosing") {
     }
 
     TEST_CASE("`explain` shows where connections go") {
-        Three three;
+        ThreeHosts three;
         const auto explain = [&](const std::string& destination) {
             return ask(three.mesh, "a", asking("explain", {{"destination", destination}}));
         };
