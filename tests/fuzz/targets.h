@@ -31,6 +31,8 @@ void ninep_tree(base::ByteView bytes);
 void ninep_mount(base::ByteView bytes);
 void streams(base::ByteView bytes);
 void names(base::ByteView bytes);
+void client_codec(base::ByteView bytes);
+void routing_file(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -59,6 +61,8 @@ inline constexpr std::array targets = {
     Target{"ninep_mount", ninep_mount},
     Target{"streams", streams},
     Target{"names", names},
+    Target{"client_codec", client_codec},
+    Target{"routing_file", routing_file},
 };
 
 }  // namespace jetway::fuzz
