@@ -10,12 +10,12 @@ namespace jetway::ingress {
 
 namespace {
 
-constexpr std::string_view name_mark = "@NAME@";
+constexpr std::string_view name_mark = "{NAME}";
 constexpr std::string_view state_key = "@state";
 // The answer of /debug/config lists the keys only if there are few. HAProxy's buffer has 16 KiB.
 constexpr std::size_t longest_state = 8'000;
 
-// `@MAP@`, `@ADMIN@` and so on stand for parts that differ.
+// `{MAP}`, `{ADMIN}` and so on stand for parts that differ. No string of a routing file has braces.
 constexpr std::string_view global =
     R"(# Jetway writes this file, and replaces it when the rules change.
 global
@@ -23,14 +23,14 @@ global
     fd-hard-limit 50000
     hard-stop-after 1h
     localpeer this
-    stats socket @ADMIN@ mode 600 level admin
-    set-var proc.rules str(@NAME@)
+    stats socket {ADMIN} mode 600 level admin
+    set-var proc.rules str({NAME})
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
     ssl-default-bind-ciphers ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305
 
 # After a reload, the new process gets the state of limits and breakers from the old one.
 peers processes
-    bind unix@@PEERS@
+    bind unix@{PEERS}
     server this
 
 # If a name can't be looked up any more, its last address stays in use.
@@ -108,18 +108,18 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
     http-request set-header X-Forwarded-Host %[req.fhdr(host)]
 
     # Messages to services need no key.
-    acl message @MESSAGES@
+    acl message {MESSAGES}
 
     # What Jetway itself answers.
-    http-request return status 200 content-type application/json lf-string "%[str(@state),map(@MAP@)]" if { path /debug/config } { var(txn.near) -m found }
+    http-request return status 200 content-type application/json lf-string "%[str(@state),map({MAP})]" if { path /debug/config } { var(txn.near) -m found }
     http-request use-service prometheus-exporter if { path /debug/metrics } { var(txn.near) -m found }
     http-request return status 200 content-type text/plain string "ready\n" if { path /readyz }
 
     # The placement of the key. One look-up gives everything, so no answer mixes two tables.
     http-request set-var(txn.key) req.fhdr(x-routing-key) if { req.fhdr_cnt(x-routing-key) 1 } { req.fhdr(x-routing-key) -m reg ^[A-Za-z0-9._-]{1,128}$ }
     http-request return status 400 hdr X-Error no-routing-key content-type text/plain string "the header X-Routing-Key is missing: expected one value of letters, digits and . _ -\n" unless { var(txn.key) -m found } or message
-    http-request set-var(txn.row) var(txn.key),map(@MAP@)
-    http-request set-var(txn.row) str(*),map(@MAP@) unless { var(txn.row) -m found }
+    http-request set-var(txn.row) var(txn.key),map({MAP})
+    http-request set-var(txn.row) str(*),map({MAP}) unless { var(txn.row) -m found }
     http-request set-var(txn.to) var(txn.row),field(1,|)
     http-request set-var(txn.why) var(txn.row),field(2,|)
     http-request set-var(txn.version) var(txn.row),field(3,|)
@@ -194,7 +194,7 @@ std::string listeners(const Site& site) {
 std::string rules_of(const std::string& name, const Placement& placement) {
     std::string text;
     const std::string here =
-        " if { var(txn.to) -m str " + name + " } ! { var(txn.moved) -m found }";
+        " if { var(txn.to) -m str -- " + name + " } ! { var(txn.moved) -m found }";
     const auto move = [&](const std::string& to, const std::string& why, const std::string& when) {
         text += "    http-request set-var(txn.moved) str(" + why + ")" + here + when + "\n";
         text += "    http-request set-var(txn.to) str(" + to + ") if { var(txn.moved) -m str " +
@@ -232,11 +232,11 @@ std::string limit_of(const Limit& limit) {
     const std::string text = R"(    http-request set-var(txn.now) date(0,us),and(4294967295)
     http-request set-var(txn.ahead) sc0_get_gpt0,sub(txn.now),and(4294967295)
     http-request set-var(txn.ahead) int(0) if { sc0_get_gpt0 0 } or { var(txn.ahead) -m int gt 2147483647 }
-    http-request set-var(txn.wait) var(txn.ahead),sub(@BURST@) if { var(txn.ahead) -m int gt @BURST@ }
+    http-request set-var(txn.wait) var(txn.ahead),sub({BURST}) if { var(txn.ahead) -m int gt {BURST} }
     http-request return status 429 hdr Retry-After %[var(txn.wait),add(999999),div(1000000)] hdr X-Error rate-limit content-type text/plain string "too many requests\n" if { var(txn.wait) -m found }
-    http-request sc-set-gpt0(0) var(txn.now),add(txn.ahead),add(@EACH@),and(4294967295)
+    http-request sc-set-gpt0(0) var(txn.now),add(txn.ahead),add({EACH}),and(4294967295)
 )";
-    return replaced(replaced(text, "@BURST@", std::to_string((limit.burst - 1) * each)), "@EACH@",
+    return replaced(replaced(text, "{BURST}", std::to_string((limit.burst - 1) * each)), "{EACH}",
                     std::to_string(each));
 }
 
@@ -251,7 +251,7 @@ std::string breaker_of(const Breaker& breaker) {
 
 // Stands for the servers of a service of the mesh.
 std::string servers_mark(const std::string& service) {
-    return "@SERVERS:" + service + "@";
+    return "{SERVERS:" + service + "}";
 }
 
 std::string backend(const std::string& name, const Placement& placement) {
@@ -349,11 +349,11 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
         "X-Error no-router hdr Retry-After 1\n    server jetway unix@" +
         site.messages() + " maxconn 400\n";
 
-    text = replaced(std::move(text), "@MESSAGES@",
+    text = replaced(std::move(text), "{MESSAGES}",
                     routing.services.empty() ? "always_false" : "path_beg /svc/");
-    text = replaced(std::move(text), "@ADMIN@", site.admin());
-    text = replaced(std::move(text), "@PEERS@", site.folder + "/peers.sock");
-    text = replaced(std::move(text), "@MAP@", site.map());
+    text = replaced(std::move(text), "{ADMIN}", site.admin());
+    text = replaced(std::move(text), "{PEERS}", site.folder + "/peers.sock");
+    text = replaced(std::move(text), "{MAP}", site.map());
     const std::string name = "rules-" + std::to_string(hash_of(text));
     for (const auto& [placement, rules] : routing.placements) {
         for (const std::string& service : rules.services) {

@@ -37,6 +37,12 @@ bool is_plain(std::string_view text) {
            });
 }
 
+// The parser of addresses takes any characters in the zone of an IPv6 address (`%eth0`).
+bool has_plain_zone(std::string_view host) {
+    const std::size_t percent = host.find('%');
+    return percent == std::string_view::npos || is_name(host.substr(percent + 1));
+}
+
 void read_endpoints(const Section& section, Placement& placement) {
     const YamlNode* list = section.find("endpoints");
     Problems& problems = section.problems();
@@ -59,7 +65,8 @@ void read_endpoints(const Section& section, Placement& placement) {
         }
         const auto address = envelope::parse_instance_address(item.text);
         using Scheme = envelope::InstanceAddress::Scheme;
-        if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https)) {
+        if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https) ||
+            !has_plain_zone(address->host)) {
             problems.add(item.place,
                          config::expected_not(
                              "an endpoint such as `http://cell:9001` or `mesh:SERVICE`", item));

@@ -158,6 +158,20 @@ TEST_SUITE("ingress.haproxy") {
         CHECK(haproxy_config(routing, site).name != name);
     }
 
+    TEST_CASE("a string of the routing file is neither a placeholder nor a flag") {
+        const ingress::Routing routing = routing_of(R"({default: "-i", placements: {"-i":
+            {endpoints: ["http://a"], rules: [{path: "/@MAP@", header: "x=@NAME@", to: "-i"}]}}})");
+        const std::string text = haproxy_config(routing, site).text;
+        CHECK(text.find("{ var(txn.to) -m str -- -i }") != std::string::npos);
+        CHECK(text.find("-m beg /@MAP@/ } { req.fhdr(x) -m str -- @NAME@ }") != std::string::npos);
+    }
+
+    TEST_CASE("the zone of an IPv6 endpoint can't carry HAProxy's syntax") {
+        const std::string start = "{default: a, placements: {a: {endpoints: ['http://[fe80::1%";
+        CHECK(problems_of(start + "eth0]']}}}").empty());
+        CHECK(problems_of(start + "a#]']}}}").starts_with("1: expected an endpoint"));
+    }
+
     TEST_CASE("the answer of /debug/config stays short, however many keys there are") {
         ingress::Routing routing = routing_of(example);
         CHECK(haproxy_map(routing, "now").front().find("\"keys\":{\"acme\"") != std::string::npos);
