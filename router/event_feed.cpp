@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::array<std::string_view, 4> level_names = {"debug", "info", "warning", "error"};
 constexpr std::size_t most_events = 1'000;                   // in one answer
-constexpr std::size_t most_changes = 8;                      // reported one by one
+constexpr std::size_t reported_changes_max = 8;              // reported one by one
 constexpr base::Duration lasting = std::chrono::seconds(1);  // shorter holds are no events
 
 base::Report report_of(const Change& change) {
@@ -85,13 +85,14 @@ void EventFeed::report_changes(const History& history) {
     }
     reported_changes_ = history.recorded();
     History::Query query;
-    query.limit = static_cast<std::size_t>(std::min<std::uint64_t>(fresh, most_changes));
+    query.limit = static_cast<std::size_t>(std::min<std::uint64_t>(fresh, reported_changes_max));
     History::Answer latest = history.changes(query);
     std::reverse(latest.changes.begin(), latest.changes.end());
-    if (fresh > most_changes) {
-        reports_.push_back({Level::info,
-                            "more routes and services changed",
-                            {{"count", std::to_string(fresh - most_changes)}, {"see", "history"}}});
+    if (fresh > reported_changes_max) {
+        reports_.push_back(
+            {Level::info,
+             "more routes and services changed",
+             {{"count", std::to_string(fresh - reported_changes_max)}, {"see", "history"}}});
     }
     for (const Change& change : latest.changes) {
         reports_.push_back(report_of(change));

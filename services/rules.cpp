@@ -52,7 +52,8 @@ base::Result<Rules> parse_rules(std::string_view text) {
         const auto [choice, what] = pair_of(target, '=');
         const auto* const known = std::find(choices.begin(), choices.end(), choice);
         const auto chooses = static_cast<Rule::Chooses>(known - choices.begin());
-        if (!is_rule_text(header) || !printable(value) || known == choices.end() || !printable(what) ||
+        if (!is_rule_text(header) || !is_rule_text(value) || known == choices.end() ||
+            !is_rule_text(what) ||
             (chooses == Rule::Chooses::service &&
              (!envelope::valid_name(what) || envelope::reserved_name(what))) ||
             rules.rules_.size() == Rules::most || text.size() > Rules::longest_text) {
