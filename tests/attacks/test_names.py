@@ -33,6 +33,7 @@ class NameServer:
             except OSError:  # the test is over
                 return
             self.asked.set()
+            query = query[:query.index(0, 12) + 5]  # without EDNS, which newer versions of c-ares send
             if self.address is not None and query[-4:-2] == b"\0\1":  # A
                 self.socket.sendto(query[:2] + struct.pack("!HHHHH", 0x8180, 1, 1, 0, 0) + query[12:] + b"\xc0\x0c"
                                    + struct.pack("!HHIH", 1, 1, 1, 4) + socket.inet_aton(self.address), asker)
