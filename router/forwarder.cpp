@@ -492,9 +492,14 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
 
 // If the destination will probably be back soon, keeps the envelope, and returns true.
 bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
-    const base::Instant until =
-        std::min(returning_.until(envelope::split_address(transit.view.destination)),
-                 transit.arrived + 2 * Returning::patience);
+    const Address to = envelope::split_address(transit.view.destination);
+    base::Instant until = std::min(returning_.until(to), transit.arrived + 2 * Returning::patience);
+    // When a link comes up, a request can arrive before the route back to its caller.
+    const MachineEntry* machine = destinations_.table().machine(to.machine);
+    if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&
+        !to.everywhere() && (machine == nullptr || !machine->reachable())) {
+        until = std::max(until, transit.arrived + options_.gossip.request_timeout);
+    }
     if (until <= now || transit.dry() ||
         (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
         return false;

@@ -19,6 +19,22 @@ const Bytes zero = {0};
 }  // namespace
 
 TEST_SUITE("router.answers") {
+    TEST_CASE("an answer waits a moment for the route back to its caller") {
+        Mesh mesh;
+        mesh.add("a");
+        Peer& gpu = mesh.service("a", {"gpu"});
+        for (const std::string_view caller : {"echo@b", "echo@gone"}) {
+            envelope::EnvelopeFields answer = fields(caller);
+            answer.in_reply_to = zero;
+            gpu.send(answer);
+        }
+        CHECK(refused(mesh, Refusal::no_route) == 0);
+        mesh.add("b", {"a"});
+        mesh.wait(seconds(1));
+        CHECK(mesh["b"].forwarder().counters().by_loopback == 1);
+        CHECK(refused(mesh, Refusal::no_route) == 1);
+    }
+
     TEST_CASE("replyTo can't name a router") {
         Mesh mesh;
         mesh.add("a");
