@@ -1,15 +1,18 @@
 // Budget: how many bytes may be under way to one machine. All streams to it share them.
 //
-//     answers come fast ──► it grows: at first it doubles in each round trip, later it grows slowly
-//     answers come late ──► bytes wait in queues on the way: it shrinks to a half
-//     bytes were lost   ──► the same
+//     budget = delivery rate × (3 × base round trip + 5 ms) + 8 KiB
 //
-// So a fast way is used fully, and the queues of a slow way stay short. This matters to the other
-// streams, whose bytes wait in the same queues. "Late" means later than twice the fastest round
-// trip, plus `tolerated`.
+// TCP does the congestion control of each link. The budget only has to keep TCP busy, and the queue
+// in front of it short, because the keystrokes of other streams wait there. While nothing queues,
+// it triples in each round trip, which stays ahead of TCP's slow start.
+//
+// The base round trip is the one without a queue of our own. Other traffic or another path can make
+// it longer. So from time to time the budget is 0 until the queue has drained, much as in BBR.
 #pragma once
 
 #include <algorithm>
+#include <array>
+#include <optional>
 
 #include "base/time.h"
 
@@ -17,28 +20,64 @@ namespace jetway::streams {
 
 class Budget {
 public:
-    static constexpr std::size_t first = std::size_t{256} << 10U;
-    static constexpr std::size_t least = std::size_t{64} << 10U;
+    static constexpr std::size_t first = std::size_t{32} << 10U;
+    static constexpr std::size_t least = std::size_t{8} << 10U;
     static constexpr std::size_t most = std::size_t{16} << 20U;
     static constexpr base::Duration tolerated = std::chrono::milliseconds(5);
 
     std::size_t bytes() const { return bytes_; }
+    bool allows_more(std::size_t under_way) const {
+        return under_way == 0 || (under_way < bytes_ && to_drain_ == 0);
+    }
+    // How many bytes of a stream go into one message.
+    std::size_t piece_bytes() const;
     // The latest one; 0 before the first.
     base::Duration round_trip() const { return round_trip_; }
 
+    bool is_measured() const { return base_round_trip_ > base::Duration{}; }
+    // Any answer shows that the base round trip is no longer than its delay.
+    void on_answer(base::Duration delay);
+
+    // A round lasts from a message to its acknowledgement. `under_way` is without that message.
+    void begin_round(std::size_t under_way, base::Instant now);
+    void end_round(std::size_t under_way, base::Instant now);
+    void cancel_round() { round_.reset(); }
+
     // The other end has received so many bytes, when `under_way` were under way.
-    void on_received(std::size_t bytes, std::size_t under_way);
-    void on_round_trip(base::Duration round_trip, base::Instant now);
+    void on_received(std::size_t bytes, std::size_t under_way, base::Instant now);
+    // Bytes have come from the other end. Its acknowledgements queue behind them.
+    void on_reverse_traffic(std::size_t bytes) {
+        if (round_) {
+            round_->reverse_bytes += bytes;
+        }
+    }
+    // A router on the path has dropped bytes.
     void on_loss(base::Instant now);
 
 private:
-    bool is_late() const { return round_trip_ > 2 * fastest_ + tolerated; }
+    struct Round {
+        base::Instant began;
+        base::Duration previous;  // how long the round before took
+        bool found_no_queue = false;
+        bool was_limited = false;  // by the budget, and not by the programs
+        std::size_t delivered = 0;
+        std::size_t reverse_bytes = 0;
+    };
+
+    base::Duration target_delay() const { return 3 * base_round_trip_ + tolerated; }
+    std::size_t needed_for(const Round& round, base::Instant now) const;
 
     std::size_t bytes_ = first;
-    bool doubles_ = true;
+    // What the latest rounds needed. The greatest counts, so that one stall changes nothing.
+    std::array<std::size_t, 4> needed_{first};
+    std::size_t ceiling_ = most;  // after a loss
+    std::optional<Round> round_;  // it counts what is delivered until the next one begins
     base::Duration round_trip_{};
-    base::Duration fastest_{};
-    base::Instant settled_at_{};  // after a change, it takes two round trips to see the effect
+    base::Duration base_round_trip_{};
+    base::Instant drain_at_{};
+    std::size_t to_drain_ = 0;
+    bool has_drained_ = false;
+    base::Instant settled_at_{};  // after a loss, it takes two round trips to see the effect
 };
 
 }  // namespace jetway::streams

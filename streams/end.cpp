@@ -87,7 +87,7 @@ Message End::next(std::size_t most, std::size_t limit) const {
     }
     out_.next(message, most);
     in_.next(message, limit);
-    if (question_ || out_.under_way() + message.bytes.size() > few) {
+    if (question_ || (!message.bytes.empty() && out_.kept() > few)) {
         message.flags |= Message::ask;
     }
     if (state_ == State::finished) {
@@ -135,10 +135,14 @@ void End::ask(base::Instant now) {
         return;  // the other end asks, or nobody needs to
     }
     question_ = true;
-    out_.rewind();
     wait_ = first_wait;
     tried_at_ = now;
     answer_at_ = at_once;
+}
+
+void End::resend(base::Instant now) {
+    ask(now);
+    out_.rewind();
 }
 
 void End::ask_again(base::Instant now) {

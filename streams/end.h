@@ -10,7 +10,8 @@
 //     finished: both programs have ended their side, and both ends have received everything
 //
 // It expects an answer while bytes are under way, while the other end takes no more of them, and
-// after a question. If none comes, it asks, and sends again what the other end has not received.
+// after a question. If none comes, it asks with a probe. The links are TCP, so the bytes are
+// mostly just late. It sends them again only if the answer reports a gap, or the path has changed.
 // An idle end asks once a minute whether the other end still exists.
 //
 // Left to others: sending the messages, calling the program, and giving up.
@@ -32,7 +33,7 @@ public:
     static constexpr base::Duration longest_wait = std::chrono::seconds(2);
     static constexpr base::Duration idle = std::chrono::minutes(1);
     // A few bytes are acknowledged with the next message that goes back, or after this time. When
-    // more than a few are under way, the sender asks for an answer at once.
+    // it has more than a few, the sender asks for an answer at once.
     static constexpr base::Duration answer_delay = std::chrono::milliseconds(20);
     static constexpr std::size_t few = std::size_t{8} << 10U;
 
@@ -78,6 +79,8 @@ public:
     // When to call ask(). `round_trip` is how long a message and its answer take.
     base::Instant ask_at(base::Duration round_trip) const;
     // Asks for an answer, and begins again with the first byte that has not arrived.
+    void resend(base::Instant now);
+    // Only asks. The message says how many bytes were sent, so the other end sees what is missing.
     void ask(base::Instant now);
     // The same if the other end has not answered. The next wait is longer.
     void ask_again(base::Instant now);

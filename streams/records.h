@@ -33,7 +33,9 @@ struct Peer {
     std::deque<std::uint64_t> many{};
     bool is_listed = false;       // it has its turn among the machines
     std::uint64_t full_turn = 0;  // the last turn in which the carrier was full
-    bool may_send() const { return !few.empty() || (!many.empty() && under_way < budget.bytes()); }
+    bool may_send() const {
+        return !few.empty() || (!many.empty() && budget.allows_more(under_way));
+    }
 
     // When we sent the first message after the last one that came, or `never`. Its stream may be
     // gone, so this alone proves nothing: see Streams::give_up_at().
@@ -44,8 +46,11 @@ struct Peer {
     struct Measure {
         std::uint64_t stream = 0;  // 0 if nothing is being measured
         std::uint64_t place = 0;
-        base::Instant since{};
     } measure{};
+    void cancel_measure() {
+        measure = {};
+        budget.cancel_round();
+    }
 
     bool is_leaving = false;  // it had no more streams, and is removed if that is still so
 };
@@ -59,6 +64,7 @@ struct Stream {
     Handler* handler = nullptr;  // null before accept(), and when the program needs no more calls
     std::optional<base::Error> broken{};  // why the stream broke. The program will be told
     bool is_gone = false;                 // it is removed at the end of the turn
+    bool has_answer = false;              // a data message has come
     bool had_no_room = false;             // the program waits for on_room()
 
     // When it sent the first message that is still unanswered, or `never`.

@@ -59,7 +59,10 @@ Stream* Streams::find(const Message& message) const {
 Stream& Streams::add(std::string_view machine, End end, base::Instant now) {
     auto peer = peers_.find(machine);
     if (peer == peers_.end()) {
-        peer = peers_.emplace(machine, Peer{.machine = std::string(machine)}).first;
+        peer = peers_
+                   .emplace(machine, Peer{.machine = std::string(machine),
+                                          .budget = idle_budgets_.take(machine, now)})
+                   .first;
     }
     const StreamId id = end.number();
     const StreamId other = end.other();
@@ -109,6 +112,9 @@ bool Streams::accept(StreamId id, Handler& handler) {
     }
     stream->handler = &handler;
     stream->end.accept();
+    if (!stream->peer->budget.is_measured()) {
+        stream->end.ask(now_);  // measures the round trip before there are queues
+    }
     settle(*stream);
     return true;
 }
@@ -249,13 +255,19 @@ void Streams::on_data(Stream& stream, Message message) {
         return;
     }
     Peer& peer = *stream.peer;
-    if (peer.measure.stream == stream.end.number() && message.received >= peer.measure.place) {
-        peer.budget.on_round_trip(now_ - peer.measure.since, now_);
-        peer.measure.stream = 0;
+    // The other end sends no data before it has our first message.
+    if (!std::exchange(stream.has_answer, true)) {
+        peer.budget.on_answer(now_ - stream.since);
     }
-    peer.budget.on_received(news->received, peer.under_way);
+    peer.budget.on_reverse_traffic(message.bytes.size());
+    peer.budget.on_received(news->received, peer.under_way, now_);
     if (news->lost) {
+        peer.cancel_measure();
         peer.budget.on_loss(now_);
+    } else if (peer.measure.stream == stream.end.number() &&
+               message.received >= peer.measure.place) {
+        peer.budget.end_round(peer.under_way - std::min(peer.under_way, news->received), now_);
+        peer.measure = {};
     }
     counters_.bytes_sent += news->received;
     counters_.bytes_received += news->fresh.bytes.size();
@@ -278,13 +290,14 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now) {
     now_ = now;
     const auto peer = peers_.find(machine);
     if (peer == peers_.end()) {
+        idle_budgets_.take(machine, now);
         return;
     }
     peer->second.budget = {};
     peer->second.measure = {};
     for (const StreamId id : peer->second.streams) {
         Stream& stream = *find(id);
-        stream.end.ask(now);
+        stream.end.resend(now);
         settle(stream);
     }
 }

@@ -41,6 +41,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "envelope/stream_request.h"
+#include "streams/idle_budgets.h"
 #include "streams/records.h"
 
 namespace jetway::streams {
@@ -254,6 +255,7 @@ private:
 
     std::unordered_map<StreamId, std::unique_ptr<Stream>> streams_;
     std::map<std::string, Peer, std::less<>> peers_;
+    IdleBudgets idle_budgets_;
     base::Deadlines<StreamId> deadlines_;
     std::size_t held_ = 0;
     std::size_t opened_here_ = 0;

@@ -8,8 +8,6 @@ namespace jetway::streams {
 
 namespace {
 
-constexpr std::size_t piece = std::size_t{64} << 10U;  // bytes of a stream in one message
-
 // One turn does at most so much. The next one goes on.
 constexpr std::size_t most_deadlines = 256;
 constexpr std::size_t most_answers = 1'024;
@@ -57,9 +55,6 @@ void Streams::on_deadline(Stream& stream) {
         return;
     }
     if (stream.end.ask_at(peer.budget.round_trip()) <= now_) {
-        if (stream.under_way > 0) {
-            peer.budget.on_loss(now_);
-        }
         expects ? stream.end.ask_again(now_) : stream.end.ask(now_);
     }
     settle(stream);
@@ -131,6 +126,7 @@ void Streams::send_bytes() {
         std::deque<StreamId>& list = peer.few.empty() ? peer.many : peer.few;
         Stream* stream = find(list.front());
         const bool can_send = stream != nullptr && !stream->broken && stream->end.can_send();
+        const std::size_t piece = peer.few.empty() ? peer.budget.piece_bytes() : End::few;
         if (can_send && !send_message(*stream, piece)) {
             ++full;
         } else {
@@ -174,8 +170,8 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
     }
     if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask)) {
         peer.measure = {.stream = stream.end.number(),
-                        .place = message.sequence + message.bytes.size(),
-                        .since = now_};
+                        .place = message.sequence + message.bytes.size()};
+        peer.budget.begin_round(peer.under_way, now_);
     }
     return true;
 }
@@ -308,7 +304,7 @@ void Streams::forget(Stream& stream) {
         peer.asked.erase(stream.end.other());
     }
     if (peer.measure.stream == id) {
-        peer.measure.stream = 0;
+        peer.cancel_measure();
     }
     if (peer.streams.empty() && !peer.is_leaving) {
         peer.is_leaving = true;
@@ -330,6 +326,7 @@ void Streams::remove_gone() {
             if (peer->is_listed) {
                 std::erase(turns_, peer);
             }
+            idle_budgets_.keep(peer->machine, peer->budget, now_);
             peers_.erase(peers_.find(peer->machine));
         }
     }

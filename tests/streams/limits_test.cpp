@@ -137,7 +137,7 @@ TEST_SUITE("streams.limits") {
         const std::string much(1'000'000, 'x');
         pair.a.send(much);
         pair.a.streams().end(pair.a.id);
-        pair.mesh.run(200ms);
+        pair.mesh.run(2s);
         CHECK(pair.b.received == much);
         CHECK(pair.a.streams().counters().bytes_repeated == 0);
     }
