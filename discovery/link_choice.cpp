@@ -15,6 +15,18 @@ constexpr base::Duration spare_hold_time = std::chrono::seconds(5);
 // If a machine vanishes so soon after we dropped its link, that was the cause.
 constexpr base::Duration drop_watch_time = std::chrono::seconds(3);
 constexpr std::size_t indispensable_max = 8;
+constexpr base::Duration first_dial_time = std::chrono::seconds(15);
+constexpr base::Duration retry_dial_time = std::chrono::seconds(5);
+constexpr base::Duration retry_interval_max = std::chrono::minutes(4);
+
+// A link is dialled at first, and then for a moment after 30 s, 1, 2, 4, 8, 12, … minutes.
+bool is_between_retries(base::Duration down_for) {
+    base::Duration interval = 2 * first_dial_time;
+    while (interval < retry_interval_max && 2 * interval <= down_for) {
+        interval *= 2;
+    }
+    return down_for >= first_dial_time && down_for % interval >= retry_dial_time;
+}
 
 // True if the ring tells that machine to dial us. It may rely on our link, and be unable to dial.
 bool chooses_us(const std::string& machine, const MeshView& mesh, std::size_t neighbours) {
@@ -45,8 +57,10 @@ LinkChoice::Link& LinkChoice::need(const KnownMachine& machine, const MeshView& 
     Link& link = links_.try_emplace(machine.name, Link{.up_at = now}).first->second;
     link.needed_at = now;
     if (link.address.empty() || !mesh.neighbours.contains(machine.name)) {
+        link.up_at = link.is_paused && link.address != machine.address ? now : link.up_at;
         link.address = machine.address;
     }
+    link.is_paused = false;
     return link;
 }
 
@@ -59,10 +73,11 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
         // A seed in a cloud may announce a private address. The one that has answered is better.
         const auto seed = std::find_if(seeds.begin(), seeds.end(),
                                        [&](const auto& one) { return one.name == machine.name; });
-        const Link& link = need(seed != seeds.end() ? *seed : machine, mesh, now);
+        Link& link = need(seed != seeds.end() ? *seed : machine, mesh, now);
         if (!mesh.neighbours.contains(machine.name)) {
             is_complete = false;
             needs_anchors = needs_anchors || now - link.up_at >= anchor_delay;
+            link.is_paused = is_between_retries(now - link.up_at);
         }
     }
     if (!is_complete) {
@@ -116,7 +131,9 @@ std::vector<KnownMachine> LinkChoice::links() const {
     std::vector<KnownMachine> all;
     all.reserve(links_.size());
     for (const auto& [machine, link] : links_) {
-        all.push_back({machine, link.address});
+        if (!link.is_paused) {
+            all.push_back({machine, link.address});
+        }
     }
     return all;
 }

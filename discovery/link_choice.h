@@ -6,6 +6,9 @@
 //     bridge    a machine that has answered a probe, and that the mesh didn't reach
 //     spare     was one of these. It is dropped when all chosen links have been up for a while
 //
+// A chosen link that doesn't come up is dialled less and less often: the machine is probably behind
+// NAT, and the mesh reaches it anyway.
+//
 // Promise: if dropping a spare link cuts its machine off, the link comes back and stays.
 #pragma once
 
@@ -35,6 +38,7 @@ private:
         base::Instant up_at{};      // when it was last up, or was added
         base::Instant needed_at{};  // when it was last more than spare
         bool is_new_bridge = false;
+        bool is_paused = false;
     };
     struct Dropped {
         KnownMachine machine;

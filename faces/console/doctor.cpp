@@ -85,6 +85,18 @@ private:
         }
     }
 
+    // Discovery also chooses machines that can't be dialled. That does no harm while the mesh
+    // reaches them.
+    bool is_behind_nat(const Json& link) const {
+        const RouterAnswers* there = find(routers_, text_at(link, "machineId"));
+        const Json& failure = object_at(link, "failure");
+        const std::string code = text_at(failure, "code");
+        const bool is_unreachable = code.empty() || code.starts_with('E') || code == "proxy" ||
+                                    text_at(failure, "why").starts_with("dialled to reach");
+        return flag_at(link, "discovered") && is_unreachable && there != nullptr &&
+               there->reachable;
+    }
+
     // Reports each link that is down once, from the end that knows why.
     void links(const RouterAnswers& router) {
         for (const Json& row : list_at(router.neighbours, "neighbours")) {
@@ -103,7 +115,8 @@ private:
                         "link there: upgrade it",
                     at("neighbours", router.machine));
             }
-            if (state != "down" || !seen_.insert(std::minmax(router.machine, peer)).second) {
+            if (state != "down" || is_behind_nat(row) ||
+                !seen_.insert(std::minmax(router.machine, peer)).second) {
                 continue;
             }
             const Json& failure = object_at(row, "failure");

@@ -141,6 +141,10 @@ Answer answer_neighbours(const RouterState& router, const ControlRequest& /*requ
                             {"roundTripMicroseconds", nullptr},
                             {"address", link.address},
                             {"failure", failure_of(router.links, i, router.now)}});
+            const std::vector<std::string>& written = router.options.neighbours;
+            if (std::find(written.begin(), written.end(), link.peer) == written.end()) {
+                rows.back()["discovered"] = true;
+            }
         }
     }
     Json answer = router.begin("jetway.neighbours/1");

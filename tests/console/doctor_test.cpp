@@ -66,6 +66,16 @@ TEST_SUITE("console.doctor") {
         CHECK(says(finding, "dialled at 10.0.0.1:9001, said why (3 times"));
     }
 
+    TEST_CASE(
+        "a discovered machine that can't be dialled is no finding, but its bad certificate is") {
+        RouterAnswers a = chart("a");
+        for (const std::string code : {"ETIMEDOUT", "certificate"}) {
+            a.neighbours = down("b", code, "10.0.0.2:9001");
+            a.neighbours["neighbours"][0]["discovered"] = true;
+            CHECK(examine({a, chart("b")}).empty() == (code == "ETIMEDOUT"));
+        }
+    }
+
     TEST_CASE("a wrong port and a missing router are different findings") {
         RouterAnswers a = chart("a");
         a.neighbours = down("b", "ECONNREFUSED", "tcp://10.0.0.2:9009");

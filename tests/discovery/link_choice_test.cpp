@@ -57,6 +57,22 @@ TEST_SUITE("discovery.link_choice") {
         CHECK(joined.links_after(5min) == "next seed ");
     }
 
+    TEST_CASE("a machine behind NAT is dialled less and less, and at once at a new address") {
+        Joined joined;
+        joined.mesh.neighbours.erase("next");
+        CHECK(joined.links_after(14s) == "next seed ");
+        CHECK(joined.links_after(2s) == "seed ");
+        CHECK(joined.links_after(16s) == "next seed ");
+        joined.links_after(10min);
+        int seconds_dialled = 0;
+        for (int second = 0; second < 480; ++second) {
+            seconds_dialled += joined.links_after(1s) == "next seed " ? 1 : 0;
+        }
+        CHECK(seconds_dialled == 10);
+        joined.mesh.chosen.front().address = "next:2";
+        CHECK(joined.links_after(1s) == "next seed ");
+    }
+
     TEST_CASE("a bridge that doesn't come up is given up") {
         Joined joined;
         joined.mesh.neighbours.erase("seed");
