@@ -46,7 +46,7 @@ jetway_room(streams hot jetway_envelope)
 jetway_room(names hot jetway_base)
 jetway_room(router hot jetway_gossip jetway_terminal jetway_services jetway_control)
 jetway_room(router/control cold jetway_router)
-jetway_room(config cold jetway_router library::yaml-cpp)
+jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
 jetway_room(ninep hot jetway_envelope)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # g++ warns by mistake about the error of a Result that holds a value (GCC bug 105562).

@@ -55,6 +55,7 @@ public:
         Deployment deployment;
         add_link_warnings(machines_, problems_);
         infer_listeners();
+        infer_reverse_proxies();
         const auto lists = service_lists();
         const auto deployed = deployed_mesh();
         for (MachineDraft& machine : machines_) {
@@ -254,6 +255,32 @@ private:
         }
     }
 
+    // If the file has a ws:// link to a machine, that one must go on taking links without TLS.
+    void infer_reverse_proxies() {
+        using Scheme = Address::Scheme;
+        std::set<std::pair<std::string, Scheme>> dialled;
+        for (const MachineDraft& machine : machines_) {
+            for (const LinkConfig& link : machine.config.links) {
+                dialled.emplace(link.peer, link.address.scheme);
+            }
+            for (const Address& seed : machine.config.seeds) {
+                dialled.emplace(any_machine, seed.scheme);
+            }
+        }
+        for (MachineDraft& draft : machines_) {
+            MachineConfig& machine = draft.config;
+            const auto is_dialled = [&](Scheme scheme) {
+                return dialled.contains({machine.name, scheme}) ||
+                       dialled.contains({std::string(any_machine), scheme});
+            };
+            machine.security.behind_reverse_proxy =
+                machine.security.complete() && !is_dialled(Scheme::ws) &&
+                (is_dialled(Scheme::wss) || machine.security.network_tls) &&
+                std::any_of(machine.listen.begin(), machine.listen.end(),
+                            [](const Address& at) { return at.scheme == Scheme::ws; });
+        }
+    }
+
     struct Owner {
         std::string machine;
         int line;
@@ -379,8 +406,11 @@ bool uses_tls(const MachineConfig& machine) {
         encrypted = encrypted || address.is_encrypted();
     };
     std::for_each(machine.listen.begin(), machine.listen.end(), look_at);
+    if (machine.security.complete()) {
+        std::for_each(machine.seeds.begin(), machine.seeds.end(), look_at);
+    }
     for_each_listener(machine, look_at);
-    return encrypted;
+    return encrypted || machine.security.behind_reverse_proxy;
 }
 
 std::string web_text(const Address& address) {

@@ -99,6 +99,8 @@ struct Security {
     std::string certificate;
     std::string key;
     bool network_tls = false;  // addresses between machines mean TLS when they have no scheme
+    // Inferred: neighbours dial wss://, and a reverse proxy passes that on to our ws:// listener.
+    bool behind_reverse_proxy = false;
 
     // True if all three files are known.
     bool complete() const {
@@ -195,6 +197,8 @@ struct MachineConfig {
     std::string containers;  // `docker`, or the socket of an engine; empty: none
     Admin admin;
     std::vector<Listener> ninep;  // where /svc is served, besides its default socket
+    std::string proxy;            // a URL, or `none`; empty: that of the environment
+    std::vector<std::string> no_proxy;
 };
 
 struct Deployment {

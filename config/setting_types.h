@@ -15,6 +15,7 @@
 #include "config/machine.h"
 #include "config/settings.h"
 #include "envelope/address.h"
+#include "http/proxy.h"
 
 namespace jetway::config {
 
@@ -207,6 +208,32 @@ struct WebSocketAddress {
             }
         }
         return text;
+    }
+};
+
+struct ProxyUrl {
+    static std::string values() { return "`http://host:port` or `none`"; }
+    // Without the password, because it is logged.
+    static std::string text(const std::string& value) {
+        const std::size_t at = value.rfind('@');
+        return at == std::string::npos ? value : "http://…" + value.substr(at);
+    }
+    static std::optional<std::string> read(const Section& section, std::string_view name) {
+        auto text = section.read_text(name, values());
+        if (const auto proxy = http::parse_proxy(text.value_or("none")); !proxy) {
+            section.problems().add(section.place_of(name), proxy.error().detail);
+            return std::nullopt;
+        }
+        return text;
+    }
+};
+
+struct HostPatterns {
+    static std::string values() { return "list of domains, IP addresses and ranges"; }
+    static std::string text(const std::vector<std::string>& value) { return joined(value); }
+    static auto read(const Section& section, std::string_view name) {
+        return section.read_list(name, {"a domain, an IP address, or a range such as `10.0.0.0/8`",
+                                        http::is_bypass_pattern});
     }
 };
 

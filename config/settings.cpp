@@ -118,6 +118,11 @@ std::vector<Setting> make_settings() {
                 "Where this machine [finds the others](discovery.md). A host name can have the "
                 "addresses of "
                 "several machines."),
+        setting(
+            "proxy", ProxyUrl{}, FIELD(proxy),
+            "The [HTTP proxy](proxies.md) for links and seeds. Without it, `https_proxy` applies."),
+        setting("no_proxy", HostPatterns{}, FIELD(no_proxy),
+                "Hosts that are dialled without the proxy."),
         setting("discovery.etcd", Urls{}, FIELD(etcd),
                 "An etcd cluster where the machines [find each other](discovery.md#etcd)."),
         setting("discovery.prefix", Text{"a string"}, FIELD(etcd_prefix),

@@ -104,7 +104,7 @@ struct ResponseReader::Message final : Parser {
 };
 
 ResponseReader::ResponseReader(std::string_view method, std::size_t body_bytes_max)
-    : answers_head_(method == "HEAD"),
+    : answers_head_(method == "HEAD" || method == "CONNECT"),
       body_bytes_max_(body_bytes_max),
       message_(std::make_unique<Message>(*this)) {}
 

@@ -64,6 +64,11 @@ std::optional<Query> read_target(std::string_view target) {
     return query;
 }
 
+std::optional<std::string> percent_decoded(std::string_view text) {
+    std::string decoded;
+    return decode(text, false, decoded) ? std::optional(decoded) : std::nullopt;
+}
+
 std::string_view host_of(std::string_view field) {
     if (field.starts_with('[')) {
         return field.substr(1, std::min(field.find(']'), field.size()) - 1);

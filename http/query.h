@@ -19,6 +19,8 @@ struct Query {
 // if a `%` isn't followed by two hexadecimal digits.
 std::optional<Query> read_target(std::string_view target);
 
+std::optional<std::string> percent_decoded(std::string_view text);
+
 // The host in a Host field, without port and brackets.
 std::string_view host_of(std::string_view field);
 // True for an IP address, false for a name, which DNS could lead anywhere.

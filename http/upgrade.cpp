@@ -109,6 +109,9 @@ void UpgradeServer::check(const HttpHead& head) {
                           "`origins` in deployment.yml");
         }
     }
+    if (!policy_.preferred.empty() && head.lists("sec-websocket-protocol", policy_.preferred)) {
+        policy_.subprotocol = policy_.preferred;
+    }
     if (!head.lists("sec-websocket-protocol", policy_.subprotocol)) {
         return refuse(
             400, "expected the subprotocol " + policy_.subprotocol + " in Sec-WebSocket-Protocol");
@@ -154,8 +157,9 @@ UpgradeClient::UpgradeClient(const Target& target, base::Random& random) {
     request_ = "GET " + target.path + " HTTP/1.1\r\nHost: " + target.host +
                "\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: " + key_ +
                "\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: " + target.subprotocol +
-               "\r\n\r\n";
+               (target.preferred.empty() ? "" : ", " + target.preferred) + "\r\n\r\n";
     subprotocol_ = target.subprotocol;
+    preferred_ = target.preferred;
 }
 
 std::size_t UpgradeClient::on_bytes(base::ByteView bytes) {
@@ -199,6 +203,9 @@ void UpgradeClient::check(const HttpHead& head) {
         return refuse("bad-upgrade", "the answer's Sec-WebSocket-Accept doesn't fit our key");
     }
     const std::string* protocol = head.only("sec-websocket-protocol");
+    if (protocol != nullptr && !preferred_.empty() && *protocol == preferred_) {
+        subprotocol_ = preferred_;
+    }
     if (protocol == nullptr || *protocol != subprotocol_) {
         return refuse("bad-upgrade", "the peer doesn't speak the subprotocol " + subprotocol_);
     }

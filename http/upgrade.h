@@ -21,6 +21,8 @@
 namespace jetway::http {
 
 inline constexpr std::string_view websocket_subprotocol = "jetway.1";
+// The messages carry a TLS connection, and that carries the frames.
+inline constexpr std::string_view tls_subprotocol = "jetway-tls.1";
 
 // The answer to a Sec-WebSocket-Key (RFC 6455, section 4.2.2).
 std::string websocket_accept(std::string_view key);
@@ -37,6 +39,7 @@ public:
         std::vector<std::string> own_hosts;  // pages from these hosts, with any port
         std::vector<std::string> origins;    // and from these, `https://app.example`; `*` for all
         std::string subprotocol{websocket_subprotocol};
+        std::string preferred{};  // another one, which is used if the peer has it too
     };
 
     explicit UpgradeServer(Policy policy) : policy_(std::move(policy)) {}
@@ -46,6 +49,7 @@ public:
     std::size_t on_bytes(base::ByteView bytes);
 
     State state() const { return state_; }
+    const std::string& subprotocol() const { return policy_.subprotocol; }  // that was agreed on
     // The answer to write when the state isn't `reading` any more. After a refusal, close the
     // connection.
     const std::string& answer() const { return answer_; }
@@ -73,6 +77,7 @@ public:
         std::string host;  // for the Host field: `10.0.0.2:9001`, `[::1]:9001`
         std::string path = "/";
         std::string subprotocol{websocket_subprotocol};
+        std::string preferred{};  // another one, which is used if the peer has it too
     };
 
     // `random` makes the key. Its seed must come from the system.
@@ -87,6 +92,7 @@ public:
     void on_end();
 
     State state() const { return state_; }
+    const std::string& subprotocol() const { return subprotocol_; }  // that was agreed on
     // Why it was refused: `upgrade-refused`, with the status and the first line of the answer; or
     // `bad-upgrade` if the answer makes no sense.
     const base::Error& why() const { return why_; }
@@ -98,6 +104,7 @@ private:
 
     std::string key_;
     std::string subprotocol_;
+    std::string preferred_;
     std::string request_;
     ResponseReader reader_{"GET", 256};  // enough for the first line of a refusal
     State state_ = State::reading;

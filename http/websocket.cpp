@@ -22,6 +22,7 @@ bool is_close_code(std::uint16_t code) {
 
 WebSocket::WebSocket(const Options& options, base::Random random)
     : role_(options.role),
+      carries_frames_(options.carries_frames),
       random_(random),
       reader_(options.role == Role::server),
       bounds_(options.max_frame),
@@ -34,7 +35,7 @@ std::span<std::uint8_t> WebSocket::on_bytes(std::span<std::uint8_t> bytes) {
     output_ = bytes;
     written_ = 0;
     if (const WebSocketFault fault = reader_.feed(bytes, *this)) {
-        if (fault.in_stream) {
+        if (fault.in_stream && carries_frames_) {
             say_goodbye(fault.words);
         }
         say_close(fault.code, fault.words);
@@ -43,7 +44,9 @@ std::span<std::uint8_t> WebSocket::on_bytes(std::span<std::uint8_t> bytes) {
 }
 
 WebSocketFault WebSocket::on_payload(std::span<std::uint8_t> bytes) {
-    bounds_.follow(bytes);
+    if (carries_frames_) {
+        bounds_.follow(bytes);
+    }
     message_is_empty_ = false;
     if (bytes.data() != output_.data() + written_) {
         std::memmove(output_.data() + written_, bytes.data(), bytes.size());
@@ -105,6 +108,14 @@ base::Bytes WebSocket::take_control() {
 
 void WebSocket::wrap(std::vector<base::Chunk>& frames) {
     ensure(!closing(), "no message is written after Close");
+    if (!carries_frames_) {
+        for (base::Chunk& chunk : frames) {
+            base::Chunk message;
+            append_message(message.own, Opcode::binary, chunk.view(), next_mask());
+            chunk = std::move(message);
+        }
+        return;
+    }
     put_into_messages(frames, role_ == Role::client ? &masking_ : nullptr);
 }
 

@@ -42,6 +42,7 @@ public:
     struct Options {
         Role role = Role::server;
         std::uint32_t max_frame = 16U << 20U;  // limits.max_frame
+        bool carries_frames = true;            // if not, messages have any bytes, cut anywhere
     };
 
     // `random` makes the masking keys of a client. Its seed must come from the system.
@@ -79,6 +80,7 @@ private:
     std::optional<std::uint32_t> next_mask();
 
     Role role_;
+    bool carries_frames_;
     base::Random random_;
     WebSocketReader reader_;
     terminal::FrameBounds bounds_;

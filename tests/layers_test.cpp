@@ -36,7 +36,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"names", {"base"}},
     {"router", {"base", "envelope", "terminal", "gossip", "services"}},
     {"discovery", mesh},
-    {"config", mesh},
+    {"config", mesh_and({"http"})},
     {"ingress", mesh_and({"config"})},
     {"ninep", {"base", "envelope"}},
     {"mounts", {"base", "envelope", "services", "ninep"}},

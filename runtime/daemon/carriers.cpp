@@ -128,8 +128,10 @@ void Carriers::dial(std::size_t link) {
     }
     dials_[peer] = std::make_unique<transport::Dialler>(
         loop_, target->second,
-        transport::Security{.tls = tls_, .machine = peer, .certificate_required = false},
-        dial_timeout, [this, peer](base::Result<std::unique_ptr<io::Stream>> stream) {
+        transport::Security{
+            .tls = tls_, .machine = peer, .inner_tls = transport::InnerTls::offered},
+        dial_timeout,
+        [this, peer](base::Result<std::unique_ptr<io::Stream>> stream) {
             const auto mine = dials_.find(peer);
             if (mine != dials_.end()) {
                 dialled_.push_back(std::move(mine->second));
@@ -150,7 +152,8 @@ void Carriers::dial(std::size_t link) {
                 carriers_.emplace(
                     id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(*stream)));
             }
-        });
+        },
+        proxy_);
 }
 
 void Carriers::connect(const router::Router::Connect& asked) {

@@ -77,6 +77,8 @@ public:
 
     // Sets the certificates for neighbours that are dialled from now on.
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+    void set_proxy(transport::ProxySettings proxy) { proxy_ = std::move(proxy); }
+    const transport::ProxySettings& proxy() const { return proxy_; }
 
     // Ends the router's turn and carries out its effects. It runs at the end of each turn of the
     // loop. Call it also after you have changed the router outside of a turn.
@@ -122,6 +124,7 @@ private:
     router::Router& router_;
     OnReport on_report_;
     std::shared_ptr<const io::TlsContext> tls_;
+    transport::ProxySettings proxy_;
     base::FailureLog failures_;
     io::Timer timer_;
     std::unordered_map<router::TerminalId, std::unique_ptr<Carrier>> carriers_;

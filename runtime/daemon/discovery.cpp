@@ -132,7 +132,16 @@ void Discovery::look_up(const std::string& seed) {
                         transport::Target(named.scheme, one.endpoint(), named.path).text());
                 }
                 timer_.set(carriers_.loop().now());
-            } else {
+            }
+            // A proxy may know names that we can't resolve, and a web server needs its site's name.
+            const auto routes = transport::dial_routes(named, carriers_.proxy());
+            const bool needs_name =
+                routes.front() ||
+                (found ? named.scheme == transport::Scheme::wss : routes.back().has_value());
+            if (needs_name &&
+                std::find(addresses.begin(), addresses.end(), seed) == addresses.end()) {
+                addresses.insert(addresses.begin(), seed);
+            } else if (!found) {
                 report_failure(seed, found.error(), true);
             }
             membership_.on_resolved(seed, std::move(addresses));
@@ -151,7 +160,8 @@ void Discovery::probe(const discovery::Probe& probe) {
         [this, probe, slot](const base::Result<Introduction::Met>& met) {
             on_met(probe, met);
             probes_.erase(slot);
-        });
+        },
+        carriers_.proxy());
 }
 
 void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met) {

@@ -9,13 +9,17 @@ namespace jetway::daemon {
 
 Introduction::Introduction(io::Loop& loop, const transport::Target& target,
                            std::shared_ptr<const io::TlsContext> tls, const envelope::Hello& ours,
-                           Done on_done)
+                           Done on_done, const transport::ProxySettings& proxy)
     : ours_(ours),
       on_done_(std::move(on_done)),
       reader_(envelope::max_hello),
-      dialler_(loop, target,
-               transport::Security{.tls = std::move(tls), .machine = {}, .any_certificate = true},
-               patience, [this](auto stream) { on_dialled(stream); }),
+      dialler_(
+          loop, target,
+          transport::Security{.tls = std::move(tls),
+                              .machine = {},
+                              .any_certificate = true,
+                              .inner_tls = transport::InnerTls::offered},
+          patience, [this](auto stream) { on_dialled(stream); }, proxy),
       limit_(loop, [this] {
           finish(base::Error{"ETIMEDOUT", "a router did not say who it is in time"});
       }) {

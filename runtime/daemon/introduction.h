@@ -27,7 +27,7 @@ public:
 
     Introduction(io::Loop& loop, const transport::Target& target,
                  std::shared_ptr<const io::TlsContext> tls, const envelope::Hello& ours,
-                 Done on_done);
+                 Done on_done, const transport::ProxySettings& proxy = {});
 
 private:
     static constexpr base::Duration patience = discovery::Probe::timeout;

@@ -114,16 +114,19 @@ Server::Server(io::Loop& loop, Options options)
       containers_(carriers_),
       discovery_(carriers_),
       admission_(limits_of(options_.machine.handshakes)),
-      listeners_(loop,
-                 {admission_,
-                  [this](bool certificate_required) {
-                      return transport::Security{
-                          .tls = tls_, .machine = {}, .certificate_required = certificate_required};
-                  },
-                  [this](const base::Report& what) { report(what); },
-                  [this](const WantedListener& at, std::unique_ptr<io::Stream> stream) {
-                      accept(at, std::move(stream));
-                  }}),
+      listeners_(loop, {admission_,
+                        [this](bool certificate_required) {
+                            return transport::Security{.tls = tls_,
+                                                       .machine = {},
+                                                       .certificate_required = certificate_required,
+                                                       .inner_tls = certificate_required
+                                                                        ? inner_tls()
+                                                                        : transport::InnerTls::off};
+                        },
+                        [this](const base::Report& what) { report(what); },
+                        [this](const WantedListener& at, std::unique_ptr<io::Stream> stream) {
+                            accept(at, std::move(stream));
+                        }}),
       validity_timer_(loop, [this] { report_validity(); }),
       shutdown_timer_(loop, [this] { watch_shutdown(); }),
       services_timer_(loop, [this] { keep_services(); }),
@@ -277,7 +280,20 @@ base::Result<void> Server::listen_as(const config::MachineConfig& machine, Liste
     return listeners_.update(wanted_listeners(machine, options_.socket, options_.admin), phase);
 }
 
+// Older routers have no TLS inside a WebSocket. `insecure` lets them in.
+transport::InnerTls Server::inner_tls() const {
+    const bool is_insecure = options_.insecure || options_.machine.insecure;
+    return options_.machine.security.behind_reverse_proxy && !is_insecure
+               ? transport::InnerTls::required
+               : transport::InnerTls::offered;
+}
+
 void Server::set_targets(const config::MachineConfig& machine) {
+    transport::ProxySettings proxy{.url = machine.proxy};
+    for (const std::string& pattern : machine.no_proxy) {
+        proxy.bypass += pattern + ",";
+    }
+    carriers_.set_proxy(std::move(proxy));
     for (const config::LinkConfig& link : options_.machine.links) {
         carriers_.set_target(link.peer, std::nullopt);
     }

@@ -135,6 +135,7 @@ void Loop::on_no_files(std::function<void(const std::string& at)> callback) {
 void Loop::release_buffers() {
     state_->read_buffer.release();
     state_->decrypted.release();
+    state_->decrypted_inner.release();
 }
 
 std::size_t Loop::lingering() const {

@@ -64,6 +64,7 @@ struct LoopState {
 
     ReadBuffer read_buffer;
     ReadBuffer decrypted;               // for the plain bytes of TlsStreams
+    ReadBuffer decrypted_inner;         // for TLS inside TLS, whose input lies in `decrypted`
     std::vector<uv_buf_t> write_views;  // scratch of SocketStream::write
     base::Bytes record;                 // scratch of TlsStream::write
 

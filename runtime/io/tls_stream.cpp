@@ -216,7 +216,8 @@ void TlsStream::hold_input() {
 
 void TlsStream::decrypt() {
     const auto alive = alive_;
-    ReadBuffer& shared = loop_.state().decrypted;
+    ReadBuffer& shared =
+        below_->encrypted() ? loop_.state().decrypted_inner : loop_.state().decrypted;
     while (reading_ && is_open()) {
         const auto space = shared.space();
         std::size_t size = 0;

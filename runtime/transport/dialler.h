@@ -1,6 +1,10 @@
 // Dialler: one attempt to reach a Target. It connects and does the handshakes of the target's
 // layers, all within one timeout. Trying again is left to the caller.
 //
+// There are two fallbacks, each with a timeout of its own. If proxy.h gives two routes, the second
+// starts when the first has failed or doesn't connect soon. And if a wss:// link doesn't find the
+// machine's certificate, it is dialled again as a web site, with the routers' TLS inside.
+//
 // As with io::Dialler, `on_done` is called exactly once, never from the constructor, and may
 // destroy the Dialler. The destructor cancels: `on_done` isn't called any more.
 //
@@ -13,6 +17,7 @@
 #include "runtime/io/dialler.h"
 #include "runtime/io/timer.h"
 #include "runtime/transport/layers.h"
+#include "runtime/transport/proxy.h"
 
 namespace jetway::transport {
 
@@ -21,23 +26,28 @@ public:
     using Done = Layer::Done;
 
     Dialler(io::Loop& loop, Target to, const Security& security, base::Duration timeout,
-            Done on_done);
+            Done on_done, const ProxySettings& proxy = {});
+    ~Dialler();
     Dialler(const Dialler&) = delete;
     Dialler& operator=(const Dialler&) = delete;
 
 private:
-    void connected(base::Result<std::unique_ptr<io::Stream>> socket);
+    class Attempt;
+
+    void start(const DialRoute& route, const Security& security);
+    void on_failed(const Attempt& attempt, const base::Error& why);
     void finish(base::Result<std::unique_ptr<io::Stream>> result);
 
     io::Loop& loop_;
     Target to_;
+    Security security_;
+    base::Duration timeout_;
     Done on_done_;
-    io::Timer timer_;  // for the handshakes; io::Dialler has its own
-    base::Instant deadline_;
-    Layers layers_;
-    base::Error why_;  // set if it could not start
-    std::unique_ptr<Handshakes> handshakes_;
-    std::unique_ptr<io::Dialler> socket_;
+    std::vector<DialRoute> routes_;
+    std::size_t next_route_ = 0;
+    std::vector<std::unique_ptr<Attempt>> attempts_;  // those that are running
+    base::Error why_;                                 // of all that have failed
+    io::Timer head_start_;
 };
 
 }  // namespace jetway::transport

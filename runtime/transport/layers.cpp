@@ -44,16 +44,25 @@ private:
 }  // namespace
 
 base::Result<Layers> layers_of(const Target& target, Role role, const Security& security) {
+    const bool has_reverse_proxy =
+        target.scheme == (role == Role::dialler ? Scheme::wss : Scheme::ws);
+    const InnerTls inner = has_reverse_proxy && security.tls ? security.inner_tls : InnerTls::off;
     Layers layers;
     if (target.is_encrypted()) {
         if (!security.tls) {
             return base::Error{"certificate",
                                target.text() + " needs certificates: `jetway certs` makes them"};
         }
-        layers.push_back(std::make_unique<TlsLayer>(target, role, security));
+        const Security outer = inner == InnerTls::required
+                                   ? Security{.tls = io::TlsContext::without_trust(),
+                                              .machine = {},
+                                              .any_certificate = true}
+                                   : security;
+        layers.push_back(std::make_unique<TlsLayer>(target, role, outer));
     }
     if (target.is_websocket()) {
-        layers.push_back(websocket_layer(target, role));
+        layers.push_back(websocket_layer(target, role, inner,
+                                         std::make_unique<TlsLayer>(target, role, security)));
     }
     return layers;
 }

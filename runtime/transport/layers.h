@@ -1,6 +1,6 @@
 // Layers: what lies between a socket and the stream of frames.
 //
-//     socket -> [TLS] -> [WebSocket] -> stream of frames
+//     socket -> [proxy] -> [TLS] -> [WebSocket [-> TLS]] -> stream of frames
 //
 // Each Layer takes the Stream below it, does its handshake there, and gives a new Stream that owns
 // the one below. layers_of says which layers a scheme has; Handshakes runs them in order.
@@ -23,6 +23,11 @@ namespace jetway::transport {
 // Our side of the connection.
 enum class Role : std::uint8_t { dialler, listener };
 
+// TLS inside the WebSocket, between routers. A reverse proxy such as nginx ends the outer TLS, so
+// this is for a dialler with wss:// and a listener with ws://. A dialler that requires it accepts
+// any outer certificate.
+enum class InnerTls : std::uint8_t { off, offered, required };
+
 // How TLS is used for a connection. Callers get a new one for each connection. So new certificates
 // apply to new connections, and open connections stay open.
 struct Security {
@@ -33,6 +38,7 @@ struct Security {
     bool any_certificate = false;  // dialler: the peer's certificate isn't verified
     // Listener: the peer must show a certificate.
     bool certificate_required = false;
+    InnerTls inner_tls = InnerTls::off;
 };
 
 class Layer {

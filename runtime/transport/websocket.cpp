@@ -79,7 +79,7 @@ private:
 // WebSocketLayer: does the HTTP upgrade, then makes the WebSocketStream.
 class WebSocketLayer final : public Layer, private io::StreamHandler {
 public:
-    WebSocketLayer(Target target, Role role);
+    WebSocketLayer(Target target, Role role, InnerTls inner, std::unique_ptr<Layer> tls);
 
     void begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Done done) override;
 
@@ -95,6 +95,8 @@ private:
 
     Target target_;
     Role role_;
+    InnerTls inner_;
+    std::unique_ptr<Layer> tls_;
     base::Random random_;
     io::Loop* loop_ = nullptr;
     std::unique_ptr<io::Stream> below_;
@@ -239,8 +241,21 @@ void WebSocketStream::on_closed(const base::Error& why) {
 
 // --- the layer
 
-WebSocketLayer::WebSocketLayer(Target target, Role role)
-    : target_(std::move(target)), role_(role), random_(seeded()) {}
+// `side` is the server's Policy or the client's Target.
+template <typename Side>
+Side with_subprotocols(Side side, InnerTls inner) {
+    if (inner != InnerTls::off) {
+        (inner == InnerTls::required ? side.subprotocol : side.preferred) = http::tls_subprotocol;
+    }
+    return side;
+}
+
+WebSocketLayer::WebSocketLayer(Target target, Role role, InnerTls inner, std::unique_ptr<Layer> tls)
+    : target_(std::move(target)),
+      role_(role),
+      inner_(inner),
+      tls_(std::move(tls)),
+      random_(seeded()) {}
 
 void WebSocketLayer::begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Done done) {
     loop_ = &loop;
@@ -248,10 +263,12 @@ void WebSocketLayer::begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Do
     done_ = std::move(done);
     below_->set_handler(this);
     if (role_ == Role::listener) {
-        server_.emplace(policy());
+        server_.emplace(with_subprotocols(policy(), inner_));
     } else {
         client_.emplace(
-            http::UpgradeClient::Target{.host = target_.endpoint.text(), .path = target_.path},
+            with_subprotocols(
+                http::UpgradeClient::Target{.host = target_.endpoint.text(), .path = target_.path},
+                inner_),
             random_);
         below_->write(chunk_of(client_->request()));
     }
@@ -318,13 +335,19 @@ void WebSocketLayer::on_closed(const base::Error& why) {
 
 void WebSocketLayer::finish(base::ByteView early) {
     below_->stop_reading();
+    const bool has_tls =
+        (server_ ? server_->subprotocol() : client_->subprotocol()) == http::tls_subprotocol;
     auto above = std::make_unique<WebSocketStream>(
         *loop_, std::move(below_),
         http::WebSocket::Options{
             .role = server_ ? http::WebSocket::Role::server : http::WebSocket::Role::client,
-            .max_frame = target_.max_frame},
+            .max_frame = target_.max_frame,
+            .carries_frames = !has_tls},
         random_, base::Bytes(early.begin(), early.end()));
     const Done done = std::move(done_);
+    if (has_tls) {
+        return tls_->begin(*loop_, std::move(above), done);
+    }
     done(std::unique_ptr<io::Stream>(std::move(above)));  // may destroy this
 }
 
@@ -337,8 +360,9 @@ void WebSocketLayer::refuse(const base::Error& why) {
 
 }  // namespace
 
-std::unique_ptr<Layer> websocket_layer(const Target& target, Role role) {
-    return std::make_unique<WebSocketLayer>(target, role);
+std::unique_ptr<Layer> websocket_layer(const Target& target, Role role, InnerTls inner,
+                                       std::unique_ptr<Layer> tls) {
+    return std::make_unique<WebSocketLayer>(target, role, inner, std::move(tls));
 }
 
 }  // namespace jetway::transport
