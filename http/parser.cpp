@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "base/address.h"
 
@@ -14,12 +15,26 @@ bool has_control_character(std::string_view text) {
                        [](unsigned char c) { return (c < ' ' && c != '\t') || c == 0x7f; });
 }
 
+// Without blanks at its end. Those before the colon are forbidden in a request (RFC 9112, 5.1).
+std::string usual_field_line(std::string line, bool is_response) {
+    if (const std::size_t last = line.find_last_not_of(" \t"); last != std::string::npos) {
+        line.resize(last + 1);
+    }
+    const std::size_t blank = line.find_first_of(" \t:");
+    const std::size_t colon = line.find_first_not_of(" \t", blank);
+    if (is_response && blank > 0 && colon != std::string::npos && line[colon] == ':') {
+        line.erase(blank, colon - blank);
+    }
+    return line;
+}
+
 }  // namespace
 
 Parser::Parser(Kind kind) {
     static const llhttp_settings_t settings = callbacks();
     llhttp_init(&parser_, kind == Kind::request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser_.data = this;
+    parser_.lenient_flags = LENIENT_VERSION;  // HTTP/1.2 is read as 1.1 (RFC 9110, section 2.5)
 #if LLHTTP_VERSION_MAJOR >= 9
     // Some peers fold header lines. end_head() refuses what else this lets in.
     llhttp_set_lenient_headers(&parser_, 1);
@@ -41,7 +56,7 @@ void Parser::add_name(std::string_view piece) {
     std::transform(piece.begin(), piece.end(), std::back_inserter(head.fields.back().first), lower);
 }
 
-// Returns false if a field is malformed.
+// Returns false if it is malformed.
 bool Parser::end_head() {
     head.method = llhttp_method_name(static_cast<llhttp_method_t>(parser_.method));
     head.status = parser_.status_code;
@@ -53,8 +68,9 @@ bool Parser::end_head() {
             return false;
         }
     }
-    head_whole = true;
-    return true;
+    has_start_line_ = false;  // of the next message
+    head_whole = !is_other_protocol_;
+    return head_whole;
 }
 
 llhttp_settings_t Parser::callbacks() {
@@ -112,17 +128,36 @@ std::size_t Parser::execute(std::string_view bytes) {
     return static_cast<std::size_t>(llhttp_get_error_pos(&parser_) - bytes.data());
 }
 
-// A line of the head may end with a bare LF (RFC 9112, section 2.2), as it does from `nc` and from
-// shell scripts. The versions of llhttp disagree on that, so they all get the CR.
+// The versions of llhttp disagree on blanks, and on lines that end with a bare LF (RFC 9112, section
+// 2.2), as they do from `nc` and shell scripts. So they get whole lines in the usual spelling. Only
+// a start line that may not be HTTP at all goes on at once, so that it fails at once.
 std::size_t Parser::feed_head_line(std::string_view bytes) {
-    const std::string_view line = bytes.substr(0, bytes.find('\n'));
-    if (!line.empty()) {
-        after_cr_ = line.back() == '\r';
-        return execute(line);
+    const std::size_t end = bytes.find('\n');
+    line_ += bytes.substr(0, end);
+    const std::string_view line =
+        std::string_view(line_).substr(0, line_.size() - (line_.ends_with('\r') ? 1 : 0));
+    const bool is_response = parser_.type == HTTP_RESPONSE;
+    if (!has_start_line_) {
+        const std::size_t checked = is_response ? std::string_view("HTTP/").size() : line.size();
+        line_fed_ += execute(line.substr(0, checked).substr(line_fed_));
     }
-    execute(after_cr_ ? "\n" : "\r\n");
-    after_cr_ = false;
-    return 1;
+    if (end == std::string_view::npos) {
+        return bytes.size();
+    }
+    std::string rest(line.substr(std::exchange(line_fed_, 0)));
+    if (has_start_line_) {
+        rest = usual_field_line(rest, is_response);
+    } else if (!line.empty()) {
+        has_start_line_ = true;
+        is_other_protocol_ = is_response ? !line.starts_with("HTTP/")
+                                         : line.find(" RTSP/") != std::string_view::npos;
+        rest.erase(std::unique(rest.begin(), rest.end(),
+                               [](char a, char b) { return a == ' ' && b == ' '; }),
+                   rest.end());
+    }
+    line_.clear();
+    execute(rest + "\r\n");
+    return end + 1;
 }
 
 // Leaves out what follows a chunk's size in its line. Some servers write blanks there, which llhttp
@@ -171,7 +206,7 @@ bool Parser::failed() const {
 
 std::string Parser::fault() const {
     if (llhttp_get_errno(&parser_) == HPE_CB_HEADERS_COMPLETE) {
-        return "invalid character in header";
+        return is_other_protocol_ ? "another protocol" : "invalid character in header";
     }
     const char* reason = llhttp_get_error_reason(&parser_);
     return reason != nullptr ? reason : "";

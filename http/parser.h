@@ -57,7 +57,10 @@ private:
 
     llhttp_t parser_{};
     bool in_name_ = false;
-    bool after_cr_ = false;  // the head's last byte so far is a CR
+    std::string line_;  // of the head, unfinished; the callers limit its length
+    std::size_t line_fed_ = 0;
+    bool has_start_line_ = false;
+    bool is_other_protocol_ = false;  // llhttp also reads RTSP
     enum class InChunk { size, extensions, data } in_chunk_ = InChunk::size;
     bool paused_ = false;
 };

@@ -16,7 +16,7 @@ std::string body_in_pieces(std::string_view response, std::size_t piece_bytes) {
         reader.feed(base::as_bytes(response.substr(at, piece_bytes)));
     }
     reader.feed_eof();
-    return reader.error() ? "refused" : reader.take_body();
+    return reader.error() || reader.head().status != 200 ? "refused" : reader.take_body();
 }
 
 }  // namespace
@@ -25,6 +25,8 @@ TEST_SUITE("http.parser") {
     TEST_CASE("responses of careless servers are read") {
         for (const std::string response : {
                  "HTTP/1.0 200 OK\nContent-Length: 3\n\na\nb",
+                 "HTTP/1.2  200  OK\r\nA : b\r\nContent-Length: 3\t\r\n\r\na\nb and more",
+                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\t\r\n\r\n3\r\na\nb\r\n0\r\n\r\n",
                  "HTTP/1.1 200\r\n\r\na\nb",
                  "\r\nHTTP/1.1 200 \r\nEmpty:\r\nContent-Length: 3 \r\n\r\na\nb and more",
                  "HTTP/1.1 200 OK\r\nFolded: a\r\n  b\r\nName: caf\xe9\r\n\r\na\nb",
@@ -63,6 +65,16 @@ TEST_SUITE("http.parser") {
         CHECK(parser.feed("GET /a HTTP/1.0\nHost: b\n\nrest") == 25);
         CHECK(parser.head_whole);
         CHECK(parser.head.target == "/a");
+    }
+
+    TEST_CASE("other protocols are refused, also before their line ends") {
+        for (const auto kind : {Parser::Kind::request, Parser::Kind::response}) {
+            for (const std::string start : {"\x16\x03\x01", "GET / RTSP/1.0\r\n\r\n"}) {
+                Parser parser(kind);
+                parser.feed(start);
+                CHECK(parser.failed());
+            }
+        }
     }
 
     TEST_CASE("reason phrases and origins") {
