@@ -78,3 +78,4 @@ def run_jobs(jobs, slots, on_outcome):
             each.process.terminate()
         for each in running:
             each.finish()
+            print(f"interrupted: {each.job.name}")

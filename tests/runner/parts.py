@@ -60,7 +60,10 @@ def is_long_run():
 def units(preset="release"):
     """A job for each program that ctest knows."""
     listing = subprocess.check_output(["ctest", "--show-only=json-v1"], cwd=ROOT / "build" / preset, timeout=60)
-    for test in json.loads(listing)["tests"]:
+    tests = json.loads(listing)["tests"]
+    if not tests or not all("command" in test for test in tests):
+        sys.exit(f"test: build/{preset} lacks the unit tests; run without --no-build")
+    for test in tests:
         job = Job(f"{preset} units: {test['name']}", test["command"], counts.cpp)
         if test["name"].startswith("sim") or test["name"] in ("router", "gossip"):  # they compute for long
             job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}

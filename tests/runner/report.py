@@ -54,7 +54,8 @@ class Report:
         log.parent.mkdir(parents=True, exist_ok=True)
         log.write_text(outcome.output)
         print(excerpt(outcome.output))
-        print(f"    exit code {outcome.exit_code}; the whole output is in {log}")
+        why = f"exit code {outcome.exit_code}" if outcome.exit_code else "it ran no test, or a tool is missing"
+        print(f"    {why}; the whole output is in {log}")
 
     def summary(self):
         tests = self.totals["tests"]
