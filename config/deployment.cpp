@@ -53,9 +53,9 @@ public:
 
     Deployment finish() {
         Deployment deployment;
+        infer_reverse_proxies();
         add_link_warnings(machines_, problems_);
         infer_listeners();
-        infer_reverse_proxies();
         const auto lists = service_lists();
         const auto deployed = deployed_mesh();
         for (MachineDraft& machine : machines_) {
@@ -273,11 +273,21 @@ private:
                 return dialled.contains({machine.name, scheme}) ||
                        dialled.contains({std::string(any_machine), scheme});
             };
-            machine.security.behind_reverse_proxy =
-                machine.security.complete() && !is_dialled(Scheme::ws) &&
-                (is_dialled(Scheme::wss) || machine.security.network_tls) &&
+            const bool listens =
                 std::any_of(machine.listen.begin(), machine.listen.end(),
                             [](const Address& at) { return at.scheme == Scheme::ws; });
+            if (!listens || !machine.security.complete() || is_dialled(Scheme::ws)) {
+                continue;
+            }
+            machine.security.behind_reverse_proxy =
+                is_dialled(Scheme::wss) || machine.security.network_tls;
+            if (!machine.security.behind_reverse_proxy && !machine.insecure) {
+                problems_.warn(
+                    machine.place,
+                    in_quotes(machine.name) +
+                        " lets routers without a certificate in at its ws:// listener: write "
+                        "`security.network: tls` if that is behind a reverse proxy");
+            }
         }
     }
 

@@ -14,6 +14,8 @@ public:
         for (const MachineDraft& machine : machines_) {
             by_name_.emplace(machine.config.name, &machine);
             discovery_ = discovery_ || finds_others(machine);
+        }
+        for (const MachineDraft& machine : machines_) {
             index_ports(machine.config);
         }
     }
@@ -37,14 +39,19 @@ private:
 
     static constexpr std::uint16_t any_port = 0;  // where a tunnel ends
 
+    bool is_tunnelled(const LinkConfig& link) const {
+        return is_loopback_host(link.address.host) ||
+               (link.address.scheme == Address::Scheme::wss &&
+                by_name_.at(link.peer)->config.security.behind_reverse_proxy);
+    }
+
     void index_ports(const MachineConfig& machine) {
         for (const Address& address : machine.listen) {
             listening_.emplace(machine.name, address.port);
         }
         for (const LinkConfig& link : machine.links) {
             if (link.has_address) {
-                dialled_.emplace(
-                    link.peer, is_loopback_host(link.address.host) ? any_port : link.address.port);
+                dialled_.emplace(link.peer, is_tunnelled(link) ? any_port : link.address.port);
             }
         }
     }
@@ -52,7 +59,7 @@ private:
     // Loopback addresses are left out: tunnels begin there, and end at any port.
     void look_at_link(const MachineConfig& from, const LinkConfig& link, Place at) {
         const MachineDraft& peer = *by_name_.at(link.peer);
-        if (!link.has_address || !peer.has_listen || is_loopback_host(link.address.host) ||
+        if (!link.has_address || !peer.has_listen || is_tunnelled(link) ||
             listening_.contains({link.peer, link.address.port})) {
             return;
         }

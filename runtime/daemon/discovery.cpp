@@ -138,6 +138,9 @@ void Discovery::look_up(const std::string& seed) {
             const bool needs_name =
                 routes.front() ||
                 (found ? named.scheme == transport::Scheme::wss : routes.back().has_value());
+            if (needs_name && (routes.front() || addresses.size() == 1)) {
+                addresses.clear();
+            }
             if (needs_name &&
                 std::find(addresses.begin(), addresses.end(), seed) == addresses.end()) {
                 addresses.insert(addresses.begin(), seed);

@@ -218,7 +218,8 @@ void TlsStream::decrypt() {
     const auto alive = alive_;
     ReadBuffer& shared =
         below_->encrypted() ? loop_.state().decrypted_inner : loop_.state().decrypted;
-    while (reading_ && is_open()) {
+    // A WebSocket below may have closed with the bytes that it gives us.
+    for (bool is_first = true; reading_ && (is_first || is_open()); is_first = false) {
         const auto space = shared.space();
         std::size_t size = 0;
         int status = SSL_ERROR_NONE;
@@ -333,6 +334,9 @@ void TlsStream::on_closed(const base::Error& why) {
                    ? base::Error{"tls", "it closed the connection in the middle of the handshake"}
                    : why);
         return;
+    }
+    if (ended_) {
+        return fail(*ended_);
     }
     fail(why.code == "EOF"
              ? tls_failure(ERR_PACK(ERR_LIB_SSL, 0, SSL_R_UNEXPECTED_EOF_WHILE_READING),

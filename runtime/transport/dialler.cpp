@@ -88,6 +88,9 @@ void Dialler::start(const DialRoute& route, const Security& security) {
 void Dialler::on_failed(const Attempt& attempt, const base::Error& why) {
     head_start_.cancel();
     const InnerTls inner = attempt.security.inner_tls;
+    if (inner == InnerTls::required && why.code.find("upgrade") != std::string::npos) {
+        why_ = {};  // it is a web site, so its certificate was not the problem
+    }
     why_.code = why_.code.empty() || why_.code == "proxy" ? why.code : why_.code;
     why_.detail += why_.detail.empty() ? "" : "; ";
     why_.detail +=

@@ -14,6 +14,16 @@ std::string either_variable(const char* name, const char* other_name) {
     return value != nullptr ? value : "";
 }
 
+const char* advice_for(unsigned status) {
+    if (status == 401 || status == 407) {
+        return ": check the user name and password in its URL";
+    }
+    if (status == 403) {
+        return ": its rules forbid that host or port; many proxies allow only 443";
+    }
+    return status >= 500 ? ": it can't resolve or reach that address" : "";
+}
+
 class ProxyLayer final : public Layer, private io::StreamHandler {
 public:
     ProxyLayer(http::Proxy proxy, std::string target)
@@ -40,9 +50,7 @@ private:
         }
         const unsigned status = response_.head().status;
         if (status / 100 != 2) {
-            const bool needs_login = status == 407 || status == 401;
-            return fail("it answered " + std::to_string(status) +
-                        (needs_login ? ": check the user name and password in its URL" : ""));
+            return fail("it answered " + std::to_string(status) + advice_for(status));
         }
         if (used < bytes.size() || below_->busy()) {
             return fail("the server there spoke first, so it isn't Jetway");

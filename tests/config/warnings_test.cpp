@@ -35,6 +35,15 @@ TEST_SUITE("config.warnings") {
         CHECK(warning(link("127.0.0.1:7001", "listen: '0.0.0.0:9001'")).empty());  // a tunnel
     }
 
+    TEST_CASE("a reverse proxy is no mistake, but a listener that it leaves open is") {
+        const std::string certificates = "security: {certificates: certs}\n";
+        CHECK(
+            warning(certificates + link("wss://www.example:443/m", "listen: 'ws://127.0.0.1:1/m'"))
+                .empty());
+        CHECK(warning(certificates + link("tls://127.0.0.1:2", "listen: 'ws://127.0.0.1:1/m'"))
+                  .find("without a certificate") != std::string::npos);
+    }
+
     TEST_CASE("a machine listens at a port where no other connects") {
         CHECK(warning(link("10.0.0.2:9001", "listen: ['10.0.0.2:9001', '10.0.0.2:9002']"))
                   .starts_with("d.yml:4:33: `b` listens at `10.0.0.2:9002`, but no machine of this "
