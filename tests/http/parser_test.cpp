@@ -32,8 +32,7 @@ TEST_SUITE("http.parser") {
                  "HTTP/1.1 200 OK\r\nFolded: a\r\n  b\r\nName: caf\xe9\r\n\r\na\nb",
                  "HTTP/1.1 200 OK\r\nUpgrade: h2\r\nConnection: Upgrade\r\n\r\na\nb",
                  "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3  \r\na\nb\r\n0\r\n\r\n",
-                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3; a=b\r\na\nb\r\n0\r\nT: "
-                 "1\r\n\r\n",
+                 "HTTP/1.1 200\r\nTransfer-Encoding: chunked\r\n\r\n3; a\r\na\nb\r\n0\r\n\r\n",
              }) {
             INFO(response);
             CHECK(body_in_pieces(response, 1) == "a\nb");
