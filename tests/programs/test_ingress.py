@@ -46,6 +46,7 @@ class Cell(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
     do_POST = do_GET
     def log_message(self, *_): pass
+http.server.ThreadingHTTPServer.request_queue_size = 128  # with the usual 5, a busy machine drops connections
 http.server.ThreadingHTTPServer((sys.argv[2], int(sys.argv[3])), Cell).serve_forever()
 """
 
@@ -261,6 +262,8 @@ machines:
                 connection.sendall(b"GET / HTTP/1.1\r\nHost: x\r\nX-Routing-Key: visa\r\nUpgrade: lines\r\n"
                                    b"Connection: Upgrade\r\n\r\n")
                 lines = connection.makefile("rb")
+                if b" 101 " not in (status := lines.readline()):
+                    failed.append(status)
                 while lines.readline().strip():
                     pass
                 number = 0
@@ -290,7 +293,7 @@ machines:
             thread.start()
         began = time.monotonic()
         swaps = reloads = 0
-        while time.monotonic() < began + seconds - 2:
+        while time.monotonic() < began + seconds - 2 or swaps <= 5:
             swaps += 1
             if swaps % 3 == 0 and reloads < 10:  # another endpoint, and HAProxy must reload
                 reloads += 1
@@ -320,7 +323,6 @@ machines:
             thread.join()
         print(f"{count[0]} requests, {swaps} new tables, {reloads} reloads, {len(failed)} failed", file=sys.stderr)
         self.assertEqual(failed[:3], [])
-        self.assertGreater(swaps, 5)
         lost = [began for began, good in asked if not good]
         print(f"{len(asked)} requests to the mesh, {len(lost)} failed, for {lost[-1] - lost[0] if lost else 0:.2f} s; the last one began "
               f"{lost[-1] - restarted if lost else 0:.2f} s after the router was back", file=sys.stderr)
