@@ -28,7 +28,7 @@ include(CheckLinkerFlag)
 if(NOT JETWAY_SANITIZE)
   # Relocations are read at every start, and a static OpenSSL has 20,000. Packed, they take a
   # hundredth of the space.
-  check_linker_flag(CXX -Wl,-z,pack-relative-relocs JETWAY_PACKS_RELOCATIONS)
+  check_linker_flag(CXX -Wl,--fatal-warnings,-z,pack-relative-relocs JETWAY_PACKS_RELOCATIONS)
   if(JETWAY_PACKS_RELOCATIONS)
     target_link_options(jetway_flags INTERFACE -Wl,-z,pack-relative-relocs)
   endif()

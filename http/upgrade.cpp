@@ -33,7 +33,7 @@ bool is_key(const std::string& key) {
 std::string first_line(std::string_view text) {
     std::string line(text.substr(0, std::min(text.find_first_of("\r\n"), text.size())));
     std::replace_if(
-        line.begin(), line.end(), [](char c) { return c < ' ' || c == '\x7f'; }, '?');
+        line.begin(), line.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
     return line;
 }
 

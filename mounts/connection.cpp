@@ -68,7 +68,7 @@ base::Error error_in(const Message& answer) {
     // The words may be printed in a line of text.
     std::string words(answer.ename.substr(0, longest_error));
     std::replace_if(
-        words.begin(), words.end(), [](char c) { return c >= 0 && c < ' '; }, ' ');
+        words.begin(), words.end(), [](unsigned char c) { return c < ' '; }, ' ');
     return from_words(words);
 }
 

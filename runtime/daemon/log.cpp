@@ -29,7 +29,7 @@ spdlog::level::level_enum level_of(base::Report::Level level) {
 // The value after `key=`, in quotes if it has a blank, a quote or a control character.
 std::string value_text(const std::string& value) {
     const bool plain = !value.empty() && std::all_of(value.begin(), value.end(), [](char c) {
-        return c > ' ' && c != '"' && c != '=' && c != '\x7f';
+        return c > ' ' && c != '"' && c != '=' && c <= '~';
     });
     return plain ? value
                  : nlohmann::json(value).dump(-1, ' ', false,
