@@ -42,8 +42,8 @@ class Packages(unittest.TestCase):
         folder = tempfile.TemporaryDirectory(prefix=PREFIX)
         cls.addClassCleanup(folder.cleanup)
         cls.packages = jetway_packages(pathlib.Path(folder.name))
-        cls.router, = (path for path in cls.packages if path.name.startswith("jetway_"))
-        cls.libraries = re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", cls.router, "Depends"]).stdout)
+        cls.router_package, = (path for path in cls.packages if path.name.startswith("jetway_"))
+        cls.libraries = re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", cls.router_package, "Depends"]).stdout)
 
     def system(self, *packages):
         system = System(*packages, *self.libraries)
@@ -75,7 +75,7 @@ class Packages(unittest.TestCase):
         for library in ("libssl", "libuv", "libc-?ares", "libyaml-cpp"):
             self.assertRegex(" ".join(self.libraries), library)
         with tempfile.TemporaryDirectory(prefix=PREFIX) as folder:
-            run(["dpkg-deb", "--extract", self.router, folder])
+            run(["dpkg-deb", "--extract", self.router_package, folder])
             said = run(["hardening-check", "--nocfprotection", f"{folder}/usr/bin/jetway"], check=False)
         self.assertEqual(said.returncode, 0, said.stdout)
 
