@@ -76,8 +76,10 @@ class Packages(unittest.TestCase):
             self.assertRegex(" ".join(self.libraries), library)
         with tempfile.TemporaryDirectory(prefix=PREFIX) as folder:
             run(["dpkg-deb", "--extract", self.router_package, folder])
-            said = run(["hardening-check", "--nocfprotection", f"{folder}/usr/bin/jetway"], check=False)
-        self.assertEqual(said.returncode, 0, said.stdout)
+            said = run(["hardening-check", f"{folder}/usr/bin/jetway"], check=False)
+        for feature in ("Position Independent Executable", "Stack protected", "Fortify Source functions",
+                        "Read-only relocations", "Immediate binding"):
+            self.assertIn(f"{feature}: yes", said.stdout)
 
     def test_lintian_finds_no_error(self):
         said = run(["lintian", "--allow-root", "--fail-on", "error", *self.packages], check=False)
