@@ -68,7 +68,7 @@ private:
     std::size_t needed_for(const Round& round, base::Instant now) const;
 
     std::size_t bytes_ = first;
-    // What the latest rounds needed. The greatest counts, so that one stall changes nothing.
+    // Each recent round leaves its estimate here. We use the largest, so one stall can't lower it.
     std::array<std::size_t, 4> needed_{first};
     std::size_t ceiling_ = most;  // after a loss
     std::optional<Round> round_;  // it counts what is delivered until the next one begins
