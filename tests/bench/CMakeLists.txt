@@ -13,3 +13,6 @@ target_link_libraries(jetway-ninep-load PRIVATE jetway_svc)
 
 add_executable(jetway-stream-load stream_load.cpp)
 target_link_libraries(jetway-stream-load PRIVATE jetway_flags Threads::Threads)
+
+add_executable(jetway-wan-link wan_link.cpp)
+target_link_libraries(jetway-wan-link PRIVATE jetway_flags)
