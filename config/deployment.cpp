@@ -62,7 +62,8 @@ public:
             MachineConfig& config = machine.config;
             for (const LinkConfig& link : config.links) {
                 config.router.links.push_back({link.name, link.peer, link.cost, link.announce,
-                                               link.has_address ? link.address.text() : ""});
+                                               link.has_address ? link.address.text() : "",
+                                               link.has_cost});
             }
             config.router.strict_services = config.strict_services ? lists : nullptr;
             config.router.neighbours = neighbours_of(config.name);
@@ -416,7 +417,10 @@ bool uses_tls(const MachineConfig& machine) {
         encrypted = encrypted || address.is_encrypted();
     };
     std::for_each(machine.listen.begin(), machine.listen.end(), look_at);
-    if (machine.security.complete()) {
+    // With certificates, discovery dials only encrypted addresses. That would lose the plain seeds.
+    if (machine.security.complete() &&
+        std::all_of(machine.seeds.begin(), machine.seeds.end(),
+                    [](const Address& seed) { return seed.is_encrypted(); })) {
         std::for_each(machine.seeds.begin(), machine.seeds.end(), look_at);
     }
     for_each_listener(machine, look_at);

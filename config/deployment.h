@@ -49,6 +49,7 @@ struct LinkConfig {
     bool has_address = false;  // without one this machine never dials: the neighbour does
     std::uint16_t cost = 1;
     gossip::AnnounceRules announce{};  // what the neighbour may announce to this machine
+    bool has_cost = false;
 
     friend bool operator==(const LinkConfig&, const LinkConfig&) = default;
 };
@@ -115,6 +116,7 @@ struct HandshakeBounds {
     std::size_t at_once = 1'024;                       // limits.handshakes
     std::size_t per_address = 64;                      // limits.handshakes_per_address
     base::Duration timeout = std::chrono::seconds(5);  // limits.handshake_timeout
+    bool is_timeout_fixed = false;                     // else it grows with the round trip
 
     friend bool operator==(const HandshakeBounds&, const HandshakeBounds&) = default;
 };
@@ -132,6 +134,7 @@ struct StreamBounds {
     std::size_t most = 16'384;                           // limits.streams
     std::size_t memory = std::size_t{128} << 20U;        // limits.stream_memory
     base::Duration patience = std::chrono::seconds(15);  // streams.patience
+    bool is_patience_fixed = false;
 
     friend bool operator==(const StreamBounds&, const StreamBounds&) = default;
 };

@@ -51,7 +51,9 @@ const std::vector<KeyTable>& tables() {
            "this machine never dials: the neighbour must",
            "Where this machine dials the neighbour."},
           {"peer", "a machine", "the terminal's name after `to-`", "The neighbour."},
-          {"cost", "1 to 65534", "1", "Envelopes take the path with the lowest total cost."},
+          {"cost", "1 to 65534", "1",
+           "Envelopes take the path with the lowest total cost. Without it, a slow or lossy link "
+           "gets a [penalty](wide-area.md#link-quality)."},
           {"announce", "map, see [access control](#access-control)", "everything is allowed",
            "What the neighbour may announce to this machine."}}},
         {"local terminal",

@@ -215,6 +215,7 @@ private:
         MachineDraft::LinkPlaces places{at, at};
         link.name = name;
         link.cost = static_cast<std::uint16_t>(section.read_count("cost", {1, 65534}).value_or(1));
+        link.has_cost = section.find("cost") != nullptr;
         if (const YamlNode* announce = section.find("announce")) {
             link.announce = read_announce_rules(*announce, problems_);
         }

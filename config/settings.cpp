@@ -154,16 +154,22 @@ std::vector<Setting> make_settings() {
             "gossip.min_interval", Time{seconds(0), minutes(1)}, FIELD(router.gossip.min_interval),
             "The shortest time between two announcements of changes. At most `gossip.interval`."),
         setting("gossip.request_timeout", Time{milliseconds(1), minutes(1)},
-                FIELD(router.gossip.request_timeout), "How long an envelope waits for a route."),
+                FIELD(router.gossip.request_timeout),
+                "How long an envelope waits for a route. The default "
+                "[adapts](wide-area.md#timeouts)."),
+        setting("gossip.link_quality", Boolean{}, FIELD(router.gossip.link_quality),
+                "A link without a `cost` gets a [penalty](wide-area.md#link-quality) for delay and "
+                "loss."),
         setting("gossip.hello", Time{milliseconds(1), hours(1)}, FIELD(router.terminal.hello),
                 "A neighbour to which nothing was sent for this time gets a PING. Less than "
-                "`gossip.dead_after`."),
+                "`gossip.dead_after`. The default applies only while the link is in use."),
         setting("gossip.dead_after", Time{milliseconds(2), hours(1)},
                 FIELD(router.terminal.dead_after),
-                "A link on which nothing arrives for this time is down."),
+                "A link on which nothing arrives for this time is down. It is "
+                "[suspect](wide-area.md#failure-detection) long before."),
         setting("streams.patience", Time{milliseconds(100), hours(24)}, FIELD(streams.patience),
                 "The timeout of a [byte stream](streams.md) whose path is broken. Then the "
-                "connections at both ends break."),
+                "connections at both ends break. The default [adapts](wide-area.md#timeouts)."),
         setting("limits.queue", Size{KiB, 64 * GiB}, FIELD(router.terminal.queue),
                 "Bytes queued for one connection."),
         setting("limits.max_frame", Size{KiB, GiB}, FIELD(router.terminal.max_frame),
@@ -175,7 +181,8 @@ std::vector<Setting> make_settings() {
         setting(
             "limits.hold_timeout", Time{milliseconds(1), hours(1)},
             FIELD(router.terminal.hold_timeout),
-            "An envelope that waits longer for a destination on hold is refused with `timeout`."),
+            "An envelope that waits longer for a destination on hold is refused with `timeout`. "
+            "The default [adapts](wide-area.md#timeouts)."),
         setting("limits.services", many, FIELD(router.terminal.services),
                 "Services that one connection may attach."),
         setting("limits.machines", many, FIELD(router.gossip.max_machines),
@@ -194,17 +201,20 @@ std::vector<Setting> make_settings() {
                 "Error envelopes for one connection in a second."),
         setting("limits.hello_timeout", Time{milliseconds(1), minutes(10)},
                 FIELD(router.terminal.hello_timeout),
-                "How long a new connection may take to send its HELLO."),
+                "How long a new connection may take to send its HELLO. The default "
+                "[adapts](wide-area.md#timeouts)."),
         setting("limits.frame_timeout", Time{milliseconds(1), hours(1)},
                 FIELD(router.terminal.frame_timeout),
-                "How long a frame may take to arrive after its first byte."),
+                "How long a frame may take to arrive after its first byte. The default "
+                "[adapts](wide-area.md#timeouts)."),
         setting("limits.handshakes", many, FIELD(handshakes.at_once),
                 "Connections at once that have not finished TLS or the upgrade to a WebSocket."),
         setting("limits.handshakes_per_address", many, FIELD(handshakes.per_address),
                 "The same for connections from one IP address."),
         setting("limits.handshake_timeout", Time{milliseconds(1), minutes(10)},
                 FIELD(handshakes.timeout),
-                "How long TLS and the upgrade to a WebSocket may take together."),
+                "How long TLS and the upgrade to a WebSocket may take together. The default "
+                "[adapts](wide-area.md#timeouts)."),
     };
 }
 
@@ -252,6 +262,22 @@ void read_group(const Section& section, std::string_view group, MachineConfig& m
             setting.read(section, name_in_group(setting.key.name), machine);
         }
     }
+}
+
+// A time that the file gives is fixed, even if it is the default.
+void note_fixed_times(const Section& section, MachineConfig& machine) {
+    const auto note = [&section](std::string_view path, bool& is_fixed) {
+        const YamlNode* group = section.find(group_of(path));
+        is_fixed = is_fixed || (group != nullptr && group->find(name_in_group(path)) != nullptr);
+    };
+    terminal::Options::Fixed& fixed = machine.router.terminal.fixed;
+    note("gossip.hello", fixed.hello);
+    note("gossip.request_timeout", machine.router.gossip.is_request_timeout_fixed);
+    note("streams.patience", machine.streams.is_patience_fixed);
+    note("limits.hello_timeout", fixed.hello_timeout);
+    note("limits.frame_timeout", fixed.frame_timeout);
+    note("limits.hold_timeout", fixed.hold_timeout);
+    note("limits.handshake_timeout", machine.handshakes.is_timeout_fixed);
 }
 
 struct NamedTime {
@@ -362,6 +388,7 @@ void read_settings(const Section& section, MachineConfig& machine) {
     if (const YamlNode* admin = section.find("admin"); admin != nullptr && admin->find("listen")) {
         machine.admin.configured = true;
     }
+    note_fixed_times(section, machine);
     check_together(section, machine);
     machine.router.insecure = machine.insecure;
     machine.router.terminal.measure =

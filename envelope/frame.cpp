@@ -9,6 +9,7 @@ namespace jetway::envelope {
 
 namespace {
 constexpr std::size_t kept_capacity = std::size_t{64} << 10U;  // larger buffers are freed at once
+constexpr std::size_t growth_factor = 8;
 }
 
 void append_header(base::Bytes& to, const Header& header, std::size_t body_size) {
@@ -57,6 +58,10 @@ std::size_t FrameReader::complete(base::ByteView bytes) {
         const std::size_t step = std::min(missing(), bytes.size() - moved);
         if (step == 0) {
             break;
+        }
+        // Growing in few steps saves copies. A header alone still can't claim much memory.
+        if (const std::size_t size = pending_->size() + step; size > pending_->capacity()) {
+            pending_->reserve(std::min(growth_factor * size, pending_->size() + missing()));
         }
         base::append(*pending_, bytes.subspan(moved, step));
         moved += step;

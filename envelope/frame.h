@@ -30,6 +30,7 @@ enum class Kind : std::uint8_t {
     stream = 12,
     data = 13,
     end = 14,
+    piece = 15,
 };
 
 namespace flag {
@@ -39,6 +40,9 @@ inline constexpr std::uint8_t possible_duplicate = 4;
 inline constexpr std::uint8_t dry = 8;
 inline constexpr std::uint8_t all = 15;
 }  // namespace flag
+
+// A PIECE has its lane in `hops`, and flags of its own.
+inline constexpr std::uint8_t piece_cancel = 1;
 
 inline constexpr std::size_t header_size = 8;     // without the pin
 inline constexpr std::uint32_t least_length = 4;  // `length` of a frame without pin and body

@@ -16,10 +16,10 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 16> hello_keys = {
+constexpr std::array<std::string_view, 18> hello_keys = {
     "protocol", "role",     "machineId",    "incarnation", "services",     "token",
     "session",  "received", "address",      "limits",      "catalogParts", "streams",
-    "carries",  "connect",  "introduction", "to"};
+    "carries",  "connect",  "introduction", "to",          "pieces",       "idlePings"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -115,6 +115,12 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "streams") {
         return cursor.read_boolean(hello.streams);
+    }
+    if (key == "pieces") {
+        return cursor.read_boolean(hello.pieces);
+    }
+    if (key == "idlePings") {
+        return cursor.read_boolean(hello.idle_pings);
     }
     if (key == "introduction") {
         return cursor.read_boolean(hello.introduction);
@@ -253,7 +259,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.address.empty() ? 0U : 1U) + (hello.max_frame == 0 ? 0U : 1U) +
                (hello.catalog_parts ? 1U : 0U) + (hello.streams ? 1U : 0U) +
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
-               (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U));
+               (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
+               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -288,6 +295,12 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.streams) {
         packer.text("streams").boolean(true);
+    }
+    if (hello.pieces) {
+        packer.text("pieces").boolean(true);
+    }
+    if (hello.idle_pings) {
+        packer.text("idlePings").boolean(true);
     }
     if (hello.for_streams) {
         packer.text("carries").text("streams");

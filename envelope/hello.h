@@ -41,6 +41,8 @@ struct Hello {
     bool for_streams = false;     // this connection carries nothing but byte streams
     bool introduction = false;    // this router only wants to know who the other one is
     std::string dialled_for{};    // the machine that this router wants to reach
+    bool pieces = false;          // this router understands PIECE
+    bool idle_pings = false;      // this router needs no fast PINGs while the link is idle
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

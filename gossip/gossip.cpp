@@ -61,6 +61,23 @@ void Gossip::on_link_resumed(LinkId id, base::Instant now) {
     }
 }
 
+void Gossip::set_link_quality(LinkId id, std::uint16_t penalty, bool is_suspect,
+                              base::Instant now) {
+    begin_call(now);
+    Link& link = links_.at(id);
+    link.penalty = penalty;
+    link.is_suspect = is_suspect;
+    for (Record& record : machines_) {
+        if (const LearnedRoute* known = record.second.routes.find(id)) {
+            LearnedRoute route = *known;
+            route.cost = link.cost_via(route.announced_cost);
+            record.second.routes.hear(route);
+            touch(record);
+        }
+    }
+    settle_touched(now);
+}
+
 void Gossip::on_link_down(LinkId id, base::Instant now) {
     begin_call(now);
     if (links_.contains(id)) {
@@ -266,8 +283,8 @@ std::vector<Gossip::LinkView> Gossip::links() const {
     std::vector<LinkView> views;
     views.reserve(links_.size());
     for (const auto& [id, link] : links_) {
-        views.push_back({id, link.neighbour, link.cost, 0, link.last_announce,
-                         link.due() == base::never, link.refusals});
+        views.push_back({id, link.neighbour, add_saturating(link.cost, link.penalty), 0,
+                         link.last_announce, link.due() == base::never, link.refusals});
     }
     for (const auto& [name, machine] : machines_) {
         for (const LearnedRoute& route : machine.routes.all()) {

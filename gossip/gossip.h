@@ -80,6 +80,8 @@ public:
     // A suspended link has a new connection. Announcements may have been lost, so we send a full
     // one. Everything learned over the link stays.
     void on_link_resumed(LinkId link, base::Instant now);
+    // Changes the cost of all routes over this link. A suspect link is used only as a last resort.
+    void set_link_quality(LinkId link, std::uint16_t penalty, bool is_suspect, base::Instant now);
     // Drops everything learned over this link at once.
     void on_link_down(LinkId link, base::Instant now);
     // Handles an announcement. If it can't be read, or names another machine as its sender, it is
@@ -112,6 +114,7 @@ public:
     struct Outgoing {
         LinkId link;
         base::Bytes body;  // of an ANNOUNCE
+        bool has_requests = false;
     };
     // The announcements that were due at the time of the last call, at most one for each link. What
     // doesn't fit into it follows with the next call. A link for which `takes_more` is false gets
@@ -165,7 +168,7 @@ public:
     struct LinkView {
         LinkId link;
         std::string_view neighbour;
-        std::uint16_t cost;
+        std::uint16_t cost;           // with its penalty
         std::size_t routes;           // learned over this link
         base::Instant last_announce;  // base::Instant::min() if none came yet
         bool settled;                 // nothing is waiting to be sent

@@ -182,7 +182,7 @@ void Gossip::learn(LinkId id, const Link& link, Record& record, const envelope::
     route.link = id;
     route.sequence = entry.sequence;
     route.announced_cost = entry.cost;
-    route.cost = add_saturating(entry.cost, link.cost);
+    route.cost = link.cost_via(entry.cost);
     route.hops = add_saturating(entry.hops, 1);
     route.learned = now;
     if (route.cost == envelope::infinity) {

@@ -56,6 +56,17 @@ void Link::request(const std::string& machine, PendingRequest request) {
     pending.hops_left = std::max(pending.hops_left, request.hops_left);
 }
 
+// Only `cost` can make a machine unreachable. So a route needn't be learned again when the link
+// recovers.
+std::uint16_t Link::cost_via(std::uint16_t announced) const {
+    if (add_saturating(announced, cost) == envelope::infinity) {
+        return envelope::infinity;
+    }
+    const std::uint16_t beyond = is_suspect ? std::max(announced, suspect_cost) : announced;
+    return std::min<std::uint16_t>(add_saturating(add_saturating(beyond, cost), penalty),
+                                   envelope::infinity - 1);
+}
+
 base::Instant Link::due() const {
     base::Instant at = base::never;
     if (heartbeat || !changed.empty() || !requests.empty()) {

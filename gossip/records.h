@@ -107,6 +107,11 @@ struct PendingRequest {
 struct Link {
     std::string neighbour;
     std::uint16_t cost = 1;
+    std::uint16_t penalty = 0;  // for delay and loss
+    bool is_suspect = false;
+
+    // The cost of a route that the neighbour announces with this cost.
+    std::uint16_t cost_via(std::uint16_t announced) const;
 
     // Received.
     std::uint64_t heard_digest = 0;

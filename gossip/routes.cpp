@@ -42,6 +42,20 @@ bool MachineRoutes::starves() const {
                        [this](const LearnedRoute& route) { return worth_asking(route); });
 }
 
+bool MachineRoutes::starves_badly() const {
+    return selected() == nullptr ||
+           (is_suspect(offer_.cost) &&
+            std::any_of(routes_.begin(), routes_.end(), [this](const LearnedRoute& route) {
+                return worth_asking(route) && !is_suspect(route.cost);
+            }));
+}
+
+const LearnedRoute* MachineRoutes::find(LinkId link) const {
+    const auto found = std::find_if(routes_.begin(), routes_.end(),
+                                    [link](const LearnedRoute& r) { return r.link == link; });
+    return found != routes_.end() ? &*found : nullptr;
+}
+
 std::uint64_t MachineRoutes::newest() const {
     std::uint64_t newest = distance_ ? distance_->sequence : 0;
     for (const LearnedRoute& route : routes_) {

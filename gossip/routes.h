@@ -11,6 +11,10 @@
 //               and a lower cost.
 //   selected    the feasible route with the lowest cost. Among equals: the present one, then the
 //               one with fewer hops, then the neighbour whose name sorts first.
+//
+// The selected route stays eligible when its cost rises. The neighbour's distance was below ours
+// when we selected it, and stays so: we only announce more than it does. So this forms no loop
+// either, and a slow or suspect link doesn't take the only route away from the routers behind it.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +28,12 @@ namespace jetway::gossip {
 
 // The router's number for a link to a neighbour.
 using LinkId = std::uint32_t;
+
+// A route across a suspect link costs more than this, so it is used only as a last resort.
+inline constexpr std::uint16_t suspect_cost = 0xf000;
+constexpr bool is_suspect(std::uint16_t cost) {
+    return cost > suspect_cost;
+}
 
 enum class RouteState : std::uint8_t { selected, alternative, unfeasible };
 
@@ -67,6 +77,8 @@ public:
 
     // True if a route is worth asking for.
     bool starves() const;
+    // True if there is no route, or only a suspect one while a sound one is worth asking for.
+    bool starves_badly() const;
     // True if the route is unfeasible, but would be better than the selected one, or none is
     // selected. A newer sequence number would make it feasible.
     bool worth_asking(const LearnedRoute& route) const;
@@ -79,6 +91,7 @@ public:
     // Adds or replaces a neighbour's route, or removes it. Call select() afterwards.
     void hear(const LearnedRoute& route);
     bool drop(LinkId link);
+    const LearnedRoute* find(LinkId link) const;
 
     // Selects a route. Returns true if the offer changed. `before(a, b)` says whether the name of
     // link a's neighbour sorts first.
@@ -87,7 +100,8 @@ public:
         const LearnedRoute* present = selected();
         LearnedRoute* best = nullptr;
         for (LearnedRoute& route : routes_) {
-            if (!feasible(route.sequence, route.announced_cost)) {
+            if (!feasible(route.sequence, route.announced_cost) &&
+                !(&route == present && route.sequence == distance_->sequence)) {
                 continue;
             }
             if (best == nullptr || route.cost < best->cost ||

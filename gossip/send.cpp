@@ -135,6 +135,7 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
         link.heartbeat = false;
         writer.heartbeat();
     }
+    const bool has_requests = !link.requests.empty();
     write_requests(link, writer);
     write_routes(id, link, writer);
     link.filling = link.filling && !link.changed.empty();
@@ -144,7 +145,7 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
     if (std::optional<base::Bytes> body = writer.finish(link.announced_digest, link.filling)) {
         ++counters_.announces_sent;
         counters_.bytes_announced += body->size();
-        out.push_back({id, std::move(*body)});
+        out.push_back({id, std::move(*body), has_requests});
         if (link.changed.empty() && link.catalogs_at > now_ && link.requests.empty()) {
             link.burst_at = now_ + options_.min_interval;
         }

@@ -73,7 +73,7 @@ void Gossip::settle(Record& record, base::Instant now) {
         }
     }
     if (machine.routes.starves()) {
-        if (machine.routes.selected() == nullptr) {
+        if (machine.routes.starves_badly()) {
             ask(record, now);
             set_due(record, std::min(machine.due, now + request_repeat));
         } else if (machine.due == base::never) {
@@ -100,9 +100,9 @@ void Gossip::on_machine_due(Record& record, base::Instant now) {
         exchange.asked = false;
     }
     ask(record, now);
-    // Without a route we keep asking fast. For a better route than the present one we ask less and
-    // less, since the neighbour that announces it may be lying.
-    if (machine.routes.selected() == nullptr) {
+    // Without a sound route we keep asking fast. For a better route than the present one we ask less
+    // and less, since the neighbour that announces it may be lying.
+    if (machine.routes.starves_badly()) {
         set_due(record, now + request_repeat);
     } else {
         machine.asks = std::min<std::uint8_t>(most_doublings, machine.asks + 1U);

@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "base/time.h"
+
 namespace jetway::router {
 
 // How a connection began.
@@ -26,6 +28,7 @@ struct Arrival {
     bool in_process = false;               // no socket: the peer is part of this program
     bool encrypted = false;                // with TLS
     std::vector<std::string> certified{};  // DNS names in the peer's verified certificate
+    base::Duration round_trip{};           // by TCP's handshake; 0 if unknown
 };
 
 // Who has the connection, for limits that all connections of one user or address share: "user 1000"

@@ -12,7 +12,8 @@ Connection* ConnectionTable::open(const terminal::Options& options, std::string 
                                       .name = std::move(name),
                                       .type = type,
                                       .dialled = arrival.by == Entry::dialled,
-                                      .peer_address = arrival.peer_address};
+                                      .peer_address = arrival.peer_address,
+                                      .round_trip = arrival.round_trip};
         return std::make_unique<Connection>(options, std::move(spec), std::move(arrival), now);
     });
 }

@@ -5,11 +5,13 @@
 
 #include <algorithm>
 #include <deque>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/tcp_statistics.h"
 #include "base/time.h"
 #include "gossip/routes.h"
 #include "router/arrival.h"
@@ -82,6 +84,11 @@ struct Connection {
     bool refused = false;        // because of a limit, which was reported
     LinkId neighbour = 0;        // the link that it belongs to or has belonged to, or 0
 
+    // Only for routers.
+    std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
+    std::uint64_t round_trips_seen = 0;
+    std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence
+
     // Only for services and clients.
     std::string client;                    // `client-<number>`, never used again by this router
     std::string address;                   // client@machine
@@ -119,6 +126,12 @@ public:
     void arm(Connection& connection);
     base::Instant next_deadline() const {
         return deadlines_.empty() ? base::never : deadlines_.begin()->first;
+    }
+    // The same if it can only have become earlier. A later one is noted when this one has come.
+    void arm_if_earlier(Connection& connection) {
+        if (connection.terminal.deadline() < connection.listed.deadline) {
+            arm(connection);
+        }
     }
     // Returns the next connection whose deadline has passed, or nullptr. Call arm() afterwards, or
     // its next deadline is missed.

@@ -68,7 +68,7 @@ void ConnectionLimits::on_greeted(const Connection& connection, const Neighbour&
 // When all unfinished frames of a group need too much memory, the longest one is dropped.
 void ConnectionLimits::on_bytes(Connection& connection, base::Instant now) {
     const bool greeted = connection.terminal.state() != terminal::State::opened;
-    const std::size_t unfinished = connection.terminal.unfinished();
+    const std::size_t unfinished = connection.terminal.unfinished() + connection.reassembling;
     const std::size_t counted = greeted && unfinished < small ? 0 : unfinished;
     if (counted == connection.unfinished) {
         return;

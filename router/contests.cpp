@@ -46,7 +46,7 @@ void Peering::leave_mesh(base::Instant now) {
     });
 }
 
-// After a crash, the routes to the old router end within `dead_after`. If they stay, it is alive.
+// After a crash, the routes to the old router become suspect. If they stay sound, it is alive.
 void Peering::settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now) {
     const std::string& machine = contest.hello.machine_id;
     const std::optional<std::string> next_hop = listener_.next_hop_to_namesake(contest.hello);

@@ -73,6 +73,18 @@ Decision without_instance(const Destination& to) {
     return decision;
 }
 
+// An instance behind a suspect link is the last resort.
+void leave_out_suspect(std::vector<services::Candidate>& candidates) {
+    const auto is_sound = [](const services::Candidate& one) {
+        return one.usable && !gossip::is_suspect(static_cast<std::uint16_t>(one.cost));
+    };
+    if (std::any_of(candidates.begin(), candidates.end(), is_sound)) {
+        for (services::Candidate& one : candidates) {
+            one.usable = is_sound(one);
+        }
+    }
+}
+
 Decision delivered(TerminalId terminal, std::uint8_t turns) {
     Decision decision;
     decision.outcome = Outcome::delivered;
@@ -185,7 +197,6 @@ const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pic
     const services::Policy& policy = *service.policy;
     const ServiceBalance& state = *service.balancing;
     Pick pick{.chooser = &service.balancing->among, .among = service.instances, .chosen = 0};
-    bool any_open = false;
     for (std::size_t i = 0; i < pick.among.size(); ++i) {
         const ServiceEntry::Place& place = service.places[i];
         const MachineEntry& machine = table_.machine_at(place.machine);
@@ -203,9 +214,14 @@ const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pic
                                    !policy.breaker.is_full(load / place.beside) &&
                                    !state.breakers.blocks(breaker_of(machine.name), now_);
         }
-        any_open = any_open || (pick.among[i].usable && !flow_.held_at(machine, service));
     }
-    if (any_open && !flow_.empty() && policy.kind != services::Policy::Kind::sticky) {
+    leave_out_suspect(pick.among);
+    bool any_open = false;
+    for (std::size_t i = 0; !flow_.empty() && !any_open && i < pick.among.size(); ++i) {
+        any_open = pick.among[i].usable &&
+                   !flow_.held_at(table_.machine_at(service.places[i].machine), service);
+    }
+    if (any_open && policy.kind != services::Policy::Kind::sticky) {
         for (std::size_t i = 0; i < pick.among.size(); ++i) {
             const MachineEntry& machine = table_.machine_at(service.places[i].machine);
             pick.among[i].usable = pick.among[i].usable && !flow_.held_at(machine, service);
@@ -264,7 +280,8 @@ const MachineEntry* Decider::open_machine(const ServiceEntry& service, std::uint
                               std::uint32_t from) -> const MachineEntry* {
         for (std::size_t i = 0; i < machines.size(); ++i) {
             const MachineEntry& machine = table_.machine_at(machines[(from + i) % machines.size()]);
-            if (!flow_.held_at(machine, service) && !(machine.self && not_here)) {
+            if (machine.is_sound() && !flow_.held_at(machine, service) &&
+                !(machine.self && not_here)) {
                 return &machine;
             }
         }
@@ -402,6 +419,7 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
             candidate.load = to.service->connecting->speeds.expected(candidate.id, open, now_);
         }
     }
+    leave_out_suspect(pick.among);
     policy.split.narrow(pick.among, caller_of(policy), to.wanted.version);
     pick.chooser = &to.service->connecting->chooser;
     const std::optional<std::size_t> chosen = pick.chooser->peek(pick.among, key_of(policy));

@@ -38,7 +38,7 @@ FlowControl::FlowControl(const terminal::Options& options, ConnectionTable& conn
 HoldReason FlowControl::reason_of(Congestions& among, std::uint32_t id, base::Instant now) {
     const auto [found, fresh] = among.try_emplace(id);
     if (fresh) {
-        found->second = {.reason = ++last_reason_, .since = now};
+        found->second = {.reason = ++last_reason_, .since = now, .renewed = now};
     }
     return found->second.reason;
 }
@@ -102,15 +102,20 @@ void FlowControl::on_hold(const Neighbour& by, std::string_view destination, bas
         return;  // our route to that machine doesn't use this link
     }
     HeldDestination* held = find_held(address.machine, address.service);
+    const bool is_new = held == nullptr || held->ending;
     if (held == nullptr) {
         if (destinations() >= most_destinations) {
             return;
         }
         held = &held_[std::string(address.machine)][std::string(address.service)];
         held->reason = ++last_reason_;
+    } else if (!held->ending) {
+        repeat_holds(held->reason, now);
     }
     held->by = by.id;
-    held->until = now + options_.hold_timeout;
+    if (is_new || !options_.fixed.hold_timeout) {
+        held->until = now + options_.hold_timeout;
+    }
     held->ending = false;
 }
 
@@ -135,7 +140,7 @@ void FlowControl::on_link_resumed(const Neighbour& neighbour, base::Instant now)
         for (auto& [service, held] : services) {
             if (held.by == neighbour.id && !held.ending) {
                 held.ending = true;
-                held.next_slice = now + options_.hello;
+                held.next_slice = now + std::max(options_.hello, 2 * neighbour.round_trip);
             }
         }
     }
@@ -239,6 +244,29 @@ void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant
     }
 }
 
+// A slow link that makes progress keeps its holds.
+void FlowControl::renew(Congestion& congestion, const Neighbour& link, base::Instant now) {
+    if (options_.fixed.hold_timeout || congestion.acknowledged == link.session.acknowledged()) {
+        return;
+    }
+    congestion.acknowledged = link.session.acknowledged();
+    if (now >= congestion.renewed + options_.hold_timeout / 2) {
+        congestion.renewed = now;
+        repeat_holds(congestion.reason, now);
+    }
+}
+
+// A router ends a hold after limits.hold_timeout, unless it gets the HOLD again.
+void FlowControl::repeat_holds(HoldReason reason, base::Instant now) {
+    for (const auto& [sender, sent] : sent_holds_) {
+        for (const auto& [address, reasons] : sent.addresses) {
+            if (sender.link != 0 && reasons.contains(reason)) {
+                send(sender, Kind::hold, address, now);
+            }
+        }
+    }
+}
+
 // Senders that were held only for this reason get a RESUME.
 void FlowControl::end_reason(HoldReason reason, base::Instant now) {
     HoldList over;
@@ -297,8 +325,12 @@ void FlowControl::turn(base::Instant now, const GoOn& go_on) {
     }
     for (const auto& [id, since] : congested_links()) {
         const Neighbour* neighbour = neighbours_.find(id);
+        Congestion& congestion = links_.at(id);
+        if (neighbour != nullptr) {
+            renew(congestion, *neighbour, now);
+        }
         if (neighbour == nullptr || transmitter_.is_short(*neighbour) ||
-            now >= since + options_.hold_timeout) {
+            now >= congestion.renewed + options_.hold_timeout) {
             end_congestion(links_, id, now);
         }
     }
@@ -330,7 +362,7 @@ base::Instant FlowControl::next_deadline() const {
     base::Instant next = base::never;
     for (const Congestions* among : {&services_, &links_}) {
         for (const auto& [id, congestion] : *among) {
-            next = std::min(next, congestion.since + options_.hold_timeout);
+            next = std::min(next, congestion.renewed + options_.hold_timeout);
         }
     }
     for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {

@@ -73,7 +73,7 @@ public:
         }
     }
     void on_queued(const Neighbour& to, Transit& transit, base::Instant now) {
-        if (transmitter_.congested(to)) {
+        if (transmitter_.must_hold(to, transit)) {
             hold_sender(transit, reason_of(links_, to.id, now), now);
         }
     }
@@ -141,6 +141,8 @@ private:
     struct Congestion {
         HoldReason reason = 0;
         base::Instant since{};
+        base::Instant renewed{};         // limits.hold_timeout counts from here
+        std::uint64_t acknowledged = 0;  // by the link at that time
     };
     using Congestions = std::map<std::uint32_t, Congestion>;  // by terminal or link
     struct SentHolds {
@@ -159,6 +161,8 @@ private:
     bool held_everywhere(const std::string& service) const;
 
     void hold_sender(Transit& transit, HoldReason reason, base::Instant now);
+    void renew(Congestion& congestion, const Neighbour& link, base::Instant now);
+    void repeat_holds(HoldReason reason, base::Instant now);
     void end_reason(HoldReason reason, base::Instant now);
     void resume(const HoldList& holds, base::Instant now);
     void send(Sender to, envelope::Kind kind, std::string_view address, base::Instant now);

@@ -13,6 +13,11 @@ using envelope::Address;
 using envelope::Kind;
 namespace flag = envelope::flag;
 
+namespace {
+// An original can wait on its suspect link for `dead_after`, and then in queues.
+constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
+}  // namespace
+
 Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
                      NeighbourTable& neighbours, const RouteTable& table, OnRequest on_request)
     : options_(options),
@@ -122,21 +127,6 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     }
 }
 
-void Forwarder::take_back(terminal::LinkSession session, base::Instant now) {
-    session.give_back([&](const envelope::Frame& frame) {
-        ++counters_.returned;
-        Transit transit;
-        transit.origin = Origin::router;
-        transit.flags = frame.flags | flag::possible_duplicate;
-        transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent
-        transit.pin = frame.pin;
-        transit.body = frame.body;
-        transit.arrived = now;
-        follow_pin(transit, Refusal::link_lost, "the link broke before the next router had it",
-                   now);
-    });
-}
-
 // Where they go.
 
 // Binds an envelope at its first router.
@@ -176,7 +166,8 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
                            base::Instant now) {
     const MachineEntry* machine = destinations_.table().machine(transit.pin);
     const Decision decision = decider(transit.view, now).on_the_way(machine, {});
-    if (decision.outcome == Decision::Outcome::forwarded) {
+    if (decision.outcome == Decision::Outcome::forwarded &&
+        (machine->is_sound() || !has_sound_instance(transit, now))) {
         forward(transit, decision.link, now);
     } else if (decision.outcome == Decision::Outcome::waits) {
         wait_for_route(transit, now);
@@ -355,7 +346,7 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .flags = transit.flags,
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
-    if (next == nullptr || !transmitter_.send(*next, header, transit, now)) {
+    if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
         refuse(transit, Refusal::overloaded, "the queue to the next router is full", now);
         return;
     }
@@ -393,6 +384,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
 [[gnu::always_inline]] inline void Forwarder::deliver(Transit& transit, Connection& to,
                                                       base::Instant now) {
     if (!transit.dry()) {
+        duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
         const envelope::Header header{
             .kind = Kind::envelope, .flags = transit.flags, .hops = transit.hops, .pin = {}};
         if (!transmitter_.send(to, header, transit, now)) {
@@ -475,117 +467,6 @@ void Forwarder::deliver_to_echo(Transit& transit, base::Instant now) {
     }
 }
 
-// Envelopes that wait.
-
-void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
-    if (transit.expires == base::never) {
-        transit.expires = now + options_.gossip.request_timeout;
-    }
-    if (transit.expires <= now) {
-        if (parse(transit, now)) {
-            refuse(transit, Refusal::no_route, "no route was found in time", now);
-        }
-    } else if (!waiting_.add(transit, options_.terminal.queue, now)) {
-        refuse(transit, Refusal::overloaded, "too many envelopes wait for a route", now);
-    }
-}
-
-// If the destination will probably be back soon, keeps the envelope, and returns true.
-bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
-    const Address to = envelope::split_address(transit.view.destination);
-    base::Instant until = std::min(returning_.until(to), transit.arrived + 2 * Returning::patience);
-    // When a link comes up, a request can arrive before the route back to its caller.
-    const MachineEntry* machine = destinations_.table().machine(to.machine);
-    if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&
-        !to.everywhere() && (machine == nullptr || !machine->reachable())) {
-        until = std::max(until, transit.arrived + options_.gossip.request_timeout);
-    }
-    if (until <= now || transit.dry() ||
-        (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
-        return false;
-    }
-    transit.expires = until;
-    wait_for_route(transit, now);
-    return true;
-}
-
-// Refuses an envelope that has waited here for longer than its sender waits for the answer.
-bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
-    if (transit.view.sender_gave_up()) {
-        refuse(transit, Refusal::timeout, "its sender no longer waits for the answer", now);
-        return false;
-    }
-    return true;
-}
-
-void Forwarder::on_table_changed(base::Instant now) {
-    destinations_.forget();
-    flow_.on_table_changed(now);
-    for (WaitingQueue::Entry& entry : waiting_.take_all()) {
-        Transit& transit = entry.ready(now);
-        const std::uint64_t done = counters_.done();
-        if (parse(transit, now) && somebody_waits(transit, now)) {
-            if (transit.origin == Origin::router) {
-                from_router(transit, now);
-            } else {
-                bind(transit, now);
-            }
-        }
-        count_waited(transit, done, now);
-    }
-}
-
-void Forwarder::on_deadline(base::Instant now) {
-    for (const InFlight::Expired& one : in_flight_.on_deadline(now)) {
-        const envelope::ErrorFields error{
-            .code = std::string(refusal_code(Refusal::timeout)),
-            .message = "no answer within the `timeout` of the service's policy",
-            .at = options_.machine,
-            .destination = one.service};
-        originate({.source = {},
-                   .destination = one.answer_to,
-                   .reply_to = {},
-                   .id = {},
-                   .in_reply_to = one.id,
-                   .headers = {},
-                   .error = &error,
-                   .data = {}},
-                  0, now);
-    }
-    for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
-        Transit& transit = entry.ready(now);
-        const std::uint64_t done = counters_.done();
-        if (parse(transit, now)) {
-            refuse(transit, Refusal::no_route, "no route was found in time", now);
-        }
-        count_waited(transit, done, now);
-    }
-}
-
-void Forwarder::flow_turn(base::Instant now) {
-    if (flow_.empty()) {
-        return;
-    }
-    flow_.turn(now, [this, now](Transit& transit, bool too_late) {
-        const std::uint64_t done = counters_.done();
-        if (!too_late && somebody_waits(transit, now)) {
-            follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
-        } else if (too_late && parse(transit, now)) {
-            refuse(transit, Refusal::timeout, "its destination was held for too long", now);
-        }
-        count_waited(transit, done, now);
-    });
-}
-
-// Counts the time that an envelope has waited, unless it still waits.
-void Forwarder::count_waited(const Transit& transit, std::uint64_t done_before, base::Instant now) {
-    const std::uint64_t done = counters_.done() - done_before;  // with a refusal's error envelope
-    passage_.waiting.add(static_cast<std::uint64_t>(std::max<std::int64_t>(
-                             0, base::to_microseconds(now - transit.arrived))),
-                         done > 0 ? 1 : 0);
-    passage_.late += done;
-}
-
 void Forwarder::turn_took(base::Duration time) {
     const std::uint64_t handled = unmeasured();
     passage_.forwarding.add(
@@ -602,7 +483,7 @@ void Forwarder::count_gone(const Connection& service) {
 }
 
 void Forwarder::count_gone(const Neighbour& link) {
-    counters_.gone.received += link.session.received();
+    counters_.gone.received += link.envelopes_in;
     counters_.gone.sent += link.forwarded;
 }
 

@@ -27,6 +27,7 @@
 #include "router/connection.h"
 #include "router/counters.h"
 #include "router/decision.h"
+#include "router/duplicate_watch.h"
 #include "router/flow_control.h"
 #include "router/neighbour.h"
 #include "router/options.h"
@@ -71,7 +72,13 @@ public:
 
     // Call it when a link is dead. Envelopes that its neighbour hasn't acknowledged go another way,
     // marked as possible duplicates, or are refused with `link-lost`.
-    void take_back(terminal::LinkSession session, base::Instant now);
+    void take_back(Neighbour& dead, base::Instant now);
+    // The same for a suspect link, whenever the table has changed. Envelopes without a sound route
+    // stay there.
+    void reroute(Neighbour& suspect, base::Instant now);
+    // Call it at the end of every turn.
+    void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
+    bool has_pieces_due() const { return transmitter_.has_pieces_due(neighbours_); }
 
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
     // `service` is the one that it is about; empty if there are several.
@@ -186,6 +193,13 @@ private:
     void deliver_by_http(Transit& transit, const Destination& to, base::Instant now);
     void deliver_to_echo(Transit& transit, base::Instant now);
     void count_delivered(const Transit& transit, std::string_view to, base::Instant now);
+
+    // forwarder_failover.cpp
+    bool has_sound_instance(Transit& transit, base::Instant now);
+    void send_again(const std::vector<OwnedEnvelope>& envelopes, base::Instant now);
+
+    // forwarder_waiting.cpp
+    base::Duration route_timeout() const;
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
@@ -215,6 +229,7 @@ private:
     Returning returning_;
     RefusalRecord refusals_;
     AnswerWatch answer_watch_;
+    DuplicateWatch duplicates_;
     AddressCheck addresses_;
     std::function<base::Instant()> clock_;
 };

@@ -10,9 +10,10 @@ namespace jetway::router {
 
 namespace {
 
-constexpr std::array<std::string_view, 11> event_names{
-    "start",       "link-up",  "announcement", "link-down", "attach",      "detach",
-    "reconfigure", "deadline", "drain",        "probe",     "registration"};
+constexpr std::array<std::string_view, event_count> event_names{
+    "start",        "link-up",      "announcement", "link-down", "attach",
+    "detach",       "reconfigure",  "deadline",     "drain",     "probe",
+    "registration", "link-suspect", "link-quality"};
 constexpr std::size_t longest_code = 64;  // bytes; peers choose the closing codes of links
 
 // The position of the service, or where it would be inserted.

@@ -46,8 +46,10 @@ enum class Event : std::uint8_t {
     drain,         // a drain began or was undone
     probe,         // a service here stopped answering, or answers again
     registration,  // an instance with an address: new, gone, or its health changed
+    link_suspect,
+    link_quality,  // a link has recovered, or its penalty has changed
 };
-inline constexpr std::size_t event_count = 11;
+inline constexpr std::size_t event_count = 13;
 std::string_view event_name(Event event);  // the name in docs/protocol.md
 
 struct Cause {

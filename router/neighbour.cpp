@@ -1,5 +1,7 @@
 #include "router/neighbour.h"
 
+#include <algorithm>
+
 #include "base/ensure.h"
 
 namespace jetway::router {
@@ -14,12 +16,38 @@ std::string session_text(const base::Bytes& id) {
     return text;
 }
 
-Neighbour& NeighbourTable::add(std::string machine, base::Bytes session) {
+std::uint64_t Neighbour::acknowledged_envelopes() const {
+    std::uint64_t doubtful = taken_back + fair_queue.envelopes();
+    session.for_each_envelope([&doubtful](std::uint64_t, const envelope::Frame&) { ++doubtful; });
+    return session.numbered() ? forwarded - doubtful : 0;
+}
+
+std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_wanted) {
+    std::vector<OwnedEnvelope> taken = fair_queue.take(is_wanted);
+    session.for_each_envelope([&](std::uint64_t number, const envelope::Frame& frame) {
+        if (is_wanted(frame)) {
+            taken.emplace_back(frame).last_frame = number;
+        }
+    });
+    std::stable_sort(taken.begin(), taken.end(), [](const auto& a, const auto& b) {
+        return a.last_frame != 0 && (b.last_frame == 0 || a.last_frame < b.last_frame);
+    });
+    for (OwnedEnvelope& envelope : taken) {
+        if (envelope.last_frame != 0) {
+            session.withdraw(envelope.last_frame);
+            envelope.flags |= envelope::flag::possible_duplicate;
+        }
+    }
+    taken_back += taken.size();
+    return taken;
+}
+
+Neighbour& NeighbourTable::add(std::string machine, base::Bytes session, bool takes_pieces) {
     ensure(to(machine) == nullptr, "one link to a machine");
     Neighbour& neighbour = all_.add([&](LinkId id) {
         auto fresh = std::make_unique<Neighbour>();
         fresh->id = id;
-        fresh->session = terminal::LinkSession(std::move(session));
+        fresh->session = terminal::LinkSession(std::move(session), takes_pieces);
         return fresh;
     });
     neighbour.machine = std::move(machine);

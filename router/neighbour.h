@@ -7,6 +7,8 @@
 //    │                                            │
 //    └── GOODBYE, a fault, silence ──► gone ◄─────┘ dead_after, refused, or another session
 //
+// In both states, a link that has been silent for a while is suspect: see link_health.cpp.
+//
 // Gossip and the route table know a link by its id, which doesn't change while the link exists.
 #pragma once
 
@@ -14,7 +16,10 @@
 #include <string>
 
 #include "gossip/routes.h"
+#include "router/fair_queue.h"
+#include "router/link_quality.h"
 #include "router/slots.h"
+#include "terminal/reassembly.h"
 #include "terminal/session.h"
 #include "terminal/terminal.h"
 
@@ -42,7 +47,35 @@ struct Neighbour {
     std::uint64_t resent = 0;          // frames that were sent again after that
     bool listed_for_ack = false;
 
+    FairQueue fair_queue;
+    terminal::Reassembly reassembly;
+    std::uint64_t envelopes_in = 0;
+    std::uint64_t taken_back =
+        0;  // envelopes that were forwarded here, and then took another route
+
+    bool is_suspect = false;
+    bool was_silent = false;                // its connection, at the last review
+    bool streams_were_silent = false;       // the same for the second connection
+    bool had_streams = false;               // there was a second connection before
+    base::Instant suspect_at{};             // while it is suspended
+    base::Instant review_at = base::never;  // when it may become suspect
+    base::Duration round_trip{};            // smoothed; it outlives the connection
+    LinkQuality quality;
+    std::uint16_t penalty = 0;  // 0 if `quality` doesn't apply
+
     bool suspended() const { return terminal == 0; }
+    std::string_view state_name() const {
+        return suspended() ? "suspended" : is_suspect ? "suspect" : "up";
+    }
+    // The size of the envelopes that it hasn't acknowledged, sent or not.
+    std::size_t kept_bytes() const {
+        return session.kept_bytes() - fair_queue.piece_bytes() + fair_queue.kept_bytes();
+    }
+    // How many envelopes have surely arrived.
+    std::uint64_t acknowledged_envelopes() const;
+    // Returns the unacknowledged envelopes for which `is_wanted` is true, in the order in which they
+    // were forwarded. The link forgets them.
+    std::vector<OwnedEnvelope> take_back(const FairQueue::Filter& is_wanted);
 };
 
 // The id of a session, in hexadecimal.
@@ -51,7 +84,7 @@ std::string session_text(const base::Bytes& id);
 class NeighbourTable {
 public:
     // Adds a link. There must be no other link to that machine.
-    Neighbour& add(std::string machine, base::Bytes session);
+    Neighbour& add(std::string machine, base::Bytes session, bool takes_pieces = false);
     Neighbour* find(LinkId id) { return all_.find(id); }
     const Neighbour* find(LinkId id) const { return all_.find(id); }
     Neighbour* to(std::string_view machine);

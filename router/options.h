@@ -33,6 +33,7 @@ struct ConfiguredLink {
     std::uint16_t cost = 1;            // 1 to 65534
     gossip::AnnounceRules announce{};  // what the neighbour may announce to us
     std::string address{};             // for people; empty if this router doesn't dial it
+    bool is_cost_fixed = false;        // the file gives the cost, so the link gets no penalty
 
     friend bool operator==(const ConfiguredLink&, const ConfiguredLink&) = default;
 };

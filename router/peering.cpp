@@ -19,6 +19,8 @@ namespace {
 constexpr base::Duration short_connection = std::chrono::milliseconds(100);
 constexpr base::Duration redial_delay = std::chrono::milliseconds(10);
 constexpr base::Duration other_end_delay = std::chrono::milliseconds(50);
+constexpr base::Duration resume_timeout_min = std::chrono::milliseconds(500);
+constexpr base::Duration resume_dial_interval_max = std::chrono::milliseconds(250);
 
 constexpr std::string_view deployment_changed = "the deployment has changed";
 
@@ -53,6 +55,8 @@ envelope::Hello our_hello(const Options& options) {
     hello.max_frame = options.terminal.max_frame;
     hello.catalog_parts = true;
     hello.streams = true;
+    hello.pieces = true;
+    hello.idle_pings = true;
     return hello;
 }
 
@@ -77,6 +81,10 @@ base::Bytes Peering::new_session() {
 TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant now) {
     const ConfiguredLink& configured = dials_.configured()[link];
     Neighbour* neighbour = neighbours_.to(configured.peer);
+    if (neighbour != nullptr && wants_replacement(*neighbour) && !stopped() &&
+        dials_.dialled(link) == 0) {
+        abandon_silent(*neighbour, now);
+    }
     const bool for_streams = neighbour != nullptr && !neighbour->suspended();
     // If the link broke while its second connection was dialled, two dials may succeed now.
     const bool resuming = neighbour != nullptr && dials_.dialled(link) != 0;
@@ -128,16 +136,19 @@ void Peering::on_dial_failed(std::size_t link, const base::Error& why, base::Ins
     }
 }
 
-// Dials a link again. A suspended link must be resumed within `dead_after`, so it is dialled more
-// often than others.
+// Dials a link again. A suspended or silent link must be resumed within `dead_after`, so it is
+// dialled more often than others.
 void Peering::retry_dial(std::size_t link, base::Instant now) {
     const std::string& peer = dials_.configured()[link].peer;
     const Neighbour* neighbour = neighbours_.to(peer);
-    const bool suspended = neighbour != nullptr && neighbour->suspended();
+    const bool is_urgent =
+        neighbour != nullptr && (neighbour->suspended() || wants_replacement(*neighbour));
     ++of_.traffic.link(peer).failed_dials;
-    dials_.failed(link, neighbour == nullptr || suspended || lacks_streams(*neighbour),
-                  suspended ? of_.options.terminal.dead_after / 8 : terminal::Backoff::most, now,
-                  random_);
+    dials_.failed(link, neighbour == nullptr || is_urgent || lacks_streams(*neighbour),
+                  is_urgent
+                      ? std::min(of_.options.terminal.dead_after / 8, resume_dial_interval_max)
+                      : terminal::Backoff::most,
+                  now, random_);
 }
 
 // --- HELLO
@@ -228,6 +239,13 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         }
         return;
     }
+    // A stall can hold up a HELLO until a later one has resumed the link.
+    if (neighbour != nullptr && !neighbour->suspended() && ours == nullptr &&
+        hello.session == neighbour->session.id() &&
+        hello.received < neighbour->session.acknowledged()) {
+        refuse(connection, "duplicate", std::string(other_kept));
+        return;
+    }
     if (ours != nullptr && ours->resumes == hello.incarnation && ours->session == hello.session) {
         refuse(connection, "silent", "the link that it goes on with is dead here");
         return;
@@ -261,11 +279,12 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         case Verdict::contest:
             incumbent->terminal.probe(now);
             of_.connections.list_for_write(*incumbent);
-            contests_.push_back({.newcomer = connection.terminal.id(),
-                                 .incumbent = incumbent->terminal.id(),
-                                 .since = now,
-                                 .until = now + of_.options.terminal.hello,
-                                 .hello = hello});
+            contests_.push_back(
+                {.newcomer = connection.terminal.id(),
+                 .incumbent = incumbent->terminal.id(),
+                 .since = now,
+                 .until = now + std::max(of_.options.terminal.hello, 2 * neighbour->round_trip),
+                 .hello = hello});
     }
 }
 
@@ -297,7 +316,8 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
         end_link(*lost, "session-lost", "the router there no longer has its session", now);
     }
     const std::optional<std::size_t> link = dials_.to(hello.machine_id);
-    Neighbour& neighbour = neighbours_.add(hello.machine_id, session_for(connection, hello));
+    Neighbour& neighbour =
+        neighbours_.add(hello.machine_id, session_for(connection, hello), hello.pieces);
     neighbour.incarnation = hello.incarnation;
     neighbour.name = link ? dials_.configured()[*link].name : "from-" + hello.machine_id;
     neighbour.dialled_by_us = connection.terminal.dialled();
@@ -340,7 +360,11 @@ bool Peering::resumes(const Neighbour& neighbour, const Connection& connection,
 void Peering::resume(Neighbour& neighbour, Connection& connection, const envelope::Hello& hello,
                      base::Instant now) {
     if (Connection* old = of_.connections.find(std::exchange(neighbour.terminal, 0))) {
-        listener_.close(*old, "duplicate", "the link goes on over another connection");
+        constexpr std::string_view why = "the link goes on over another connection";
+        if (hello.idle_pings) {  // this HELLO may be the stale one, and GOODBYE would end the link
+            old->terminal.abandon(why);
+        }
+        listener_.close(*old, "duplicate", why);
     }
     std::erase(suspended_, neighbour.id);
     const std::uint64_t resent = neighbour.session.sent() - hello.received;
@@ -353,7 +377,14 @@ void Peering::resume(Neighbour& neighbour, Connection& connection, const envelop
     welcome(neighbour, connection, hello, now);
     neighbour.session.ack_sent();
     connection.terminal.resume(neighbour.session, hello.received, now);
+    neighbour.fair_queue.on_new_connection();
+    neighbour.fair_queue.on_ack(hello.received, now);
     of_.connections.list_for_write(connection);
+    if (Connection* second = of_.connections.find(neighbour.stream_terminal);
+        second != nullptr && second->terminal.up()) {  // it may have failed in the same way
+        second->terminal.probe(now);
+        of_.connections.list_for_write(*second);
+    }
     dials_.set_up(neighbour.machine, true, lacks_streams(neighbour) ? now : base::never);
     listener_.on_link_resumed(neighbour);
     of_.connections.arm(connection);
@@ -362,6 +393,7 @@ void Peering::resume(Neighbour& neighbour, Connection& connection, const envelop
             {"terminal", neighbour.name},
             {"address", connection.terminal.peer_address()},
             {"resent", std::to_string(resent)}});
+    review(neighbour, now);
 }
 
 void Peering::on_ended(const Connection& connection, base::Instant now) {
@@ -373,7 +405,7 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
         neighbour->terminal = 0;
         const bool broken = terminal.closing_code().empty();  // neither end closed it
         if (broken && neighbour->session.numbered() && !stopped()) {
-            suspend(*neighbour, terminal.closing_message(), now);
+            suspend(*neighbour, terminal, now);
         } else {
             end_link(*neighbour, terminal.closing_code(), terminal.closing_message(), now);
         }
@@ -388,8 +420,12 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
     dialled_.erase(id);
 }
 
-void Peering::suspend(Neighbour& neighbour, const std::string& why, base::Instant now) {
-    neighbour.dies = now + of_.options.terminal.dead_after;
+void Peering::suspend(Neighbour& neighbour, const terminal::Terminal& broken, base::Instant now) {
+    neighbour.dies =
+        (broken.silent() ? broken.last_heard() : now) + of_.options.terminal.dead_after;
+    // To resume takes three round trips with TLS.
+    neighbour.suspect_at =
+        broken.silent() ? now : now + std::max(resume_timeout_min, 4 * neighbour.round_trip);
     suspended_.push_back(neighbour.id);
     const bool at_once = neighbour.dialled_by_us && now >= neighbour.since + short_connection;
     const base::Duration delay = at_once                   ? base::Duration::zero()
@@ -397,7 +433,10 @@ void Peering::suspend(Neighbour& neighbour, const std::string& why, base::Instan
                                                            : other_end_delay;
     dials_.resume_at(neighbour.machine, now + delay);
     report(Level::info, "link suspended",
-           {{"peer", neighbour.machine}, {"terminal", neighbour.name}, {"why", why}});
+           {{"peer", neighbour.machine},
+            {"terminal", neighbour.name},
+            {"why", broken.closing_message()}});
+    review(neighbour, now);
 }
 
 void Peering::end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
@@ -408,6 +447,8 @@ void Peering::end_link(Neighbour& neighbour, const std::string& code, const std:
         Level::warning, "link down",
         {{"peer", neighbour.machine}, {"terminal", neighbour.name}, {"code", code}, {"why", why}});
     std::erase(suspended_, neighbour.id);
+    to_review_.erase(neighbour.id);
+    suspects_.erase(neighbour.id);
     end_streams(neighbour);
     of_.traffic.ended(neighbour);
     listener_.on_link_down(neighbours_.remove(neighbour.id), code, by_deployment_);
@@ -420,6 +461,9 @@ void Peering::end_suspended(base::Instant now) {
             end_link(neighbour, "silent", "the connection broke and was not resumed in time", now);
         }
     }
+    for (const LinkId id : std::set<LinkId>(to_review_)) {
+        review(*neighbours_.find(id), now);
+    }
 }
 
 void Peering::forgive_silence(base::Instant now) {
@@ -428,9 +472,30 @@ void Peering::forgive_silence(base::Instant now) {
     }
 }
 
-// --- ACK
+// --- PIECE and ACK
 
-void Peering::on_ack(Connection& connection, base::ByteView body) {
+std::optional<terminal::Reassembly::Whole> Peering::on_piece(Connection& connection,
+                                                             const envelope::Frame& piece,
+                                                             base::Instant now) {
+    Neighbour* neighbour = neighbours_.find(connection.neighbour);
+    if (neighbour == nullptr || !neighbour->session.has_pieces()) {
+        ++connection.terminal.counters().skipped;
+        return std::nullopt;
+    }
+    auto whole = neighbour->reassembly.add(piece, of_.options.terminal.max_frame);
+    connection.reassembling = neighbour->reassembly.bytes();
+    if (!whole) {
+        listener_.close(connection, whole.error().code, whole.error().detail);
+        return std::nullopt;
+    }
+    neighbour->session.receive_piece(now);
+    neighbour->fair_queue.on_reverse_traffic(piece.body.size());
+    neighbour->envelopes_in += whole->has_value() ? 1U : 0U;
+    list_for_ack(*neighbour);
+    return std::move(*whole);
+}
+
+void Peering::on_ack(Connection& connection, base::ByteView body, base::Instant now) {
     envelope::Cursor cursor(body);
     std::uint64_t count = 0;
     Neighbour* neighbour = neighbours_.find(connection.neighbour);
@@ -438,7 +503,9 @@ void Peering::on_ack(Connection& connection, base::ByteView body) {
         !neighbour->session.on_ack(count)) {
         listener_.close(connection, "bad-frame",
                         "ACK must be the number of ENVELOPE frames received");
+        return;
     }
+    neighbour->fair_queue.on_ack(count, now);
 }
 
 void Peering::acknowledge(const Connection& connection, base::Instant now) {
@@ -486,6 +553,9 @@ base::Instant Peering::next_deadline() const {
     for (const LinkId id : suspended_) {
         next = std::min(next, neighbours_.find(id)->dies);
     }
+    for (const LinkId id : to_review_) {
+        next = std::min(next, neighbours_.find(id)->review_at);
+    }
     for (const LinkId id : unacknowledged_) {
         if (const Neighbour* neighbour = neighbours_.find(id)) {
             next = std::min(next, neighbour->session.ack_due());
@@ -529,6 +599,7 @@ void Peering::reconfigure(base::Instant now) {
         }
     }
     by_deployment_ = false;
+    neighbours_.for_each([&](Neighbour& neighbour) { review(neighbour, now); });
 }
 
 void Peering::redial(const std::string& machine, base::Instant now) {

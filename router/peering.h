@@ -10,15 +10,17 @@
 //                                 └── GOODBYE, a fault, silence ─► down ◄┘ not resumed in time
 //
 // Beside the connection that carries the link, there is a second one for byte streams: see
-// stream_connections.cpp.
+// stream_connections.cpp. For suspect links and penalties, see link_health.cpp.
 //
 // It tells its Listener when a link is up, resumed or down.
 // Left to the Listener: the routes, and where to send the frames that the neighbour of a dead link
 // has not acknowledged.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -47,7 +49,11 @@ public:
                            std::string_view message) = 0;
         virtual void on_link_up(const Neighbour& neighbour, std::uint16_t cost) = 0;
         virtual void on_link_resumed(const Neighbour& neighbour) = 0;
-        // `neighbour.session` has the frames that were not acknowledged. `by_deployment` is true if
+        // `is_suspect` or `penalty` has changed.
+        virtual void on_link_quality(const Neighbour&) {}
+        // A new second connection is up. The frames on the one before may be lost.
+        virtual void on_streams_replaced(const Neighbour&) {}
+        // `neighbour` still has the envelopes that were not acknowledged. `by_deployment` is true if
         // a changed deployment ended the link.
         virtual void on_link_down(Neighbour neighbour, const std::string& code,
                                   bool by_deployment) = 0;
@@ -79,12 +85,21 @@ public:
     void on_envelope(const Connection& connection, std::size_t bytes, base::Instant now) {
         if (Neighbour* neighbour = neighbours_.find(connection.neighbour)) {
             neighbour->session.receive(bytes, now);
-            if (!std::exchange(neighbour->listed_for_ack, true)) {
-                unacknowledged_.push_back(neighbour->id);
-            }
+            ++neighbour->envelopes_in;
+            list_for_ack(*neighbour);
         }
     }
-    void on_ack(Connection& connection, base::ByteView body);
+    // Returns the ENVELOPE that this PIECE completes, if any.
+    std::optional<terminal::Reassembly::Whole> on_piece(Connection& connection,
+                                                        const envelope::Frame& piece,
+                                                        base::Instant now);
+    void on_ack(Connection& connection, base::ByteView body, base::Instant now);
+    // Call it when a connection to a router has had a deadline or a PONG, or its silence has ended.
+    void review(Connection& connection, base::Instant now);
+    const std::set<LinkId>& suspects() const { return suspects_; }
+    // Sets where the statistics of TCP come from. Without them, no link counts as lossy.
+    using TcpSampler = std::function<base::TcpStatistics(TerminalId)>;
+    void set_tcp_sampler(TcpSampler sampler) { sample_tcp_ = std::move(sampler); }
     // Call it when the connection is closing, no matter which end closed it.
     void on_ended(const Connection& connection, base::Instant now);
 
@@ -97,7 +112,7 @@ public:
     // answered, closed, or been silent for too long. Call it when a connection is gone, and at
     // every deadline.
     void settle_contests(base::Instant now);
-    // Ends links that were not resumed in time.
+    // Ends links that were not resumed in time, and reviews those that may have become suspect.
     void end_suspended(base::Instant now);
     base::Instant next_deadline() const;
     // Call it when this process was paused. Suspended links then get their full time again.
@@ -161,12 +176,26 @@ private:
     void accept(Connection& connection, const envelope::Hello& hello, base::Instant now);
     void resume(Neighbour& neighbour, Connection& connection, const envelope::Hello& hello,
                 base::Instant now);
-    void suspend(Neighbour& neighbour, const std::string& why, base::Instant now);
+    void suspend(Neighbour& neighbour, const terminal::Terminal& broken, base::Instant now);
     void end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
                   base::Instant now);
     void end_by_deployment(Neighbour& neighbour, base::Instant now);
     void send_ack(Neighbour& neighbour, base::Instant now);
     void retry_dial(std::size_t link, base::Instant now);
+    void list_for_ack(Neighbour& neighbour) {
+        if (!std::exchange(neighbour.listed_for_ack, true)) {
+            unacknowledged_.push_back(neighbour.id);
+        }
+    }
+    // link_health.cpp
+    bool is_silent(TerminalId id) const;
+    bool wants_replacement(const Neighbour& neighbour) const;
+    void abandon(TerminalId id, std::string_view why);
+    void abandon_silent(Neighbour& neighbour, base::Instant now);
+    void measure(Neighbour& neighbour, Connection& connection, base::Instant now);
+    void review(Neighbour& neighbour, base::Instant now);
+    bool judge_suspect(Neighbour& neighbour, base::Instant now);
+    std::uint16_t penalty_of(const Neighbour& neighbour) const;
     // contests.cpp
     void settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now);
     // stream_connections.cpp
@@ -189,6 +218,9 @@ private:
     std::map<TerminalId, Dialled> dialled_;
     std::vector<Contest> contests_;
     std::vector<LinkId> suspended_;
+    std::set<LinkId> to_review_;  // links with a `review_at`
+    std::set<LinkId> suspects_;
+    TcpSampler sample_tcp_;
     std::vector<LinkId> unacknowledged_;  // links that may owe the neighbour an ACK
     base::Instant rejoin_at_ = base::Instant::min();
     bool by_deployment_ = false;

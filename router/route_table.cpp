@@ -322,6 +322,9 @@ void RouteTable::compute(ServiceEntry& service) {
             service.here.push_back(offer.here);
         }
     }
+    service.has_sound = std::any_of(
+        service.offers.begin(), service.offers.end(),
+        [this](const Offer& offer) { return offer.up() && machines_[offer.machine].is_sound(); });
     sort_candidates(service);
     settle_policy(service);
     add_instances(service);

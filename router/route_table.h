@@ -46,6 +46,8 @@ struct MachineEntry {
     std::shared_ptr<const envelope::Catalog> catalog{};
 
     bool reachable() const { return self || next != 0; }
+    // True if it has a route that crosses no suspect link.
+    bool is_sound() const { return !gossip::is_suspect(cost); }
 };
 
 // What an instance takes: envelopes if it has attached, or else what the scheme of its address says.
@@ -89,6 +91,7 @@ struct ServiceEntry {
     bool streams = false;          // it has an instance that takes byte streams
     bool http = false;             // and one at an http:// address
     bool envelopes = false;        // it has an instance that takes envelopes, or none at all
+    bool has_sound = false;        // it has an instance that is up, and behind no suspect link
     bool mixed = false;            // not all of its instances have the same capabilities
     std::shared_ptr<const services::Policy> policy;  // never null in a finished table
     std::uint64_t policy_revision = 0;               // 0 if the policy is the default one
@@ -115,6 +118,8 @@ struct ServiceEntry {
     std::size_t pending = 0;     // used by RouteTable while it changes
     std::uint64_t computed = 0;  // another number after each change
 
+    // True if its instances on that machine are left out, because better ones are up.
+    bool avoids(const MachineEntry& machine) const { return has_sound && !machine.is_sound(); }
     // True if a message to the service becomes an HTTP request.
     bool is_asked_by_http() const { return http && !envelopes; }
     // What to send to the service: envelopes, if any of its instances takes them.

@@ -18,7 +18,8 @@ constexpr std::uint64_t most_changes = 4'096;
 
 envelope::Hello hello_to_client(const Options& options) {
     envelope::Hello hello = our_hello(options);
-    hello.catalog_parts = hello.streams = false;  // only routers want to know
+    // Only routers want to know.
+    hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = false;
     return hello;
 }
 
@@ -92,19 +93,34 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
         return;
     }
     const std::uint64_t pongs = connection->terminal.counters().pongs;
+    const bool was_silent = connection->terminal.silent();
     connection->terminal.on_bytes(bytes, owner, now, *this);
     if (connection->terminal.output().has_waiting()) {  // a PONG
         connections_.list_for_write(*connection);
     }
-    if (connection->terminal.counters().pongs != pongs) {
+    const bool has_pong = connection->terminal.counters().pongs != pongs;
+    if (has_pong) {
         services_.end_probe(id, services::ProbeOutcome::answered, now);
         record_services();
+    }
+    if (has_pong || was_silent) {
+        peering_.review(*connection, now);
     }
     limits_.on_bytes(*connection, now);
     if (connection->terminal.state() == terminal::State::closing) {
         on_ended(*connection);
-    } else if (connection->terminal.deadline() < connection->listed.deadline) {
-        connections_.arm(*connection);
+    } else {
+        connections_.arm_if_earlier(*connection);
+    }
+}
+
+void Router::on_partial_read(TerminalId id, base::Instant now) {
+    now_ = now;
+    Connection* connection = connections_.find(id);
+    if (connection != nullptr && connection->terminal.is_router()) {
+        connection->terminal.on_partial_read(now);
+        peering_.review(*connection, now);
+        connections_.arm_if_earlier(*connection);
     }
 }
 
@@ -236,21 +252,32 @@ void Router::on_link_resumed(const Neighbour& neighbour) {
     forwarder_.on_link_resumed(neighbour, now_);
 }
 
+void Router::on_link_quality(const Neighbour& neighbour) {
+    gossip_.set_link_quality(neighbour.id, neighbour.penalty, neighbour.is_suspect, now_);
+    record(
+        {neighbour.is_suspect ? Event::link_suspect : Event::link_quality, neighbour.machine, {}});
+}
+
+void Router::on_streams_replaced(const Neighbour& neighbour) {
+    streams_.note_loss(neighbour.id, now_);
+}
+
 void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) {
     gossip_.on_link_down(neighbour.id, now_);
     record({by_deployment ? Event::reconfigure : Event::link_down, neighbour.machine, code});
     forwarder_.forget_sender({.service = 0, .link = neighbour.id});
     forwarder_.count_gone(neighbour);
-    if (neighbour.session.kept_bytes() > 0) {
+    if (neighbour.kept_bytes() > 0) {
         refresh();
-        forwarder_.take_back(std::move(neighbour.session), now_);
+        forwarder_.take_back(neighbour, now_);
     }
 }
 
 // Older routers raise the incarnation of their catalog without `started`. None lowers it.
 std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& hello) const {
     const auto known = gossip_.find(hello.machine_id);
-    if (!known || known->routes.empty() || known->catalog == nullptr || known->catalog->stopping) {
+    if (!known || known->routes.empty() || gossip::is_suspect(known->routes.front().cost) ||
+        known->catalog == nullptr || known->catalog->stopping) {
         return std::nullopt;
     }
     const envelope::Catalog& catalog = *known->catalog;
@@ -263,17 +290,29 @@ std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& h
 
 // --- Frames
 
+// Inlined, because it runs for every envelope.
+[[gnu::always_inline]] inline void Router::on_envelope(Connection& connection,
+                                                       const envelope::Frame& frame) {
+    if (table_.behind(gossip_, services_) > 0) {
+        refresh();
+    }
+    forwarder_.on_envelope(connection, frame, now_);
+    requests_.answer_waiting(now_);
+}
+
 void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
     Connection& connection = *connections_.find(from);
     switch (frame.kind) {
         case Kind::envelope:
             peering_.on_envelope(
                 connection, envelope::header_size + frame.pin.size() + frame.body.size(), now_);
-            if (table_.behind(gossip_, services_) > 0) {
-                refresh();
+            on_envelope(connection, frame);
+            break;
+        case Kind::piece:
+            if (auto whole = peering_.on_piece(connection, frame, now_)) {
+                whole->frame.owner = &whole->owner;
+                on_envelope(connection, whole->frame);
             }
-            forwarder_.on_envelope(connection, frame, now_);
-            requests_.answer_waiting(now_);
             break;
         case Kind::stream:
             streams_.on_frame(connection, frame, now_);
@@ -282,7 +321,7 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
             on_announce(connection, frame.body);
             break;
         case Kind::ack:
-            peering_.on_ack(connection, frame.body);
+            peering_.on_ack(connection, frame.body, now_);
             break;
         case Kind::hold:
         case Kind::resume:
@@ -403,6 +442,9 @@ void Router::refresh() {
         }
     }
     forwarder_.on_table_changed(now_);
+    for (const LinkId link : peering_.suspects()) {
+        forwarder_.reroute(*peering_.neighbours().find(link), now_);
+    }
 }
 
 void Router::on_deadline(base::Instant now) {
@@ -413,6 +455,7 @@ void Router::on_deadline(base::Instant now) {
     }
     while (Connection* connection = connections_.take_due(now)) {
         connection->terminal.on_deadline(now);
+        peering_.review(*connection, now);
         if (connection->terminal.output().has_waiting()) {
             connections_.list_for_write(*connection);
         }
@@ -453,6 +496,9 @@ void Router::excuse_silence() {
 }
 
 base::Instant Router::next_deadline() const {
+    if (forwarder_.has_pieces_due()) {
+        return now_;
+    }
     return std::min({connections_.next_deadline(), peering_.next_deadline(),
                      gossip_.next_deadline(), forwarder_.next_deadline(),
                      services_.next_drain_check(), services_.next_probe(), feed_.next_deadline(),
@@ -492,10 +538,14 @@ void Router::end_turn(base::Instant now) {
     for (const gossip::Gossip::Outgoing& announce : gossip_.take_outgoing(takes_more)) {
         Connection& connection = *carrier(announce.link);
         connection.terminal.send_control(Kind::announce, announce.body, now);
+        // A request means that a route has failed somewhere. This link may be idle and dead, too.
+        if (announce.has_requests && !connection.terminal.liveness().is_waiting()) {
+            connection.terminal.probe(now);
+        }
         connections_.list_for_write(connection);
     }
     peering_.send_acks(now);
-    if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() ||
+    if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || !peering_.suspects().empty() ||
         forwarder_.returning().needs_update(gossip_, now) ||
         table_.behind(gossip_, services_) > most_changes) {
         refresh();
@@ -503,6 +553,7 @@ void Router::end_turn(base::Instant now) {
     forwarder_.flow_turn(now);
     collect_events();
     requests_.end_turn(now);
+    forwarder_.send_pieces(now);
 }
 
 // Returns the clients that have sent nothing but their HELLO, as they must.
@@ -530,6 +581,9 @@ Router::Effects Router::take_effects() {
     for (const TerminalId id : effects.writes) {
         if (Connection* connection = connections_.find(id)) {
             limits_.on_output(*connection, now_);
+            if (connection->neighbour != 0) {  // it may have been idle
+                connections_.arm_if_earlier(*connection);
+            }
         }
     }
     effects.pauses = forwarder_.take_pauses();

@@ -55,6 +55,8 @@ public:
     // `owner`: see envelope::FrameReader::feed.
     void on_bytes(TerminalId id, base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner,
                   base::Instant now);
+    // See Terminal::on_partial_read.
+    void on_partial_read(TerminalId id, base::Instant now);
     // Call it when the connection is closed, no matter which end closed it.
     void on_closed(TerminalId id, const std::string& why, base::Instant now);
     void on_deadline(base::Instant now);
@@ -199,6 +201,9 @@ public:
     void note(const base::Report& report, base::Instant now) { feed_.add(report, now); }
     // A clock that runs during a turn. Trace reports use it to say how long an envelope was here.
     void set_clock(std::function<base::Instant()> clock) { forwarder_.set_clock(std::move(clock)); }
+    void set_tcp_sampler(Peering::TcpSampler sampler) {
+        peering_.set_tcp_sampler(std::move(sampler));
+    }
     // The CPU time of this thread. It measures how long answers to control requests take.
     void set_cpu_clock(std::function<base::Instant()> clock) {
         requests_.set_clock(std::move(clock));
@@ -245,12 +250,15 @@ private:
     void close(Connection& connection, std::string_view code, std::string_view message) override;
     void on_link_up(const Neighbour& neighbour, std::uint16_t cost) override;
     void on_link_resumed(const Neighbour& neighbour) override;
+    void on_link_quality(const Neighbour& neighbour) override;
+    void on_streams_replaced(const Neighbour& neighbour) override;
     void on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) override;
     std::optional<std::string> next_hop_to_namesake(const envelope::Hello& hello) const override;
 
     void greet_service(Connection& connection, const envelope::Hello& hello);
     std::vector<Connect> take_connects();
     void excuse_silence();
+    void on_envelope(Connection& connection, const envelope::Frame& frame);
     void on_attach(Connection& connection, base::ByteView body);
     void on_announce(Connection& connection, base::ByteView body);
     void on_hold(Connection& connection, const envelope::Frame& frame);

@@ -57,7 +57,7 @@ bool Router::drained() const {
         empty = empty && (terminal.for_streams() || terminal.output().size() == 0);
     });
     peering_.neighbours().for_each(
-        [&](const Neighbour& neighbour) { empty = empty && neighbour.session.kept_bytes() == 0; });
+        [&](const Neighbour& neighbour) { empty = empty && neighbour.kept_bytes() == 0; });
     return empty;
 }
 

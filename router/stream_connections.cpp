@@ -13,18 +13,18 @@ namespace jetway::router {
 
 using Level = base::Report::Level;
 
-// True if this end has to dial the second connection.
+// True if this end has to dial the second connection, or a replacement for a silent one.
 bool Peering::lacks_streams(const Neighbour& neighbour) const {
     const Connection* carrier = of_.connections.find(neighbour.terminal);
-    return neighbour.streams && neighbour.stream_terminal == 0 && carrier != nullptr &&
-           carrier->terminal.dialled();
+    return neighbour.streams && carrier != nullptr && carrier->terminal.dialled() &&
+           (neighbour.stream_terminal == 0 || is_silent(neighbour.stream_terminal));
 }
 
 // Completes our HELLO on a second connection that we dialled. The session says which link it is for.
 void Peering::offer_streams(Neighbour& neighbour, Connection& connection, envelope::Hello& hello) {
     hello.for_streams = true;
     hello.session = neighbour.session.id();
-    neighbour.stream_terminal = connection.terminal.id();
+    abandon(std::exchange(neighbour.stream_terminal, connection.terminal.id()), "it is silent");
     connection.neighbour = neighbour.id;
 }
 
@@ -41,6 +41,9 @@ void Peering::accept_for_streams(Connection& connection, const envelope::Hello& 
     of_.connections.arm(connection);
     if (old != nullptr && old != &connection) {
         refuse(*old, "duplicate", "the byte streams go on over another connection");
+    }
+    if (std::exchange(neighbour->had_streams, true)) {
+        listener_.on_streams_replaced(*neighbour);
     }
 }
 

@@ -4,6 +4,17 @@
 
 namespace jetway::router {
 
+namespace {
+
+// The end that dials replaces a silent second connection. But it doesn't notice the silence while it
+// sends nothing. Frames on the link's own connection make it answer.
+bool is_given_up(const terminal::Terminal& second, base::Instant now) {
+    return second.silent() && !second.dialled() &&
+           now - 2 * second.liveness().answer_timeout() >= second.liveness().suspect_at();
+}
+
+}  // namespace
+
 StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::ByteView head,
                                             base::ByteView data,
                                             const std::shared_ptr<base::Bytes>* owner,
@@ -65,7 +76,7 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
         return Refusal::too_large;
     }
     Connection* carrier = connections_.find(next->stream_terminal);
-    if (carrier == nullptr || !carrier->terminal.up()) {
+    if (carrier == nullptr || !carrier->terminal.up() || is_given_up(carrier->terminal, now)) {
         // Envelopes use this connection. Below its low mark, nobody who sends them has to hold.
         carrier = connections_.find(next->terminal);
         most = std::min(most, options_.terminal.low_mark());
@@ -85,6 +96,14 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
 const Neighbour* StreamForwarder::next_to(std::string_view machine) const {
     const gossip::LearnedRoute* route = gossip_.selected(machine);
     return route != nullptr ? neighbours_.find(route->link) : nullptr;
+}
+
+void StreamForwarder::note_loss(LinkId link, base::Instant now) {
+    for (const auto& [machine, way] : ways_) {
+        if (way.link == link) {
+            on_way_changed_(machine, now);
+        }
+    }
 }
 
 void StreamForwarder::note_changed(std::string_view machine, base::Instant now) {

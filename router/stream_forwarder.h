@@ -47,6 +47,11 @@ public:
     Sent send(std::string_view machine, base::ByteView head, base::ByteView data,
               const std::shared_ptr<base::Bytes>* owner, base::Instant now);
 
+    bool has_sound_route(std::string_view machine) const {
+        const gossip::LearnedRoute* route = gossip_.selected(machine);
+        return route != nullptr && !gossip::is_suspect(route->cost);
+    }
+
     // Sets who gets the frames for this machine. `owner`: see envelope::Frame.
     using Handler = std::function<void(
         base::ByteView body, const std::shared_ptr<base::Bytes>* owner, base::Instant now)>;
@@ -61,6 +66,8 @@ public:
     void on_frame(const Connection& from, const envelope::Frame& frame, base::Instant now);
     // For Router. The selected route or the catalog of that machine may have changed.
     void note_changed(std::string_view machine, base::Instant now);
+    // For Router. Frames that were sent over this link may be lost.
+    void note_loss(LinkId link, base::Instant now);
 
 private:
     // A frame for another machine. Its body is `head` and then `data`.

@@ -64,7 +64,10 @@ Traffic::Rows Traffic::rows(const ConnectionTable& connections,
         ++sums.connections;
         sums.queued_bytes += connection.terminal.output().size();
     });
-    neighbours.for_each([&rows](const Neighbour& neighbour) { add(rows, neighbour); });
+    neighbours.for_each([&rows](const Neighbour& neighbour) {
+        add(rows, neighbour);
+        row(rows, neighbour.name).queued_bytes += neighbour.fair_queue.unsent_bytes();
+    });
     return rows;
 }
 

@@ -46,6 +46,7 @@ public:
     struct Link {
         std::uint64_t up = 0;            // times that a new link began
         std::uint64_t down = 0;          // times that a link ended
+        std::uint64_t suspect = 0;       // times that a link became suspect
         std::uint64_t resumed = 0;       // times that a new connection resumed a link
         std::uint64_t resent = 0;        // frames that were sent again after that
         std::uint64_t failed_dials = 0;  // dials that led to no connection

@@ -33,6 +33,7 @@ struct Transit {
     base::Instant expires = base::never;  // when it stops waiting for a route
     bool was_held = false;                // it waited for a held destination, and isn't held again
     bool redirected = false;              // a rule has sent it to another service
+    bool floods_link = false;             // its flow has more than its share of a link's queue
 
     bool reroutable() const { return (flags & envelope::flag::reroutable) != 0; }
     bool traced() const { return (flags & envelope::flag::trace) != 0; }

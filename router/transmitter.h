@@ -3,7 +3,8 @@
 //   to a service ────► the output queue of its connection
 //   to a neighbour ──► the output queue of the connection that carries the link, and the link's
 //                      session, which keeps the frame until the neighbour has acknowledged it;
-//                      only the session while the link is suspended
+//                      only the session while the link is suspended;
+//                      first the link's FairQueue, if the frame is large or must follow one there
 //
 // A queue is congested above its high mark, and short below its low mark (terminal/options.h).
 // FlowControl decides what to do about it.
@@ -11,6 +12,7 @@
 
 #include "router/connection.h"
 #include "router/neighbour.h"
+#include "router/route_table.h"
 #include "router/transit.h"
 
 namespace jetway::router {
@@ -30,32 +32,57 @@ public:
         connections_.list_for_write(to);
         return true;
     }
-    bool send(Neighbour& to, const envelope::Header& header, const Transit& transit,
-              base::Instant now);
+    bool send(Neighbour& to, const envelope::Header& header, Transit& transit,
+              const RouteTable& table, base::Instant now);
+
+    // Call it at the end of every turn. It moves pieces from the fair queues to the connections.
+    void send_pieces(NeighbourTable& neighbours, base::Instant now);
+    // True if send_pieces() would send more.
+    bool has_pieces_due(const NeighbourTable& neighbours) const;
 
     bool congested(const Connection& to) const {
         return to.terminal.output().size() > options_.high_mark();
     }
     bool congested(const Neighbour& to) const {
-        return to.session.kept_bytes() > options_.unacknowledged / 2 ||
-               queued(to) > options_.high_mark();
+        return is_backed_up(to) || unsent(to) > options_.high_mark();
+    }
+    // True if the sender of the envelope that was just queued has to hold.
+    bool must_hold(const Neighbour& to, const Transit& transit) const {
+        return transit.floods_link ? congested(to) : is_backed_up(to);
     }
     bool is_short(const Connection& to) const {
         return to.terminal.output().size() <= options_.low_mark();
     }
     bool is_short(const Neighbour& to) const {
-        return to.session.kept_bytes() <= options_.unacknowledged / 4 &&
-               queued(to) <= options_.low_mark();
+        return kept(to) <= options_.unacknowledged / 4 && queued(to) <= options_.low_mark() &&
+               unsent(to) <= options_.low_mark();
     }
 
 private:
+    // The largest envelope of a fair queue doesn't count, so that it alone holds up no other.
+    static std::size_t kept(const Neighbour& to) {
+        return to.kept_bytes() - to.fair_queue.largest();
+    }
+    static std::size_t unsent(const Neighbour& to) {
+        return to.fair_queue.unsent_bytes() -
+               std::min(to.fair_queue.unsent_bytes(), to.fair_queue.largest());
+    }
     std::size_t queued(const Neighbour& to) const {
         const Connection* carrier = connections_.find(to.terminal);
-        return carrier != nullptr ? carrier->terminal.output().size() : to.session.kept_bytes();
+        return carrier != nullptr ? carrier->terminal.output().size()
+                                  : to.session.kept_bytes() - to.fair_queue.piece_bytes();
     }
+    bool is_backed_up(const Neighbour& to) const {
+        return kept(to) > options_.unacknowledged / 2 || queued(to) > options_.high_mark();
+    }
+    bool send_whole(Neighbour& to, const envelope::Header& header, const Transit& transit,
+                    std::size_t size, base::Instant now);
+    bool send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
+                      const RouteTable& table, std::size_t size, base::Instant now);
 
     const terminal::Options& options_;
     ConnectionTable& connections_;
+    std::set<LinkId> backlogged_;  // links whose fair queue may have something to send
 };
 
 }  // namespace jetway::router

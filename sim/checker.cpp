@@ -24,6 +24,26 @@ bool is_used(const World& world, const Link& link) {
            world.host(link.a).router->neighbours().to(world.host(link.b).name) != nullptr;
 }
 
+std::uint32_t penalty_at(const World& world, HostId end, const Link& link) {
+    const router::Neighbour* neighbour =
+        world.host(end).router->neighbours().to(world.host(link.other(end)).name);
+    return neighbour != nullptr ? neighbour->penalty : 0;
+}
+
+// A near and clean link must have no penalty, and a far one without a written cost must have one.
+std::string wrong_penalty(const World& world, HostId end, HostId other, std::uint32_t penalty) {
+    const Link& link = world.topology().links[world.topology().link_between(end, other)];
+    const bool is_good = link.latency + link.jitter < router::LinkQuality::delay_step / 4 &&
+                         link.loss_per_mille == 0 && link.bandwidth == 0;
+    const bool is_far = link.latency >= router::LinkQuality::delay_step &&
+                        (link.a == end ? link.cost_at_a : link.cost_at_b) == 1 &&
+                        world.host(end).options.gossip.link_quality;
+    return (penalty > 0 ? is_good : is_far)
+               ? world.host(end).name + " gives its link to " + world.host(other).name +
+                     " the penalty " + std::to_string(penalty)
+               : std::string();
+}
+
 }  // namespace
 
 void Checker::violate(const World& world, const std::string& what) {
@@ -113,6 +133,11 @@ void Checker::check_bounds(const World& world, HostId id) {
     if (router.forwarder().flow().waiting_bytes() > options.terminal.held + (1U << 20U)) {
         violate(world, world.host(id).name + ": more than limits.held waits");
     }
+    router.neighbours().for_each([&](const router::Neighbour& neighbour) {
+        if (neighbour.kept_bytes() > options.terminal.unacknowledged + options.terminal.max_frame) {
+            violate(world, world.host(id).name + " keeps too much for " + neighbour.machine);
+        }
+    });
     router.connections().for_each([&](const router::Connection& connection) {
         const std::size_t queued = connection.terminal.output().size();
         // An empty queue takes one frame of any length, and control frames may use twice the limit.
@@ -272,8 +297,8 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
         const LinkState& state = world.link_state(i);
         if (!state.cut && !state.stalled[0] && !state.stalled[1] && world.runs(link.a) &&
             world.runs(link.b) && is_used(world, link)) {
-            next[link.a].emplace_back(link.b, link.cost_at_a);
-            next[link.b].emplace_back(link.a, link.cost_at_b);
+            next[link.a].emplace_back(link.b, link.cost_at_a + penalty_at(world, link.a, link));
+            next[link.b].emplace_back(link.a, link.cost_at_b + penalty_at(world, link.b, link));
         }
     }
     std::vector<std::uint32_t> costs(world.hosts(), envelope::infinity);
@@ -312,16 +337,24 @@ std::string Checker::unsettled_sessions(const World& world, HostId id) {
             wrong = world.host(id).name + " has no connection for byte streams to " + ours.machine;
             return;
         }
+        if (world.connected_to(id, ours.terminal) != other) {
+            wrong = world.host(id).name + " has no connection to " + ours.machine;
+            return;
+        }
+        if (std::string why = wrong_penalty(world, id, *other, ours.penalty); !why.empty()) {
+            wrong = std::move(why);
+            return;
+        }
         const router::Neighbour* theirs =
             world.host(*other).router->neighbours().to(world.host(id).name);
         if (theirs == nullptr || theirs->session.id() != ours.session.id()) {
             wrong = world.host(id).name + " and " + ours.machine + " hold different sessions";
-        } else if (theirs->session.received() != ours.session.sent() ||
-                   ours.session.kept_bytes() > 0) {
+        } else if (theirs->session.received() != ours.session.sent() || ours.kept_bytes() > 0 ||
+                   theirs->reassembly.bytes() > 0) {
             wrong = world.host(id).name + " sent " + std::to_string(ours.session.sent()) + " to " +
                     ours.machine + ", which received " +
                     std::to_string(theirs->session.received()) + "; " +
-                    std::to_string(ours.session.kept_bytes()) + " bytes are not acknowledged";
+                    std::to_string(ours.kept_bytes()) + " bytes are not acknowledged";
         }
     });
     return wrong;

@@ -259,6 +259,9 @@ void Faults::inject(Fault fault, base::Instant until) {
         case Fault::restart:
             restart(until);
             break;
+        case Fault::rebind:
+            world_.rebind(any_link());
+            break;
     }
 }
 

@@ -32,10 +32,11 @@ enum class Fault : std::uint8_t {
     greedy,     // a program asks and attaches without a pause
     echo,       // two programs answer each other's answers
     restart,    // a router announces its end, stops, and starts again
+    rebind,     // a NAT forgets the connections of a link, and tells nobody
 };
-inline constexpr std::array<std::string_view, 15> fault_names = {
-    "cut",  "half-open", "reset", "crash",  "pause",  "partition", "slow",   "flap",
-    "twin", "corrupt",   "liar",  "forger", "greedy", "echo",      "restart"};
+inline constexpr std::array<std::string_view, 16> fault_names = {
+    "cut",  "half-open", "reset", "crash",  "pause",  "partition", "slow",    "flap",
+    "twin", "corrupt",   "liar",  "forger", "greedy", "echo",      "restart", "rebind"};
 
 // Liar: a neighbour that speaks the protocol, but announces nonsense: machines that don't exist,
 // invented costs and sequence numbers, wrong digests, and sometimes random bytes.

@@ -9,6 +9,7 @@ namespace {
 using std::chrono::seconds;
 
 constexpr base::Duration busy_time = seconds(3);
+constexpr base::Duration slow_delivery_time = seconds(7);  // on top of that
 constexpr std::uint64_t quiet_seconds_max = 150;  // an idle stream asks once a minute
 constexpr std::size_t quiet_machines_max = 6;     // the pings of more take too long to simulate
 constexpr int requests_per_round = 10;
@@ -52,8 +53,8 @@ void open_streams(World& world, StreamLoad& load) {
 }  // namespace
 
 bool is_harmless(const Plan& plan) {
-    return std::all_of(plan.kinds.begin(), plan.kinds.end(),
-                       [](Fault fault) { return fault == Fault::reset; });
+    return plan.rides_out() || std::all_of(plan.kinds.begin(), plan.kinds.end(),
+                                           [](Fault fault) { return fault == Fault::reset; });
 }
 
 void expect_no_failures(const Plan& plan, StreamLoad& load, Ledger& ledger) {
@@ -64,12 +65,7 @@ void expect_no_failures(const Plan& plan, StreamLoad& load, Ledger& ledger) {
         return;
     }
     ledger.expect_delivery();
-    // On a thin link, one message of a stream can take longer than the stream waits.
-    if (std::all_of(plan.topology.links.begin(), plan.topology.links.end(), [](const Link& link) {
-            return link.bandwidth == 0 || link.bandwidth >= 250'000;
-        })) {
-        load.programs.expect_no_breaks();
-    }
+    load.programs.expect_no_breaks();
 }
 
 std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& load,
@@ -93,8 +89,14 @@ std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& loa
         load.programs.keep_some_quiet(false);
         send_requests(world, load.random, services);
     }
+    const bool has_slow_links = std::any_of(plan.topology.links.begin(), plan.topology.links.end(),
+                                            [](const Link& link) { return link.bandwidth > 0; });
+    if (plan.wide_area || has_slow_links) {
+        world.run_until(world.now() + slow_delivery_time);
+    }
     for (const auto& [number, entry] : ledger.entries()) {
-        const bool is_lost = number > earlier && entry.delivered + entry.refused == 0;
+        const bool is_lost =
+            (number > earlier || plan.rides_out()) && entry.delivered + entry.refused == 0;
         if (entry.must_arrive && (is_lost || (entry.refused > 0 && !is_by_design(entry, plan)))) {
             return "envelope " + std::to_string(number) + " to " + entry.destination + " was " +
                    (is_lost ? "lost"

@@ -14,7 +14,8 @@
 
 namespace jetway::sim {
 
-// True if none of the plan's faults explains a failure: links resume after a reset.
+// True if none of the plan's faults explains a failure: links resume after a reset, and in a
+// wide-area plan also after a stall.
 bool is_harmless(const Plan& plan);
 
 // The streams and requests that begin from now on must succeed, as far as the plan's limits allow.

@@ -10,7 +10,6 @@ namespace jetway::sim {
 namespace {
 // If the receiver doesn't read, the sender stops after this many bytes.
 constexpr std::size_t socket_buffer = std::size_t{256} << 10U;
-constexpr base::Duration local_latency = std::chrono::microseconds(10);
 }  // namespace
 
 ConnectionId World::open(std::optional<std::size_t> link, const End& dialler, const End& listener) {
@@ -68,7 +67,7 @@ bool World::stalled(const Connection& connection, std::uint8_t to) const {
     if (end.actor != nullptr) {
         return !end.actor->reading;
     }
-    if (hosts_[end.host]->paused.contains(end.terminal)) {
+    if (connection.forgotten || hosts_[end.host]->paused.contains(end.terminal)) {
         return true;
     }
     return connection.link && states_[*connection.link]
@@ -90,13 +89,9 @@ void World::flush(HostId id, TerminalId terminal) {
     if (way.bytes > socket_buffer && stalled(connection, to)) {
         return;
     }
-    if (way.free_at > now_ + std::chrono::milliseconds(2)) {
-        if (!std::exchange(way.waiting, true)) {
-            schedule(way.free_at, EventKind::flush, id, host.life, 0, terminal);
-        }
+    if (!way.unsent.empty()) {
         return;
     }
-    way.waiting = false;
     const std::size_t size = output->waiting();
     base::Bytes bytes;
     bytes.reserve(size);
@@ -118,42 +113,16 @@ void World::flush(HostId id, TerminalId terminal) {
     transmit(found->second, to, std::move(bytes));
 }
 
-void World::transmit(ConnectionId id, std::uint8_t to, base::Bytes bytes) {
-    Connection& connection = *connections_[id];
-    if (connection.broken || bytes.empty()) {
+// Lets the router that writes in this direction go on.
+void World::wake_writer(ConnectionId id, std::uint8_t to) {
+    if (!connections_[id]) {
         return;
     }
-    Direction& way = connection.to[to];
-    // A slow link delivers little by little. If a long write arrived as a whole, its receiver would
-    // hear nothing for so long that it gave the connection up.
-    const std::size_t bandwidth =
-        connection.link ? topology_.links[*connection.link].bandwidth : std::size_t{0};
-    const std::size_t most = std::max<std::size_t>(1'000, bandwidth / 20);
-    if (bandwidth > 0 && bytes.size() > most) {
-        for (base::ByteView rest = bytes; !rest.empty();) {
-            const base::ByteView piece = rest.first(std::min(most, rest.size()));
-            transmit(id, to, {piece.begin(), piece.end()});
-            rest = rest.subspan(piece.size());
-        }
-        return;
+    const End writer = connections_[id]->ends[1 - to];
+    if (writer.actor == nullptr && writer.terminal != 0 && hosts_[writer.host]->router) {
+        flush(writer.host, writer.terminal);
+        turn(writer.host);  // its queue may be short enough now to send RESUME
     }
-    way.free_at = std::max(way.free_at, now_);
-    base::Duration latency = local_latency;
-    if (connection.link) {
-        const Link& link = topology_.links[*connection.link];
-        latency = link.latency;
-        if (link.jitter.count() > 0) {
-            latency +=
-                base::Duration(random_.below(static_cast<std::uint64_t>(link.jitter.count())));
-        }
-        if (link.bandwidth > 0) {
-            way.free_at += base::Duration(bytes.size() * 1'000'000'000 / link.bandwidth);
-        }
-    }
-    way.latest = std::max(way.latest, way.free_at + latency);
-    way.bytes += bytes.size();
-    way.pieces.push_back({std::move(bytes), way.latest});
-    schedule(way.latest, EventKind::arrival, id, 0, to);
 }
 
 void World::deliver(ConnectionId id, std::uint8_t end) {
@@ -202,13 +171,7 @@ void World::deliver(ConnectionId id, std::uint8_t end) {
             host.router->on_bytes(to.terminal, bytes, nullptr, now_);
             turn(receiver);
         }
-        if (connections_[id]) {  // the writer has room again
-            const End& writer = connections_[id]->ends[1 - end];
-            if (writer.actor == nullptr && writer.terminal != 0 && hosts_[writer.host]->router) {
-                flush(writer.host, writer.terminal);
-                turn(writer.host);  // its queue may be short enough now to send RESUME
-            }
-        }
+        wake_writer(id, end);
         return;
     }
     if (way.ends) {
@@ -231,8 +194,10 @@ void World::deliver(ConnectionId id, std::uint8_t end) {
 // sees that the connection is closed.
 void World::close_end(ConnectionId id, std::uint8_t end) {
     Connection& connection = *connections_[id];
+    release(id, static_cast<std::uint8_t>(1 - end), true);
     connection.ends[end].terminal = 0;
     connection.ends[end].actor = nullptr;
+    connection.to[end].unsent.clear();
     connection.to[end].pieces.clear();
     connection.to[end].ends = true;
     connection.to[end].bytes = 0;
@@ -258,6 +223,7 @@ void World::break_connection(ConnectionId id, bool torn) {
     connection.broken = true;
     for (std::uint8_t end = 0; end < 2; ++end) {
         Direction& way = connection.to[end];
+        way.unsent.clear();
         if (torn && !way.pieces.empty()) {
             way.pieces.resize(1);
             base::Bytes& bytes = way.pieces.front().bytes;
@@ -294,6 +260,14 @@ void World::stall(std::size_t link, bool to_a, bool to_b) {
           (to_a ? " to " + host(of.a).name : "") + (to_b ? " to " + host(of.b).name : ""));
     states_[link].stalled[0] = states_[link].stalled[0] || to_a;
     states_[link].stalled[1] = states_[link].stalled[1] || to_b;
+}
+
+void World::rebind(std::size_t link) {
+    story("a NAT forgets the connections of the link " + host(topology_.links[link].a).name + "-" +
+          host(topology_.links[link].b).name);
+    for (const ConnectionId id : by_link_[link]) {
+        connections_[id]->forgotten = true;
+    }
 }
 
 void World::mend(std::size_t link) {

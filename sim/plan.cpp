@@ -9,6 +9,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
+constexpr std::size_t wide_area_machines_max = 12;
+
 void draw_links(Topology& topology, base::Random& random) {
     const bool costs = random.below(3) == 0;
     const bool one_sided = random.below(4) == 0;
@@ -25,6 +27,31 @@ void draw_links(Topology& topology, base::Random& random) {
         if (one_sided && random.below(2) == 0) {
             (random.below(2) == 0 ? link.a_dials : link.b_dials) = false;
         }
+    }
+}
+
+// Half of these runs have only faults that a link must ride out. No request may fail in them.
+void draw_wide_area(Plan& plan, base::Random& random) {
+    plan.wide_area = plan.traffic = true;
+    for (Link& link : plan.topology.links) {
+        if (random.below(2) == 0) {
+            link.bandwidth = std::uint64_t{32'000} << random.below(9);
+            link.latency = milliseconds(5 + random.below(random.below(4) == 0 ? 350 : 100));
+            link.jitter = milliseconds(random.below(2) * random.below(20));
+            link.queue = milliseconds(20 + random.below(600));
+            link.loss_per_mille = random.below(3) == 0 ? 10 : 0;
+        }
+    }
+    if (random.below(2) == 0) {
+        plan.kinds.clear();
+        for (const Fault fault : {Fault::reset, Fault::half_open}) {
+            if (random.below(3) != 0) {
+                plan.kinds.push_back(fault);
+            }
+        }
+    }
+    if (random.below(2) == 0) {
+        plan.kinds.push_back(Fault::rebind);
     }
 }
 
@@ -86,6 +113,12 @@ bool Plan::has(Fault fault) const {
     return std::find(kinds.begin(), kinds.end(), fault) != kinds.end();
 }
 
+bool Plan::rides_out() const {
+    return wide_area && std::all_of(kinds.begin(), kinds.end(), [](Fault fault) {
+               return fault == Fault::reset || fault == Fault::half_open || fault == Fault::rebind;
+           });
+}
+
 services::Policy any_policy(base::Random& policies) {
     static constexpr std::array<std::string_view, 11> all = {
         "round-robin",
@@ -131,6 +164,11 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
     if (more.next() % 8 == 0) {
         plan.kinds.push_back(Fault::restart);
     }
+    if (more.next() % 3 == 0 && machines <= wide_area_machines_max) {
+        draw_wide_area(plan, more);
+    } else if (more.next() % 2 == 0) {  // most faults are too short for the default
+        plan.options.terminal.dead_after = milliseconds(900 + more.below(2'000));
+    }
     if (plan.has(Fault::greedy)) {
         // A greedy program would fill slow links for minutes, as any long transfer does.
         for (Link& link : plan.topology.links) {
@@ -138,8 +176,14 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
         }
     }
     draw_balancing(plan, policies);
+    if (plan.rides_out()) {
+        plan.options.terminal.queue = terminal::Options().queue;
+        std::erase_if(plan.topology.policies,
+                      [](const auto& one) { return one.second.breaker.on(); });
+    }
     plan.what = std::string(shape) + " of " + std::to_string(machines) + ", " +
-                std::to_string(plan.topology.links.size()) + " links";
+                std::to_string(plan.topology.links.size()) +
+                (plan.wide_area ? " wide-area links" : " links");
     for (const Fault fault : plan.kinds) {
         plan.what += (fault == plan.kinds.front() ? "; " : ", ") +
                      std::string(fault_names[static_cast<std::size_t>(fault)]);

@@ -20,9 +20,13 @@ struct Plan {
     bool answers = false;      // services answer them
     bool streams = false;      // programs use byte streams
     bool servers = false;      // programs register servers, and connect to them
+    bool wide_area = false;    // some links are slow, far or lossy, and some envelopes large
     std::string what;          // the mesh and its faults, in one line
 
     bool has(Fault fault) const;
+    // True for a wide-area plan with only faults that links must ride out. No request may fail. It
+    // has no breakers and no short queues: what they refuse of a rerouted envelope is `link-lost`.
+    bool rides_out() const;
 };
 
 // Draws a mesh of `least` to `most` machines. Everything about policies and probes is drawn from

@@ -16,7 +16,8 @@ constexpr base::Duration between_looks = milliseconds(200);
 
 // Runs until the mesh has settled. Returns what is wrong if that takes too long.
 std::string settle(World& world, Checker& checker) {
-    const base::Instant last = world.now() + longest_settling;
+    const base::Instant last =
+        world.now() + longest_settling + world.host(0).options.terminal.dead_after;
     std::string unsettled = "nothing was checked";
     while (checker.violation().empty() && !unsettled.empty() && world.now() < last) {
         world.run_until(world.now() + between_looks);

@@ -15,10 +15,12 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 // After this time all machines have started. Before that, an answer may find no way back.
-constexpr base::Duration links_up = seconds(4);
+constexpr base::Duration lan_links_up = seconds(4);
+constexpr base::Duration wide_area_links_up = seconds(15);
 constexpr base::Duration quiet = seconds(60);           // a mesh settles in this time, or never
 constexpr base::Duration quiet_damaged = seconds(200);  // the same if announcements were damaged
 constexpr base::Duration quiet_streams = seconds(300);  // a byte stream ends in this time, or never
+constexpr std::uint64_t large_envelopes_max = 6;
 constexpr base::Duration look = milliseconds(500);      // time between two checks if it has settled
 
 class SeedRun {
@@ -44,8 +46,12 @@ public:
         std::vector<std::unique_ptr<Service>> services = attach_services(world);
         Faults faults(world, checker, services, random_.next());
         start_machines(world);
-        const base::Instant faults_begin = begin + milliseconds(random_.below(4000));
-        const base::Instant faults_end = faults_begin + milliseconds(500 + random_.below(8000));
+        // A stall is harmless only if the link is up, and if it is well below `dead_after`.
+        const bool rides_out = plan_.rides_out();
+        const base::Instant faults_begin =
+            begin + (rides_out ? links_up() : base::Duration{}) + milliseconds(random_.below(4000));
+        const base::Instant faults_end =
+            faults_begin + milliseconds(500 + random_.below(rides_out ? 5000 : 8000));
         if (plan_.streams) {
             load.until = faults_end;
             begin_streams(world, load);
@@ -55,10 +61,11 @@ public:
             servers.begin(begin, faults_end);
         }
         schedule(world, faults, faults_begin, faults_end);
-        schedule_traffic(world, services, begin, faults_end + seconds(1));
+        const base::Instant traffic_begin = rides_out ? begin + links_up() : begin;
+        schedule_traffic(world, services, traffic_begin, faults_end + seconds(1));
         schedule_policies(world, begin, faults_end + seconds(1));
         if (is_harmless(plan_)) {
-            world.at(begin + links_up, [&] { expect_no_failures(plan_, load, ledger_); });
+            world.at(begin + links_up(), [&] { expect_no_failures(plan_, load, ledger_); });
         }
         run_while_good(world, checker, faults_end);
         faults.end_all();
@@ -89,11 +96,14 @@ public:
     }
 
 private:
+    base::Duration links_up() const { return plan_.wide_area ? wide_area_links_up : lan_links_up; }
+
     // Says what was wrong with the envelopes of the whole run. Empty if nothing was.
     std::string wrong_with_envelopes(const World& world,
                                      const std::vector<std::unique_ptr<Service>>& services,
                                      base::Instant begin) const {
-        for (const std::string& wrong : {ledger_.repeated(), ledger_.answered_twice()}) {
+        for (const std::string& wrong :
+             {ledger_.repeated(), ledger_.answered_twice(), ledger_.damaged()}) {
             if (!wrong.empty()) {
                 return wrong;
             }
@@ -103,6 +113,11 @@ private:
                 return world.host(service->host()).name +
                        ": a service was told to hold, and never to resume";
             }
+        }
+        // In a tree, no route can change.
+        if (is_harmless(plan_) && plan_.topology.links.size() + 1 == world.hosts() &&
+            !ledger_.reordered().empty()) {
+            return ledger_.reordered();
         }
         // With these faults no link should die, so no envelope may be lost. There are exceptions:
         // when two routers dial each other, one connection is closed, and a very slow link can time
@@ -137,9 +152,10 @@ private:
                                          ledger_.entries().at(numbers.front()).destination;
         };
         std::string wrong =
-            lost(ledger_.unanswered(begin + links_up), "neither delivered nor refused");
+            lost(ledger_.unanswered(begin + links_up()), "neither delivered nor refused");
         if (wrong.empty() && plan_.answers) {
-            wrong = lost(ledger_.without_answer(begin + links_up), "delivered and never answered");
+            wrong =
+                lost(ledger_.without_answer(begin + links_up()), "delivered and never answered");
         }
         return wrong;
     }
@@ -188,12 +204,20 @@ private:
         return sum;
     }
 
-    static void begin_streams(World& world, StreamLoad& load) {
+    void begin_streams(World& world, StreamLoad& load) const {
         for (const Machine& machine : world.topology().machines) {
             load.machines.push_back(machine.name);
         }
         load.options.memory = std::size_t{1} << 20U;
-        load.options.patience = seconds(2 + load.random.below(14));
+        const std::vector<Link>& links = plan_.topology.links;
+        if (plan_.has(Fault::rebind)) {  // several links of a path may recover one after the other
+            load.options.patience = seconds(30);
+        } else if (std::all_of(links.begin(), links.end(), [this](const Link& link) {
+                       return link.bandwidth == 0 && !plan_.wide_area;
+                   })) {
+            load.options.patience = seconds(2 + load.random.below(14));
+            load.options.is_patience_fixed = true;
+        }
         load.programs.allow_resets(true);
         world.set_streams(&load);
     }
@@ -203,10 +227,14 @@ private:
         const auto span = static_cast<std::uint64_t>((until - from).count());
         for (std::uint64_t i = policies_.below(6); plan_.traffic && i > 0; --i) {
             const auto host = static_cast<HostId>(policies_.below(world.hosts()));
+            const services::Policy policy = any_policy(policies_);
+            if (plan_.rides_out() && policy.breaker.on()) {
+                continue;
+            }
             const router::ControlRequest request{
                 .name = "policy",
                 .texts = {{"service", "s" + std::to_string(policies_.below(3))},
-                          {"policy", any_policy(policies_).text()}},
+                          {"policy", policy.text()}},
                 .flags = {},
                 .numbers = {}};
             world.at(from + base::Duration(policies_.below(span)),
@@ -276,8 +304,14 @@ private:
             }
             const std::uint64_t size = random_.below(60);
             const std::uint64_t burst = size == 0 ? 600 : size < 7 ? 50 : 1;
+            const bool is_large = plan_.wide_area && form != 3 && i < large_envelopes_max &&
+                                  plan_.options.terminal.queue >= (1U << 20U);
+            const std::size_t padding = is_large ? 5'000 + random_.below(100'000) : 0;
             world.at(from + base::Duration(random_.below(span)),
-                     [&from_service, destination, burst, &world] {
+                     [&from_service, destination, burst, padding, &world] {
+                         if (padding > 0) {
+                             from_service.send_to(world, destination, padding);
+                         }
                          for (std::uint64_t n = 0; n < burst; ++n) {
                              from_service.send_to(world, destination);
                          }

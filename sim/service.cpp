@@ -20,7 +20,37 @@ std::uint64_t read_number(base::ByteView msgpack) {
     return cursor.read_unsigned(number) ? number : 0;
 }
 
+// No part of it is like another, so a piece in the wrong place shows.
+std::string padding_of(std::uint64_t number, std::size_t bytes) {
+    base::Random random(number);
+    std::string padding(bytes, ' ');
+    for (char& letter : padding) {
+        letter = static_cast<char>('a' + random.next() % 26);
+    }
+    return padding;
+}
+
 }  // namespace
+
+void Ledger::check_arrival(std::uint64_t number, const envelope::Frame& frame,
+                           std::uint64_t router) {
+    const Entry& entry = entries_[number];
+    envelope::EnvelopeView view;
+    envelope::read_envelope(frame.body, view);
+    if (!arrivals_.emplace(number, router).second &&
+        (frame.flags & envelope::flag::possible_duplicate) == 0) {
+        repeated_ = "envelope " + std::to_string(number) + " came again, and was not marked";
+    }
+    if (envelope::find_header(view.headers, "padding") != padding_of(number, entry.padding)) {
+        damaged_ = "envelope " + std::to_string(number) + " arrived damaged";
+    }
+    if (entry.must_arrive && !entry.everywhere &&
+        entry.destination.find('@') != std::string::npos &&
+        std::exchange(latest_[{std::string(view.source), entry.destination}], number) > number) {
+        reordered_ =
+            "envelope " + std::to_string(number) + " to " + entry.destination + " was overtaken";
+    }
+}
 
 std::uint64_t Ledger::sent(const std::string& destination, base::Instant now) {
     const std::uint64_t number = entries_.size() + 1;
@@ -51,9 +81,10 @@ void Ledger::refused(std::uint64_t number, const std::string& code, const std::s
     }
 }
 
-void Ledger::answered(std::uint64_t number, bool possible_duplicate) {
+void Ledger::answered(std::uint64_t number, bool possible_duplicate, base::Instant now) {
     ++answers_;
     Entry& entry = entries_[number];
+    entry.answered_at = std::min(entry.answered_at, now);
     ++entry.answered;
     if (!possible_duplicate && ++entry.unmarked_answers > entry.delivered) {
         answered_twice_ = "envelope " + std::to_string(number) + " to " + entry.destination +
@@ -133,11 +164,13 @@ void Service::detach(World& world) {
     world.hang_up(*this);
 }
 
-void Service::send_to(World& world, const std::string& destination) {
+void Service::send_to(World& world, const std::string& destination, std::size_t padding) {
     if (connection == 0) {
         return;
     }
-    send_or_hold(world, {.number = ledger_.sent(destination, world.now())}, destination);
+    const std::uint64_t number = ledger_.sent(destination, world.now());
+    ledger_.set_padding(number, padding);
+    send_or_hold(world, {.number = number}, destination);
 }
 
 void Service::send_or_hold(World& world, const HeldEnvelope& what, const std::string& destination) {
@@ -159,6 +192,11 @@ void Service::send(World& world, const HeldEnvelope& what, const std::string& de
     fields.id = what.answer ? mark : number;
     fields.in_reply_to = what.answer ? base::ByteView(number) : base::ByteView();
     fields.data = number;
+    base::Bytes headers;
+    if (const std::size_t bytes = what.answer ? 0 : ledger_.entries().at(what.number).padding) {
+        envelope::Packer(headers).map(1).text("padding").text(padding_of(what.number, bytes));
+        fields.headers = headers;
+    }
     base::Bytes body;
     envelope::append_envelope(body, fields);
     base::Bytes frame;
@@ -221,9 +259,11 @@ void Service::on_envelope(World& world, const envelope::Frame& frame) {
             ledger_.refused(answered, code, envelope::read_error(view.error).message);
         }
     } else if (answered != 0) {
-        ledger_.answered(answered, marked);
+        ledger_.answered(answered, marked, world.now());
     } else if (const std::uint64_t number = number_of(frame); number != 0) {
         ledger_.delivered(number, marked);
+        ledger_.check_arrival(number, frame,
+                              (std::uint64_t{world.host(host_).life} << 32U) | host_);
         if (answers_) {
             send_or_hold(world, {.number = number, .answer = true}, std::string(view.answer_to()));
         }

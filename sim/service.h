@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@ public:
     struct Entry {
         std::string destination;
         base::Instant at;
+        base::Instant answered_at = base::never;
         std::uint32_t delivered = 0;
         std::uint32_t unmarked = 0;  // deliveries without POSSIBLE_DUPLICATE
         std::uint32_t refused = 0;
@@ -26,14 +28,19 @@ public:
         bool everywhere = false;  // sent to `@*`: may be delivered any number of times
         bool must_arrive = false;
         base::Error refusal{};  // the last one
+        std::size_t padding = 0;
     };
 
     // No fault explains a refusal of the envelopes that are sent from now on.
     void expect_delivery() { expects_delivery_ = true; }
     std::uint64_t sent(const std::string& destination, base::Instant now);
     void delivered(std::uint64_t number, bool possible_duplicate);
+    void set_padding(std::uint64_t number, std::size_t bytes) { entries_[number].padding = bytes; }
+    // Call it with each delivery of an envelope.
+    // `router` tells the routers apart, also after a restart.
+    void check_arrival(std::uint64_t number, const envelope::Frame& frame, std::uint64_t router);
     void refused(std::uint64_t number, const std::string& code, const std::string& why = {});
-    void answered(std::uint64_t number, bool possible_duplicate);
+    void answered(std::uint64_t number, bool possible_duplicate, base::Instant now = {});
     void answer_refused(std::uint64_t number, const std::string& code);
 
     const std::map<std::uint64_t, Entry>& entries() const { return entries_; }
@@ -42,7 +49,7 @@ public:
     std::vector<std::uint64_t> unanswered(base::Instant since) const;
     // Envelopes that were delivered, and got neither an answer nor an error.
     std::vector<std::uint64_t> without_answer(base::Instant since) const;
-    // The next three say what was wrong, or are empty.
+    // The next five say what was wrong, or are empty.
     // An envelope got more answers than it had deliveries, and they weren't marked as possible
     // duplicates.
     const std::string& answered_twice() const { return answered_twice_; }
@@ -52,6 +59,11 @@ public:
     // acknowledge the envelope.
     const std::string& contradicted() const { return contradicted_; }
 
+    // A large envelope arrived with other bytes than it was sent with.
+    const std::string& damaged() const { return damaged_; }
+    // An envelope that had to arrive was overtaken by a later one of its sender to that instance.
+    const std::string& reordered() const { return reordered_; }
+
     std::uint64_t answers() const { return answers_; }
 
 private:
@@ -60,6 +72,10 @@ private:
     std::string repeated_;
     std::string contradicted_;
     std::string answered_twice_;
+    std::string damaged_;
+    std::string reordered_;
+    std::set<std::pair<std::uint64_t, std::uint64_t>> arrivals_;           // number, router
+    std::map<std::pair<std::string, std::string>, std::uint64_t> latest_;  // by source, destination
     std::uint64_t answers_ = 0;
     bool expects_delivery_ = false;
 };
@@ -77,7 +93,8 @@ public:
     void attach(World& world);
     // Disconnects, until the next attach().
     void detach(World& world);
-    void send_to(World& world, const std::string& destination);
+    // `padding` makes the envelope longer by so many bytes.
+    void send_to(World& world, const std::string& destination, std::size_t padding = 0);
 
     // For how many destinations it has got a HOLD and no RESUME yet.
     std::size_t holding() const;

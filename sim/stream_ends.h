@@ -37,6 +37,9 @@ private:
               const std::shared_ptr<base::Bytes>* owner) override {
         return router_.streams().send(machine, head, bytes, owner, now_);
     }
+    bool has_sound_route(std::string_view machine) const override {
+        return router_.streams().has_sound_route(machine);
+    }
     void act();
 
     router::Router& router_;

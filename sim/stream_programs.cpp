@@ -47,7 +47,8 @@ std::string unexplained_break(const StreamProgram& from,
             return {};
         }
         if (other == nullptr || !other->has_reset()) {
-            return "it broke, and no fault explains it: " + one.why_broken();
+            return "it broke, and no fault explains it: " + one.why_broken() +
+                   (other != nullptr ? "; the other end: " + other->why_broken() : "");
         }
         return one.received() < other->sent_before_reset() ? "bytes before a reset were lost" : "";
     };

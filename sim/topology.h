@@ -34,7 +34,11 @@ struct Link {
     bool b_dials = true;
     base::Duration latency = std::chrono::milliseconds(1);  // one way
     base::Duration jitter{};                                // up to this much is added
-    std::uint64_t bandwidth = 0;  // bytes per second in each direction; 0 for no limit
+    std::uint64_t bandwidth =
+        0;  // bytes per second in each direction; 0 for no limit; its connections share it
+    // With a bandwidth: how much of the link's time a sender may fill ahead, as TCP fills a buffer.
+    base::Duration queue = std::chrono::milliseconds(2);
+    std::uint32_t loss_per_mille = 0;  // TCP retransmits a lost segment, and all behind it waits
 
     MachineId other(MachineId machine) const { return machine == a ? b : a; }
 };

@@ -105,6 +105,8 @@ void World::start(HostId id, std::uint64_t incarnation) {
                                                    [] { return router::ProcessFigures{}; });
     host.router->watch(
         [this, id](std::string_view machine) { observer_->on_changed(*this, id, machine); });
+    host.router->set_tcp_sampler(
+        [this, id](TerminalId terminal) { return tcp_statistics(id, terminal); });
     // Each answer to a control request takes a millisecond.
     host.router->set_cpu_clock(
         [clock = base::Instant()]() mutable { return clock += std::chrono::milliseconds(1); });
@@ -141,6 +143,7 @@ void World::drop_connections(HostId id, bool notify_peers) {
             close_end(connection_id, end);
         } else {
             connection.ends[end].terminal = 0;
+            connection.to[1 - end].unsent.clear();
         }
     }
 }
@@ -192,7 +195,8 @@ std::optional<HostId> World::connected_to(HostId id, TerminalId terminal) const 
     const End& other = connection.ends[0].host == id && connection.ends[0].terminal == terminal
                            ? connection.ends[1]
                            : connection.ends[0];
-    return !connection.broken && other.actor == nullptr && other.terminal != 0
+    return !connection.broken && !connection.forgotten && other.actor == nullptr &&
+                   other.terminal != 0
                ? std::optional(other.host)
                : std::nullopt;
 }
@@ -234,7 +238,7 @@ bool World::postponed(const Event& event) {
             return false;
         }
         id = connection->ends[event.end].host;
-    } else if (event.kind == EventKind::action || event.kind == EventKind::flush) {
+    } else if (event.kind == EventKind::action || event.kind == EventKind::release) {
         return false;
     }
     Host& host = *hosts_[id];
@@ -281,9 +285,14 @@ bool World::step() {
         case EventKind::dial:
             on_dial(event.a, event.b, static_cast<std::size_t>(event.extra));
             break;
-        case EventKind::flush:
-            if (hosts_[event.a]->router && hosts_[event.a]->life == event.b) {
-                flush(event.a, static_cast<TerminalId>(event.extra));
+        case EventKind::release:
+            if (Connection* connection = connections_[event.a].get()) {
+                connection->to[event.end].waiting = false;
+                release(event.a, event.end, false);
+                if (connection->to[event.end].unsent.empty() &&
+                    runs(connection->ends[1 - event.end].host)) {
+                    wake_writer(event.a, event.end);
+                }
             }
             break;
         case EventKind::action: {

@@ -34,6 +34,8 @@ using terminal::TerminalId;
 using HostId = std::uint32_t;
 using ConnectionId = std::uint32_t;
 
+inline constexpr base::Duration local_latency = std::chrono::microseconds(10);  // to an actor
+
 class World;
 
 // A peer of a router that isn't a router of the world: a service, or a liar (faults.h).
@@ -102,16 +104,19 @@ struct Direction {
     };
     std::deque<Piece> pieces;
     std::size_t bytes = 0;
-    base::Instant free_at{};  // when the bandwidth allows the next byte
+    std::deque<base::Bytes> unsent;  // written, but not yet in the link's queue
+    base::TcpStatistics tcp;
+    base::Instant free_at{};  // when its last byte leaves the link's queue
     base::Instant latest{};   // when the last piece arrives: later ones can't overtake it
     bool ends = false;        // the sender has closed; the receiver sees that after the last piece
-    bool waiting = false;     // the sender waits for bandwidth
+    bool waiting = false;     // `unsent` waits for room in the link's queue
     envelope::FrameReader sent{64U << 20U};  // for the observer
     envelope::FrameReader arrived{64U << 20U};
 };
 
 struct Connection {
     bool broken = false;              // no new bytes get through, and both ends will see it close
+    bool forgotten = false;           // by a NAT: no bytes get through, and no end is told
     std::optional<std::size_t> link;  // the topology's link that it uses; none for actors
     End ends[2];                      // ends[0] dialled
     Direction to[2];
@@ -159,6 +164,13 @@ public:
     void cut(std::size_t link);
     void stall(std::size_t link, bool to_a, bool to_b);
     void mend(std::size_t link);
+    // The present connections of the link fall silent for ever. New ones work.
+    void rebind(std::size_t link);
+    // Changes the delay and the loss of a link.
+    void degrade(std::size_t link, base::Duration latency, std::uint32_t loss_per_mille) {
+        topology_.links[link].latency = latency;
+        topology_.links[link].loss_per_mille = loss_per_mille;
+    }
     // Breaks the connections of the link. With `torn`, a part of the bytes on their way still
     // arrives.
     void reset(std::size_t link, bool torn);
@@ -201,7 +213,7 @@ public:
     void story(const std::string& line);
 
 private:
-    enum class EventKind : std::uint8_t { arrival, deadline, dial, flush, action };
+    enum class EventKind : std::uint8_t { arrival, deadline, dial, release, action };
     struct Event {
         base::Instant at;
         std::uint64_t number;
@@ -245,16 +257,24 @@ private:
     void flush(HostId id, TerminalId terminal);
     void transmit(ConnectionId id, std::uint8_t to, base::Bytes bytes);
     void deliver(ConnectionId id, std::uint8_t end);
+    void wake_writer(ConnectionId id, std::uint8_t to);
     void close_end(ConnectionId id, std::uint8_t end);
     void break_connection(ConnectionId id, bool torn);
     bool stalled(const Connection& connection, std::uint8_t to) const;
     void resume_delivery(ConnectionId id);
+
+    // bottleneck.cpp: the rate, the queue and the loss of links
+    void release(ConnectionId id, std::uint8_t to, bool all);
+    void send_segment(ConnectionId id, std::uint8_t to, base::Bytes bytes);
+    base::TcpStatistics tcp_statistics(HostId id, TerminalId terminal) const;
 
     Topology topology_;
     router::Options options_;
     base::Random random_;
     std::vector<std::unique_ptr<Host>> hosts_;
     std::vector<LinkState> states_;
+    // For a link and the host that receives: when all that is in its queue has left.
+    std::map<std::pair<std::size_t, HostId>, base::Instant> bottlenecks_;
     std::vector<std::unique_ptr<Connection>> connections_;  // null if both ends have closed
     std::vector<std::vector<ConnectionId>> by_link_;        // open connections over each link
     std::priority_queue<Event> queue_;

@@ -54,12 +54,15 @@ struct Options {
     std::size_t window = std::size_t{4} << 20U;          // unread bytes of one stream
     std::size_t memory = std::size_t{128} << 20U;        // bytes of all streams, sent and received
     base::Duration patience = std::chrono::seconds(15);  // for a machine that doesn't answer
+    bool is_patience_fixed = false;  // else a machine with a sound route gets longer
 };
 
 // Carries messages to other routers. It may lose, repeat and reorder them. It must not call
 // Streams while it is called.
 class Carrier {
 public:
+    // True if the mesh has a route to that machine, and no link of it is suspect.
+    virtual bool has_sound_route(std::string_view /*machine*/) const { return false; }
     virtual ~Carrier() = default;
 
     using Sent = envelope::StreamSent;
@@ -234,6 +237,7 @@ private:
     // The parts of turn().
     void meet_deadlines();
     void on_deadline(Stream& stream);
+    base::Duration timeout_for(const Peer& peer) const;
     base::Instant give_up_at(const Stream& stream) const;
     void give_up(Peer& peer);
     void send_resets();

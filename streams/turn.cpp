@@ -14,6 +14,8 @@ constexpr std::size_t most_answers = 1'024;
 constexpr std::size_t most_messages = 32;  // with bytes of programs
 constexpr std::size_t most_news = 256;
 
+constexpr int congested_timeout_factor = 4;
+
 }  // namespace
 
 void Streams::turn(base::Instant now) {
@@ -43,6 +45,7 @@ void Streams::meet_deadlines() {
 void Streams::on_deadline(Stream& stream) {
     Peer& peer = *stream.peer;
     const bool expects = stream.end.expects();
+    peer.has_sound_route = carrier_->has_sound_route(peer.machine);
     if (stream.pending_reset) {
         check_progress(stream);
     }
@@ -60,6 +63,12 @@ void Streams::on_deadline(Stream& stream) {
     settle(stream);
 }
 
+// Behind a sound route, the answers are most likely in the long queue of a shared, thin link.
+base::Duration Streams::timeout_for(const Peer& peer) const {
+    const bool is_congested = peer.has_sound_route && !peer.no_way && !options_.is_patience_fixed;
+    return is_congested ? congested_timeout_factor * options_.patience : options_.patience;
+}
+
 // A machine counts as gone when a stream has waited that long for an answer, and no other stream
 // has got one meanwhile.
 base::Instant Streams::give_up_at(const Stream& stream) const {
@@ -68,11 +77,12 @@ base::Instant Streams::give_up_at(const Stream& stream) const {
 #else
     const base::Instant since = std::max(stream.peer->silent_since, stream.unanswered_since);
 #endif
-    return stream.end.expects() && since != base::never ? since + options_.patience : base::never;
+    return stream.end.expects() && since != base::never ? since + timeout_for(*stream.peer)
+                                                        : base::never;
 }
 
 void Streams::give_up(Peer& peer) {
-    const std::string waited = " for " + base::format_duration(options_.patience);
+    const std::string waited = " for " + base::format_duration(timeout_for(peer));
     const base::Error why =
         peer.no_way ? base::Error{"no-route", "there was no way for streams to " + peer.machine +
                                                   waited + ". `jetway doctor` tells more"}

@@ -17,16 +17,24 @@ struct Options {
     std::size_t held = 64U << 20U;
     // limits.hold_timeout: a HOLD ends after this time.
     base::Duration hold_timeout = std::chrono::seconds(30);
-    // gossip.hello: a link that has sent nothing for this time sends a PING.
+    // gossip.hello: a link in use that has sent or heard nothing for this time sends a PING.
     base::Duration hello = std::chrono::milliseconds(300);
     // gossip.dead_after: a link that has received nothing for this time is closed.
-    base::Duration dead_after = std::chrono::milliseconds(900);
-    // gossip.interval: a busy link sends a PING at this interval, to measure the round trip.
+    base::Duration dead_after = std::chrono::seconds(15);
+    // gossip.interval: every link sends a PING at this interval, to measure the round trip.
     base::Duration measure = std::chrono::seconds(5);
     // limits.hello_timeout: the time for the peer's HELLO.
     base::Duration hello_timeout = std::chrono::seconds(5);
     // limits.frame_timeout: the time for the rest of a frame that has begun.
     base::Duration frame_timeout = std::chrono::seconds(60);
+
+    // A time that the deployment file gives is fixed. A default adapts to the link.
+    struct Fixed {
+        bool hello = false;          // else an idle link pings rarely
+        bool hello_timeout = false;  // else it grows with the round trip
+        bool frame_timeout = false;  // else progress restarts it
+        bool hold_timeout = false;   // else progress on a link restarts it
+    } fixed{};
 
     // When a queue grows above the high mark, its senders get a HOLD. When it falls below the low
     // mark, they get a RESUME. The space above the high mark is for frames that are already on

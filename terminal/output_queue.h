@@ -32,7 +32,7 @@ public:
         return push(header, {}, body, owner);
     }
     // The same for a body that begins with `head`, which is copied. `owner` owns the rest. A session
-    // can't keep such a frame.
+    // can send such a frame again, but can't give it back.
     Placed push(const envelope::Header& header, base::ByteView head, base::ByteView rest,
                 const std::shared_ptr<base::Bytes>* owner);
 

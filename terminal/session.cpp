@@ -1,6 +1,7 @@
 #include "terminal/session.h"
 
 #include "base/ensure.h"
+#include "terminal/reassembly.h"
 
 namespace jetway::terminal {
 
@@ -75,19 +76,36 @@ bool LinkSession::on_ack(std::uint64_t count) {
     }
     drop_front(count - acknowledged_);
     acknowledged_ = count;
+    withdrawn_.erase(withdrawn_.begin(), withdrawn_.upper_bound(count));
     return true;
 }
 
 void LinkSession::resume(std::uint64_t count, OutputQueue& queue) {
     ensure(on_ack(count), "resume() needs can_resume()");
     apart_ = {};
-    for (const Kept& kept : kept_) {
-        const base::ByteView bytes =
-            base::ByteView(*kept.run).subspan(kept.begin, kept.end - kept.begin);
-        queue.push_shared({.view = bytes, .owner = kept.run});
-        if (!kept.apart.view.empty()) {
-            queue.push_shared(kept.apart);
+    if (withdrawn_.empty() || !has_pieces_) {
+        for (const Kept& kept : kept_) {
+            queue_again(kept, kept.begin, kept.end, queue);
         }
+        return;
+    }
+    for_each_frame([&](std::uint64_t number, const Kept& kept, std::size_t at) {
+        if (withdrawn_.contains(number)) {
+            const envelope::Frame frame = frame_at(kept, at);
+            const std::uint8_t lane = frame.kind == envelope::Kind::piece ? frame.hops : whole_lane;
+            queue.push(piece_header(lane, envelope::piece_cancel), cancel_body, nullptr);
+        } else {
+            queue_again(kept, at, at + frame_size(kept, at), queue);
+        }
+    });
+}
+
+void LinkSession::queue_again(const Kept& kept, std::size_t begin, std::size_t end,
+                              OutputQueue& queue) {
+    queue.push_shared(
+        {.view = base::ByteView(*kept.run).subspan(begin, end - begin), .owner = kept.run});
+    if (end == kept.end && !kept.apart.view.empty()) {
+        queue.push_shared(kept.apart);
     }
 }
 

@@ -5,13 +5,15 @@
 //   receiving    Frames are counted. ack_due() says when to send an ACK.
 //   resuming     The HELLOs on a new connection say how many frames each side has received.
 //                resume() queues the others again.
-//   giving up    give_back() returns all frames that the peer may not have received.
+//   rerouting    withdraw() marks a frame whose envelope has taken another route.
+//   giving up    give_back() returns the envelopes that the peer may not have received.
 //
 // It shares the memory of the output queue and copies nothing.
 // Left to others: limiting kept_bytes().
 #pragma once
 
 #include <deque>
+#include <set>
 
 #include "base/bytes.h"
 #include "base/time.h"
@@ -30,10 +32,13 @@ public:
 
     // An empty id means that the peer doesn't support sessions. Then nothing is kept or
     // acknowledged.
-    explicit LinkSession(base::Bytes id) : id_(std::move(id)) {}
+    // `peer_takes_pieces`: the peer understands PIECE.
+    explicit LinkSession(base::Bytes id, bool peer_takes_pieces = false)
+        : id_(std::move(id)), has_pieces_(peer_takes_pieces && numbered()) {}
 
     const base::Bytes& id() const { return id_; }
     bool numbered() const { return !id_.empty(); }
+    bool has_pieces() const { return has_pieces_; }
 
     // Sending.
 
@@ -54,31 +59,41 @@ public:
     bool can_resume(std::uint64_t count) const { return count >= acknowledged_ && count <= sent_; }
     // Queues all frames after the first `count` on a new connection. Needs can_resume().
     void resume(std::uint64_t count, OutputQueue& queue);
-    // Calls visit(frame) for each frame that isn't acknowledged, in order, and drops them all.
+    // Calls visit(number, frame) for each ENVELOPE that is neither acknowledged nor withdrawn.
+    template <typename Visit>
+    void for_each_envelope(Visit&& visit) const {
+        for_each_frame([&](std::uint64_t number, const Kept& kept, std::size_t at) {
+            const envelope::Frame frame = frame_at(kept, at);
+            if (frame.kind == envelope::Kind::envelope && !withdrawn_.contains(number)) {
+                visit(number, frame);
+            }
+        });
+    }
+    // On a new connection, a PIECE that cancels takes the place of this frame, if the peer
+    // understands that. The present connection may still deliver the frame.
+    void withdraw(std::uint64_t number) { withdrawn_.insert(number); }
+    // Calls visit(frame) for each of these envelopes, in order, and drops all frames.
     template <typename Visit>
     void give_back(Visit&& visit) {
-        const std::deque<Kept> kept = std::move(kept_);
+        for_each_envelope([&](std::uint64_t, const envelope::Frame& frame) { visit(frame); });
         kept_.clear();
         kept_bytes_ = 0;
-        for (const Kept& one : kept) {
-            for (std::size_t at = one.begin; at < one.end;) {
-                const std::size_t size = frame_size(one, at);
-                visit(frame_at(one, at));
-                at += size;
-            }
-        }
     }
 
     // Receiving.
 
-    // Call it for each ENVELOPE frame that came. `bytes` is the frame's size.
+    // Call it for each ENVELOPE or PIECE that came. `bytes` is the frame's size.
     void receive(std::size_t bytes, base::Instant now) {
         if (received_++ == told_) {
             unacknowledged_since_ = now;
         }
         unacknowledged_bytes_ += bytes;
     }
+    // The sender of a PIECE waits for the ACK, so that is due at once.
+    void receive_piece(base::Instant now) { receive(ack_bytes, now); }
     std::uint64_t received() const { return received_; }
+    // When a frame last came, to within the delay of an ACK.
+    base::Instant last_received() const { return unacknowledged_since_; }
     // When the next ACK is due; base::never if there is nothing to acknowledge.
     base::Instant ack_due() const {
         return received_ == told_ ? base::never
@@ -104,9 +119,23 @@ private:
     // How many bytes of the frame at `at` lie in the run.
     static std::size_t frame_size(const Kept& kept, std::size_t at);
     static envelope::Frame frame_at(const Kept& kept, std::size_t at);
+    // Calls visit(number, kept, at) for each frame that isn't acknowledged, in order.
+    template <typename Visit>
+    void for_each_frame(Visit&& visit) const {
+        std::uint64_t number = acknowledged_;
+        for (const Kept& one : kept_) {
+            for (std::size_t at = one.begin; at < one.end; at += frame_size(one, at)) {
+                visit(++number, one, at);
+            }
+        }
+    }
     void drop_front(std::uint64_t frames);
+    static void queue_again(const Kept& kept, std::size_t begin, std::size_t end,
+                            OutputQueue& queue);
 
     base::Bytes id_;
+    bool has_pieces_;
+    std::set<std::uint64_t> withdrawn_;
     std::deque<Kept> kept_;
     std::size_t kept_bytes_ = 0;
     std::uint64_t sent_ = 0;

@@ -3,11 +3,18 @@
 #include <algorithm>
 
 #include "base/ensure.h"
+#include "base/tcp_statistics.h"
 
 namespace jetway::terminal {
 
 using envelope::Frame;
 using envelope::Kind;
+
+namespace {
+// More than the PINGs of `frame_timeout`, which a damaged length would take for its frame.
+constexpr std::size_t frame_progress_min = std::size_t{16} << 10U;
+constexpr std::size_t streams_unsent_limit = std::size_t{256} << 10U;
+}  // namespace
 
 std::string_view type_name(Type type) {
     switch (type) {
@@ -38,24 +45,35 @@ Terminal::Terminal(const Options& options, Spec spec, base::Instant now)
       spec_(std::move(spec)),
       reader_(std::min(options.max_frame, envelope::max_hello)),
       opened_at_(now),
-      last_heard_(now),
-      last_sent_(now),
-      pinged_at_(now) {}
+      liveness_(options, now) {}
+
+void Terminal::on_partial_read(base::Instant now) {
+    liveness_.on_heard(now);
+    liveness_.on_used(now);
+    silent_ = false;
+}
 
 void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner,
                         base::Instant now, Receiver& receiver) {
     if (state_ == State::closing) {
         return;
     }
-    last_heard_ = now;
+    liveness_.on_heard(now);
+    silent_ = false;
     counters_.bytes_in += bytes.size();
     const std::uint64_t frames = counters_.frames_in;
     const envelope::FrameFault fault = reader_.feed(
         bytes, owner, [&](const Frame& frame) { return on_frame(frame, now, receiver); });
     if (reader_.held() == 0) {
         frame_since_ = base::never;
-    } else if (frame_since_ == base::never || counters_.frames_in != frames) {
-        frame_since_ = now;
+    } else {
+        liveness_.on_used(now);
+        if (frame_since_ == base::never || counters_.frames_in != frames ||
+            (!options_->fixed.frame_timeout &&
+             reader_.held() >= frame_progress_ + frame_progress_min)) {
+            frame_since_ = now;
+            frame_progress_ = reader_.held();
+        }
     }
     if (fault == envelope::FrameFault::none) {
         return;
@@ -88,7 +106,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
         return false;
     }
     if (state_ == State::opened) {
-        return on_first_frame(frame, receiver);
+        return on_first_frame(frame, now, receiver);
     }
     if (frame.kind == Kind::hello) {
         close("bad-frame", "HELLO came twice");
@@ -102,9 +120,13 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
         ++counters_.pings;
         send_control(Kind::pong, frame.body, now);
     } else if (wants(frame.kind)) {
+        if (frame.kind != Kind::announce) {
+            liveness_.on_used(now);
+        }
         receiver.on_frame(spec_.id, frame);
     } else if (frame.kind == Kind::pong) {
-        on_pong(frame.body, now);
+        ++counters_.pongs;
+        liveness_.on_pong(frame.body, now);
     } else {
         ++counters_.skipped;
     }
@@ -119,6 +141,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::ack:
         case Kind::hold:
         case Kind::resume:
+        case Kind::piece:
             return is_router() && !for_streams_;
         case Kind::stream:
             return is_router();
@@ -130,7 +153,7 @@ bool Terminal::wants(Kind kind) const {
     }
 }
 
-bool Terminal::on_first_frame(const Frame& frame, Receiver& receiver) {
+bool Terminal::on_first_frame(const Frame& frame, base::Instant now, Receiver& receiver) {
     if (frame.kind != Kind::hello) {
         close("bad-frame", "the first frame was not HELLO");
         return false;
@@ -150,6 +173,8 @@ bool Terminal::on_first_frame(const Frame& frame, Receiver& receiver) {
     reader_.set_max_frame(options_->max_frame);
     role_ = hello->role;
     for_streams_ = is_router() && hello->for_streams;
+    unsent_limit_ = for_streams_ ? streams_unsent_limit : 0;
+    liveness_.on_hello(hello->idle_pings, for_streams_, now);
     peer_machine_ = role_ == envelope::Role::router ? hello->machine_id : std::string();
     peer_incarnation_ = hello->incarnation;
     receiver.on_hello(spec_.id, std::move(*hello));
@@ -178,6 +203,7 @@ bool Terminal::send(const envelope::Header& header, base::ByteView body,
     const OutputQueue::Placed placed = output_.push(header, body, owner);
     if (session != nullptr) {
         session->keep(placed);
+        liveness_.on_used(now);
     }
     count_sent(size, now);
     return true;
@@ -192,13 +218,23 @@ bool Terminal::send_stream(const envelope::Header& header, base::ByteView head, 
     }
     output_.push(header, head, data, owner);
     count_sent(size, now);
+    liveness_.on_used(now);
     return true;
+}
+
+void Terminal::send_piece(const envelope::Header& header, base::ByteView head, base::ByteView data,
+                          const std::shared_ptr<base::Bytes>* owner, LinkSession& session,
+                          base::Instant now) {
+    session.keep(output_.push(header, head, data, owner));
+    count_sent(envelope::header_size + head.size() + data.size(), now);
+    liveness_.on_used(now);
+    pieces_until_ = counters_.bytes_out;
 }
 
 void Terminal::count_sent(std::size_t size, base::Instant now) {
     ++counters_.frames_out;
     counters_.bytes_out += size;
-    last_sent_ = now;
+    liveness_.on_sent(now);
 }
 
 void Terminal::send_control(Kind kind, base::ByteView body, base::Instant now) {
@@ -233,29 +269,22 @@ void Terminal::close(std::string_view code, std::string_view message) {
     ++counters_.frames_out;
 }
 
-void Terminal::probe(base::Instant now) {
-    std::uint8_t value = 0xc0;  // nil
-    if (measured_from_ == base::never) {
-        constexpr std::uint8_t most = 127;  // msgpack writes it as one byte
-        measure_ = static_cast<std::uint8_t>(measure_ % most + 1);
-        measured_from_ = now;
-        value = measure_;
+void Terminal::abandon(std::string_view message) {
+    if (state_ != State::closing) {
+        state_ = State::closing;
+        closing_message_ = message;
+        abandoned_ = true;
     }
-    pinged_at_ = now;
-    send_control(Kind::ping, {&value, 1}, now);
 }
 
-void Terminal::on_pong(base::ByteView value, base::Instant now) {
-    ++counters_.pongs;
-    if (measured_from_ != base::never && value.size() == 1 && value[0] == measure_) {
-        round_trip_.add(now - measured_from_);
-        measured_from_ = base::never;
-    }
+void Terminal::probe(base::Instant now) {
+    const std::uint8_t value = liveness_.on_ping_sent(now);
+    send_control(Kind::ping, {&value, 1}, now);
 }
 
 void Terminal::forgive_silence(base::Instant now) {
     if (state_ == State::up && is_router()) {
-        last_heard_ = now;
+        liveness_.on_heard(now);
         probe(now);
     }
 }
@@ -264,11 +293,18 @@ void Terminal::resume(LinkSession& session, std::uint64_t count, base::Instant n
     const std::size_t before = output_.size();
     session.resume(count, output_);
     counters_.bytes_out += output_.size() - before;
-    last_sent_ = now;
+    pieces_until_ = counters_.bytes_out;
+    liveness_.on_sent(now);
+}
+
+base::Instant Terminal::hello_due() const {
+    return opened_at_ + options_->hello_timeout +
+           (options_->fixed.hello_timeout ? base::Duration{}
+                                          : base::handshake_allowance(spec_.round_trip));
 }
 
 void Terminal::on_deadline(base::Instant now) {
-    if (state_ == State::opened && now >= opened_at_ + options_->hello_timeout) {
+    if (state_ == State::opened && now >= hello_due()) {
         close("hello-timeout", spec_.dialled ? spec_.peer_address +
                                                    " accepts connections, but sends no HELLO. Is "
                                                    "the port right?"
@@ -278,10 +314,10 @@ void Terminal::on_deadline(base::Instant now) {
         // ever.
         close("bad-frame", "a frame that was started did not end in time (limits.frame_timeout)");
     } else if (state_ == State::up && is_router()) {
-        if (now >= last_heard_ + patience(options_->dead_after)) {
+        silent_ = silent_ || now >= liveness_.suspect_at();
+        if (now >= liveness_.dead_at()) {
             close("silent", "nothing heard for too long");
-        } else if (now >= last_sent_ + patience(options_->hello) ||
-                   now >= pinged_at_ + options_->measure) {
+        } else if (now >= liveness_.ping_at()) {
             probe(now);
         }
     }
@@ -289,17 +325,16 @@ void Terminal::on_deadline(base::Instant now) {
 
 base::Instant Terminal::deadline() const {
     if (state_ == State::opened) {
-        return opened_at_ + options_->hello_timeout;
+        return hello_due();
     }
     if (state_ != State::up) {
         return base::never;
     }
     const base::Instant whole =
         frame_since_ == base::never ? base::never : frame_since_ + options_->frame_timeout;
-    return is_router()
-               ? std::min({whole, last_heard_ + patience(options_->dead_after),
-                           last_sent_ + patience(options_->hello), pinged_at_ + options_->measure})
-               : whole;
+    return is_router() ? std::min({whole, liveness_.dead_at(), liveness_.ping_at(),
+                                   silent_ ? base::never : liveness_.suspect_at()})
+                       : whole;
 }
 
 }  // namespace jetway::terminal

@@ -19,6 +19,7 @@
 #include "base/time.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
+#include "terminal/liveness.h"
 #include "terminal/options.h"
 #include "terminal/output_queue.h"
 #include "terminal/round_trip.h"
@@ -51,8 +52,8 @@ public:
     virtual ~Receiver() = default;
     // The peer's HELLO, which is well formed. Answer with accept() or close(), now or later.
     virtual void on_hello(TerminalId from, envelope::Hello hello) = 0;
-    // A frame from a terminal that is up: ENVELOPE; ANNOUNCE, ACK, HOLD, RESUME and STREAM from a
-    // router; ATTACH and DETACH from a service. A connection for byte streams gives only STREAM.
+    // A frame from a terminal that is up: ENVELOPE; ANNOUNCE, ACK, HOLD, RESUME, PIECE and STREAM
+    // from a router; ATTACH and DETACH from a service. A connection for byte streams gives only STREAM.
     virtual void on_frame(TerminalId from, const envelope::Frame& frame) = 0;
     // The peer said GOODBYE.
     virtual void on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) = 0;
@@ -66,6 +67,7 @@ public:
         Type type = Type::local;
         bool dialled = false;      // we dialled the peer, not the other way round
         std::string peer_address;  // for tables and logs
+        base::Duration round_trip{};  // as far as it is known when the connection opens
     };
 
     // The time limit for the peer's HELLO starts now. `options` must outlive this object.
@@ -74,6 +76,9 @@ public:
     // Takes the next bytes of the stream, cut anywhere. For `owner`, see FrameReader::feed.
     void on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner,
                   base::Instant now, Receiver& receiver);
+
+    // Bytes have come that a layer below still holds, such as a part of a TLS record.
+    void on_partial_read(base::Instant now);
 
     // Sends our HELLO: as the first frame if we dialled, else as the answer to the peer's HELLO.
     void say_hello(const envelope::Hello& ours, base::Instant now);
@@ -94,6 +99,16 @@ public:
                      const std::shared_ptr<base::Bytes>* owner, std::size_t most,
                      base::Instant now);
 
+    // Queues a PIECE, whose body is `head` and then `data`. It always finds room, so send more only
+    // when pieces_written() is true.
+    void send_piece(const envelope::Header& header, base::ByteView head, base::ByteView data,
+                    const std::shared_ptr<base::Bytes>* owner, LinkSession& session,
+                    base::Instant now);
+    bool pieces_written() const { return counters_.bytes_out - output_.size() >= pieces_until_; }
+    // How many unsent bytes the operating system should take; 0 for no limit.
+    std::size_t unsent_limit() const { return unsent_limit_; }
+    void set_unsent_limit(std::size_t bytes) { unsent_limit_ = bytes; }
+
     // Continues a link's session on this connection: queues all frames after the first `count`,
     // which the peer has received.
     void resume(LinkSession& session, std::uint64_t count, base::Instant now);
@@ -110,8 +125,11 @@ public:
     // Queues GOODBYE. After that, nothing is read from the peer or sent to it. `code` is empty if the
     // connection broke.
     void close(std::string_view code, std::string_view message);
+    // Ends without GOODBYE, so that the peer takes the connection for broken, and resumes the link.
+    void abandon(std::string_view message);
+    bool abandoned() const { return abandoned_; }
 
-    // Sends a PING or closes the terminal, if that is due.
+    // Sends a PING, marks the terminal as silent, or closes it, if that is due.
     void on_deadline(base::Instant now);
     // The earliest time at which on_deadline has something to do.
     base::Instant deadline() const;
@@ -138,9 +156,12 @@ public:
     const std::string& peer_machine() const { return peer_machine_; }  // of a router
     std::uint64_t peer_incarnation() const { return peer_incarnation_; }
     base::Instant opened_at() const { return opened_at_; }
-    base::Instant last_heard() const { return last_heard_; }
+    base::Instant last_heard() const { return liveness_.last_heard(); }
+    // True from when a router's answer to a PING is overdue until anything comes.
+    bool silent() const { return silent_; }
+    const Liveness& liveness() const { return liveness_; }
     std::size_t unfinished() const { return reader_.held(); }  // bytes of the unfinished frame
-    const RoundTrip& round_trip() const { return round_trip_; }
+    const RoundTrip& round_trip() const { return liveness_.round_trip(); }
     const std::string& closing_code() const { return closing_code_; }
     const std::string& closing_message() const { return closing_message_; }
     OutputQueue& output() { return output_; }
@@ -150,7 +171,7 @@ public:
 
 private:
     bool on_frame(const envelope::Frame& frame, base::Instant now, Receiver& receiver);
-    bool on_first_frame(const envelope::Frame& frame, Receiver& receiver);
+    bool on_first_frame(const envelope::Frame& frame, base::Instant now, Receiver& receiver);
     bool wants(envelope::Kind kind) const;
     // True if the queue takes a frame of this size now. An empty one takes any frame.
     bool take(std::size_t size, std::size_t most) {
@@ -161,10 +182,7 @@ private:
         return state_ == State::up && output_.size() + size <= most;
     }
     void count_sent(std::size_t size, base::Instant now);
-    // How long a router may be silent. A connection that is full of bulk data can be delayed for
-    // longer than others. If the neighbour is dead, the link's other connection shows it.
-    base::Duration patience(base::Duration usual) const { return for_streams_ ? 4 * usual : usual; }
-    void on_pong(base::ByteView value, base::Instant now);
+    base::Instant hello_due() const;
 
     const Options* options_;
     Spec spec_;
@@ -176,14 +194,14 @@ private:
     Counters counters_;
     std::size_t alone_ = 0;              // the size of a frame that is longer than the whole queue
     std::uint64_t announced_until_ = 0;  // `bytes_out` after the latest ANNOUNCE
+    std::uint64_t pieces_until_ = 0;     // the same for the latest PIECE
+    std::size_t unsent_limit_ = 0;
     base::Instant opened_at_;
-    base::Instant last_heard_;
-    base::Instant last_sent_;
-    base::Instant pinged_at_;
-    base::Instant measured_from_ = base::never;  // when the PING that measures was sent, or never
-    std::uint8_t measure_ = 0;                   // the value of that PING
-    RoundTrip round_trip_;
-    base::Instant frame_since_ = base::never;  // when the unfinished frame began, or never
+    Liveness liveness_;
+    bool silent_ = false;
+    bool abandoned_ = false;
+    base::Instant frame_since_ = base::never;  // when the unfinished frame began or last progressed
+    std::size_t frame_progress_ = 0;           // its size at that time
     std::string peer_machine_;
     std::uint64_t peer_incarnation_ = 0;
     std::string closing_code_;

@@ -34,7 +34,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"services", {"base", "envelope"}},
     {"streams", {"base", "envelope"}},
     {"names", {"base"}},
-    {"router", {"base", "envelope", "terminal", "gossip", "services"}},
+    {"router", {"base", "envelope", "terminal", "gossip", "services", "streams"}},
     {"discovery", mesh},
     {"config", mesh_and({"http"})},
     {"ingress", mesh_and({"config"})},
@@ -52,11 +52,11 @@ const std::map<std::string, std::set<std::string>> may_include = {
       "runtime/io", "runtime/transport", "runtime/client", "runtime/daemon"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
     {"runtime/daemon",
-     mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console", "faces/http",
-               "http", "discovery", "runtime/io", "runtime/transport"})},
-    {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http", "sim",
-                      "runtime/io", "runtime/transport", "runtime/client", "runtime/ingress",
-                      "runtime/daemon", "names", "http"})},
+     mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console",
+               "faces/http", "http", "discovery", "runtime/io", "runtime/transport"})},
+    {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console",
+                      "faces/http", "sim", "runtime/io", "runtime/transport", "runtime/client",
+                      "runtime/ingress", "runtime/daemon", "names", "http"})},
 };
 
 const std::set<std::string> pure = {

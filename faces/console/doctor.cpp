@@ -108,6 +108,11 @@ private:
                         " broke, and is to be resumed: what goes there waits",
                     at("neighbours", router.machine));
             }
+            if (state == "suspect") {
+                add(Severity::warning, router.machine,
+                    peer + " does not answer: traffic takes other routes, or waits for the link",
+                    at("neighbours", router.machine));
+            }
             if (text_at(row, "streams") == "none") {
                 add(Severity::warning, router.machine,
                     "the router of " + peer +

@@ -71,11 +71,12 @@ Picture read_picture(const envelope::Json& answer) {
     }
     for (const envelope::Json& link : list_at(answer, "links")) {
         const std::string machine = text_at(link, "machineId");
-        const bool up = text_at(link, "state") == "up";
+        const std::string state = text_at(link, "state");
+        const bool up = state == "up";
+        const std::string label = up ? "link" : state == "suspect" ? "link suspect" : "link down";
         picture.box(machine);
         picture.edges.push_back(
-            {picture.self, machine,
-             std::string(up ? "link" : "link down") + ", cost " + text_at(link, "cost"), true, up});
+            {picture.self, machine, label + ", cost " + text_at(link, "cost"), true, up});
     }
     for (const envelope::Json& way : list_at(answer, "ways")) {
         const std::string machine = text_at(way, "machineId");

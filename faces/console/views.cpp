@@ -125,7 +125,7 @@ Cell state_cell(const std::string& state) {
     if (is_one_of({"up", "selected", "local", "open", "running"})) {
         return {state, Tone::good};
     }
-    if (is_one_of({"down", "unhealthy", "dead", "unreachable", "suspended"})) {
+    if (is_one_of({"down", "unhealthy", "dead", "unreachable", "suspended", "suspect"})) {
         return {state, Tone::bad};
     }
     return {state,
@@ -242,6 +242,9 @@ std::string neighbours_text(const Json& answer, bool colour) {
         if (const Json& round_trip = object_at(row, "roundTripMicroseconds"); !round_trip.empty()) {
             row["smoothed"] = number_at(round_trip, "smoothed");
         }
+        if (const std::uint64_t penalty = number_at(row, "penalty"); penalty > 0) {
+            row["why"] = "+" + std::to_string(penalty) + " " + joined_at(row, "penaltyFor");
+        }
     }
     return table_text(rows,
                       {{"MACHINE", "machineId"},
@@ -252,7 +255,8 @@ std::string neighbours_text(const Json& answer, bool colour) {
                        {"REFUSED", "refused", Form::number},
                        {"ROUND TRIP", "smoothed", Form::milliseconds},
                        {"LAST HEARD", "lastHeardMs", Form::ago},
-                       {"INCARNATION", "incarnation", Form::number}},
+                       {"INCARNATION", "incarnation", Form::number},
+                       {"PENALTY", "why"}},
                       "no neighbours", colour);
 }
 
@@ -300,7 +304,10 @@ std::string explain_text(const Json& answer, bool colour) {
     for (Json& row : rows) {
         if (row.is_object()) {
             row["arrow"] = flag_at(row, "chosen") ? "→" : " ";
-            row["why"] = text_at(row, "reason") + (flag_at(row, "held") ? ", held" : "");
+            const std::uint64_t penalty = number_at(row, "penalty");
+            row["why"] = text_at(row, "reason") + (flag_at(row, "held") ? ", held" : "") +
+                         (flag_at(row, "suspect") ? ", suspect" : "") +
+                         (penalty > 0 ? ", link penalty +" + std::to_string(penalty) : "");
             if (text_at(row, "neighbour").empty()) {
                 row.erase("ageMs");  // it was not learned from anyone
             }

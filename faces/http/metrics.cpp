@@ -286,7 +286,7 @@ private:
     void links() {
         gauge("jetway_link_state", "1 for the state that a link is in.");
         for (const Json& link : at(all_, "links")) {
-            for (const std::string_view state : {"up", "suspended", "down"}) {
+            for (const std::string_view state : {"up", "suspect", "suspended", "down"}) {
                 out_.add({{"neighbour", text(link, "machineId")}, {"state", state}},
                          text(link, "state") == state ? 1 : 0);
             }
@@ -298,6 +298,8 @@ private:
         gauge("jetway_link_round_trip_min_seconds",
               "Minimum round-trip time of a link's connection.");
         by_round_trip("least");
+        gauge("jetway_link_penalty", "Cost that a link's delay and loss add.");
+        by_link("penalty");
         gauge("jetway_link_announcement_age_seconds",
               "Time since a neighbour's last announcement.");
         by_link("announcementAgeMs", milli);
@@ -308,6 +310,8 @@ private:
         by_link("up");
         counter("jetway_link_down_total", "Times that a link died.");
         by_link("down");
+        counter("jetway_link_suspect_total", "Times that a link became suspect.");
+        by_link("suspect");
         counter("jetway_link_resumed_total", "Times that a link resumed on a new connection.");
         by_link("resumed");
         counter("jetway_link_resent_total", "Frames retransmitted on a new connection.");

@@ -76,13 +76,14 @@ std::vector<mounts::MountService> mount_services_of(const router::RouteTable& ta
         for (const router::Offer& offer : entry.offers) {
             const router::MachineEntry& at = table.machine_at(offer.machine);
             if (offer.takes == router::Takes::ninep && (at.reachable() || at.awaited)) {
-                service.instances.push_back({.name = instance_name(at.name, offer.instance),
-                                             .machine = at.name,
-                                             .address = offer.reach->address,
-                                             .here = at.self,
-                                             .announced = offer.up(),
-                                             .weight = offer.weight,
-                                             .cost = at.cost});
+                service.instances.push_back(
+                    {.name = instance_name(at.name, offer.instance),
+                     .machine = at.name,
+                     .address = offer.reach->address,
+                     .here = at.self,
+                     .announced = offer.up() && !(at.reachable() && entry.avoids(at)),
+                     .weight = offer.weight,
+                     .cost = at.cost});
             }
         }
         all.push_back(std::move(service));

@@ -222,6 +222,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
             if (!ours && view.selected == nullptr) {
                 return view.awaited ? "unfeasible" : "unreachable";
             }
+            if (service != nullptr && service->avoids(*table.machine(view.machine))) {
+                return "farther";
+            }
             if (service != nullptr && (service->policy->needs_state() || service->mixed)) {
                 std::string why = left_out(to, decision, table, view.machine, router.now);
                 if (!why.empty()) {
@@ -294,6 +297,13 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
                 next != nullptr ? std::string_view(next->machine) : std::string_view(), route.cost,
                 route.hops, bound && selected, reason, router.now - route.learned,
                 next != nullptr ? next->terminal : TerminalId{0});
+            Json& row = candidates.back();
+            row["suspect"] = gossip::is_suspect(route.cost);
+            if (next != nullptr) {
+                row["penalty"] = next->penalty;
+                row["queuedBytes"] =
+                    queued_at(router.connections, next->terminal) + next->fair_queue.unsent_bytes();
+            }
         }
     }
     answer["candidates"] = std::move(candidates);

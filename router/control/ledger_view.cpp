@@ -25,10 +25,11 @@ void add_link(Rows& links, const RouterState& router, const Neighbour& neighbour
     const Connection* carrier = router.connections.find(neighbour.terminal);
     const Traffic::Link* counts = router.traffic.find_link(neighbour.machine);
     links.add("machineId", neighbour.machine, "terminal", neighbour.name, "session",
-              session_text(session.id()), "sent",
-              session.numbered() ? session.sent() : neighbour.forwarded, "acknowledged",
-              session.acknowledged(), "received", session.received(), "queuedBytes",
-              carrier != nullptr ? carrier->terminal.output().size() : 0, "streams",
+              session_text(session.id()), "sent", neighbour.forwarded, "acknowledged",
+              neighbour.acknowledged_envelopes(), "received", neighbour.envelopes_in, "queuedBytes",
+              (carrier != nullptr ? carrier->terminal.output().size() : 0) +
+                  neighbour.fair_queue.unsent_bytes(),
+              "streams",
               packed(streams_json(counts != nullptr ? counts->streams : StreamCounters{})));
 }
 

@@ -154,7 +154,7 @@ Rows usable_instances(const RouterState& router, std::string_view service) {
     for (std::size_t i = 0; known != nullptr && i < known->offers.size(); ++i) {
         const std::uint32_t at = known->offers[i].machine;
         const MachineEntry& machine = table.machine_at(at);
-        if (std::exchange(last, at) == at || !machine.reachable()) {
+        if (std::exchange(last, at) == at || !machine.reachable() || known->avoids(machine)) {
             continue;
         }
         const auto view = router.gossip.find(machine.name);
@@ -250,7 +250,7 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
         if (const Neighbour* neighbour = router.neighbours.find(link.link)) {
             up.push_back(link.neighbour);
             links.add("machineId", link.neighbour, "terminal", neighbour->name, "state",
-                      neighbour->suspended() ? "suspended" : "up", "cost", link.cost);
+                      neighbour->state_name(), "cost", link.cost);
         }
     }
     for (const ConfiguredLink& link : router.links.configured()) {

@@ -104,6 +104,7 @@ Json links_json(const RouterState& router) {
         const Traffic::Link counts = found != nullptr ? *found : Traffic::Link{};
         row["up"] = counts.up;
         row["down"] = counts.down;
+        row["suspect"] = counts.suspect;
         row["resumed"] = counts.resumed;
         row["resent"] = counts.resent;
         row["failedDials"] = counts.failed_dials;
@@ -117,15 +118,12 @@ Json links_json(const RouterState& router) {
         }
         const Connection* carrier = router.connections.find(neighbour->terminal);
         there.push_back(link.neighbour);
-        Json row{{"machineId", link.neighbour},
-                 {"terminal", neighbour->name},
-                 {"state", carrier != nullptr ? "up" : "suspended"},
-                 {"cost", link.cost},
-                 {"routes", link.routes},
-                 {"refusedEntries", link.refused},
-                 {"unacknowledgedBytes", neighbour->session.kept_bytes()},
-                 {"announcementAgeMs", nullptr},
-                 {"roundTripMicroseconds", nullptr}};
+        Json row{
+            {"machineId", link.neighbour},      {"terminal", neighbour->name},
+            {"state", neighbour->state_name()}, {"cost", link.cost},
+            {"penalty", neighbour->penalty},    {"routes", link.routes},
+            {"refusedEntries", link.refused},   {"unacknowledgedBytes", neighbour->kept_bytes()},
+            {"announcementAgeMs", nullptr},     {"roundTripMicroseconds", nullptr}};
         if (link.last_announce != base::Instant::min()) {
             row["announcementAgeMs"] =
                 base::to_microseconds(router.now - link.last_announce) / 1000;

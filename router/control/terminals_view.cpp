@@ -73,9 +73,20 @@ Json session_of(const Neighbour& neighbour) {
             {"sent", session.sent()},
             {"acknowledged", session.acknowledged()},
             {"received", session.received()},
-            {"unacknowledgedBytes", session.kept_bytes()},
+            {"unacknowledgedBytes", neighbour.kept_bytes()},
             {"resumed", neighbour.resumed},
             {"resent", neighbour.resent}};
+}
+
+Json penalty_reasons(const Neighbour& neighbour) {
+    Json reasons = Json::array();
+    if (neighbour.penalty > 0 && neighbour.quality.delay_penalty() > 0) {
+        reasons.push_back("delay");
+    }
+    if (neighbour.penalty > 0 && neighbour.quality.loss_penalty() > 0) {
+        reasons.push_back("loss");
+    }
+    return reasons;
 }
 
 // Whether the link has its second connection, or can't have one.
@@ -110,8 +121,10 @@ Answer answer_neighbours(const RouterState& router, const ControlRequest& /*requ
         up.push_back(link.neighbour);
         rows.push_back({{"machineId", link.neighbour},
                         {"terminal", neighbour->name},
-                        {"state", connection != nullptr ? "up" : "suspended"},
+                        {"state", neighbour->state_name()},
                         {"cost", link.cost},
+                        {"penalty", neighbour->penalty},
+                        {"penaltyFor", penalty_reasons(*neighbour)},
                         {"streams", streams_of(*neighbour, router.connections)},
                         {"incarnation", neighbour->incarnation},
                         {"routes", link.routes},

@@ -90,6 +90,9 @@ private:
 
     Sent send(std::string_view machine, base::ByteView head, base::ByteView bytes,
               const std::shared_ptr<base::Bytes>* owner) override;
+    bool has_sound_route(std::string_view machine) const override {
+        return carriers_.router().streams().has_sound_route(machine);
+    }
 
     void connect(const router::Router::Connect& asked, std::unique_ptr<io::Stream> client);
     base::Result<std::string> join(std::unique_ptr<StreamSocket> program,

@@ -6,7 +6,6 @@
 namespace jetway::daemon {
 
 namespace {
-constexpr int most_unsent = 256 << 10;
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
 }  // namespace
 
@@ -21,9 +20,9 @@ void Carrier::write(terminal::OutputQueue& output) {
     if (stream_->busy() || !output.has_waiting()) {
         return;
     }
-    if (!is_bulk_ && owner_.router().connections().find(id_)->terminal.for_streams()) {
-        is_bulk_ = true;
-        stream_->limit_unsent(most_unsent);
+    const std::size_t limit = owner_.router().connections().find(id_)->terminal.unsent_limit();
+    if (std::exchange(unsent_limit_, limit) != limit) {
+        stream_->limit_unsent(static_cast<int>(limit));
     }
     const std::size_t before = output.waiting();
     const std::size_t done = stream_->write(output.take());
@@ -33,6 +32,10 @@ void Carrier::write(terminal::OutputQueue& output) {
 
 void Carrier::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
     owner_.router().on_bytes(id_, bytes, &owner, loop_.now());
+}
+
+void Carrier::on_partial_read() {
+    owner_.router().on_partial_read(id_, loop_.now());
 }
 
 void Carrier::on_writable() {
@@ -67,10 +70,15 @@ Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
           turn();
       }) {
     loop_.on_turn_end([this] { turn(); });
+    router_.set_tcp_sampler([this](router::TerminalId id) {
+        const auto found = carriers_.find(id);
+        return found != carriers_.end() ? found->second->tcp_statistics() : base::TcpStatistics{};
+    });
 }
 
 Carriers::~Carriers() {
     loop_.on_turn_end({});
+    router_.set_tcp_sampler({});
 }
 
 void Carriers::accept(router::Entry by, const std::string& terminal,
@@ -167,7 +175,10 @@ void Carriers::connect(const router::Router::Connect& asked) {
 
 void Carriers::close(router::TerminalId id) {
     const auto found = carriers_.find(id);
-    if (found != carriers_.end()) {
+    const router::Connection* connection = router_.connections().find(id);
+    if (found != carriers_.end() && connection != nullptr && connection->terminal.abandoned()) {
+        found->second->reset();
+    } else if (found != carriers_.end()) {
         if (terminal::OutputQueue* output = router_.output(id)) {
             found->second->write(*output);
         }

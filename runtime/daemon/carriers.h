@@ -32,10 +32,13 @@ public:
 
     // Writes everything that the terminal has queued, unless a write is unfinished.
     void write(terminal::OutputQueue& output);
+    base::TcpStatistics tcp_statistics() const { return stream_->tcp_statistics(); }
     // Stops reading, or starts again.
     void pause(bool paused);
     // Ends the connection after everything that is queued, with GOODBYE, has been written.
     void finish();
+    // Ends it at once, and drops what is unsent.
+    void reset() { stream_->reset({"abandoned", "another connection carries the link"}); }
 
     // Gives the connection to somebody else, who must set its handler.
     std::unique_ptr<io::Stream> release() { return std::move(stream_); }
@@ -44,6 +47,7 @@ public:
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+    void on_partial_read() override;
     void on_writable() override;
     void on_closed(const base::Error& why) override;
 
@@ -51,14 +55,15 @@ private:
     io::Loop& loop_;
     router::TerminalId id_;
     std::string peer_;
-    bool is_bulk_ = false;        // it carries nothing but byte streams
+    std::size_t unsent_limit_ = 0;
     std::size_t unfinished_ = 0;  // bytes of the write that is under way
     std::unique_ptr<io::Stream> stream_;
 };
 
 class Carriers {
 public:
-    // For a link to a neighbour: looking up the host name, connecting and encrypting.
+    // For a link to a neighbour: looking up the host name and connecting. Handshakes get more time
+    // on a slow link.
     static constexpr base::Duration dial_timeout = std::chrono::seconds(3);
 
     using OnReport = std::function<void(const base::Report&)>;

@@ -11,6 +11,9 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     }
     arrival.encrypted = stream.encrypted();
     arrival.certified = stream.certified();
+    if (by != router::Entry::local_listener) {
+        arrival.round_trip = stream.tcp_statistics().round_trip;
+    }
     return arrival;
 }
 

@@ -10,7 +10,8 @@ namespace jetway::daemon {
 Introduction::Introduction(io::Loop& loop, const transport::Target& target,
                            std::shared_ptr<const io::TlsContext> tls, const envelope::Hello& ours,
                            Done on_done, const transport::ProxySettings& proxy)
-    : ours_(ours),
+    : loop_(loop),
+      ours_(ours),
       on_done_(std::move(on_done)),
       reader_(envelope::max_hello),
       dialler_(
@@ -22,15 +23,15 @@ Introduction::Introduction(io::Loop& loop, const transport::Target& target,
           patience, [this](auto stream) { on_dialled(stream); }, proxy),
       limit_(loop, [this] {
           finish(base::Error{"ETIMEDOUT", "a router did not say who it is in time"});
-      }) {
-    limit_.set(loop.now() + patience);
-}
+      }) {}
 
 void Introduction::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream) {
     if (!stream) {
         return finish(stream.error());
     }
     stream_ = std::move(*stream);
+    limit_.set(loop_.now() + patience +
+               base::handshake_allowance(stream_->tcp_statistics().round_trip));
     stream_->set_handler(this);
     stream_->start_reading();
     envelope::Hello hello = ours_;

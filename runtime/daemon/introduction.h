@@ -39,12 +39,13 @@ private:
     void on_writable() override {}
     void on_closed(const base::Error& why) override { finish(why); }
 
+    io::Loop& loop_;
     const envelope::Hello ours_;
     Done on_done_;
     envelope::FrameReader reader_;
     std::unique_ptr<io::Stream> stream_;
     transport::Dialler dialler_;
-    io::Timer limit_;
+    io::Timer limit_;  // for the answer; the dialler has its own
 };
 
 }  // namespace jetway::daemon

@@ -282,12 +282,13 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
         const envelope::InstanceAddress& address = offer.reach->address;
         const bool others_reach_it =
             !base::is_loopback_host(address.host) && !base::is_wildcard_host(address.host);
-        instances.push_back({.machine = machine.name,
-                             .healthy = offer.up() && machine.reachable(),
-                             .weight = offer.weight,
-                             .port = address.port,
-                             .ipv4 = others_reach_it ? base::parse_ipv4(address.host)
-                                                     : std::optional<std::uint32_t>()});
+        instances.push_back(
+            {.machine = machine.name,
+             .healthy = offer.up() && machine.reachable() && !service->avoids(machine),
+             .weight = offer.weight,
+             .port = address.port,
+             .ipv4 = others_reach_it ? base::parse_ipv4(address.host)
+                                     : std::optional<std::uint32_t>()});
     }
     return instances;
 }

@@ -29,8 +29,10 @@ base::Random seeded() {
 }
 
 transport::HandshakeLimits limits_of(const config::HandshakeBounds& bounds) {
-    return {
-        .at_once = bounds.at_once, .per_address = bounds.per_address, .timeout = bounds.timeout};
+    return {.at_once = bounds.at_once,
+            .per_address = bounds.per_address,
+            .timeout = bounds.timeout,
+            .is_timeout_fixed = bounds.is_timeout_fixed};
 }
 
 streams::Options options_of(const config::StreamBounds& bounds) {
@@ -38,6 +40,7 @@ streams::Options options_of(const config::StreamBounds& bounds) {
     options.most = bounds.most;
     options.memory = bounds.memory;
     options.patience = bounds.patience;
+    options.is_patience_fixed = bounds.is_patience_fixed;
     return options;
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/ensure.h"
 #include "runtime/io/loop_state.h"
+#include "runtime/io/tcp_info.h"
 
 namespace jetway::io {
 namespace {
@@ -330,6 +331,11 @@ void SocketStream::limit_unsent(int bytes) {
         static_cast<void>(
             ::setsockopt(descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes)));
     }
+}
+
+base::TcpStatistics SocketStream::tcp_statistics() const {
+    return handle_ && handle_->type == UV_TCP ? tcp_statistics_of(descriptor())
+                                              : base::TcpStatistics{};
 }
 
 // Errors show when the stream is read.

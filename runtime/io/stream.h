@@ -29,6 +29,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "base/tcp_statistics.h"
 #include "base/time.h"
 
 namespace jetway::io {
@@ -49,6 +50,8 @@ public:
     // `bytes` are inside `*owner`, a buffer that all streams share, and are never empty. They are
     // valid during this call, or as long as the handler keeps a copy of `owner`.
     virtual void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) = 0;
+    // Bytes have come, but a layer needs more before it can pass any on.
+    virtual void on_partial_read() {}
     // The write is finished, and the next one can start.
     virtual void on_writable() = 0;
     // The peer of a socket will send no more. If this returns true, the stream stays open for
@@ -88,6 +91,7 @@ public:
     // Lets the system take at most so many bytes that it can't send yet. The rest of a write stays
     // unfinished. Without this, megabytes can wait on a slow connection. For TCP only.
     virtual void limit_unsent(int /*bytes*/) {}
+    virtual base::TcpStatistics tcp_statistics() const { return {}; }
 
     // Ends our direction after what was written. Write nothing more. Streams that can only end as
     // a whole close now.

@@ -251,8 +251,17 @@ void TlsStream::decrypt() {
         }
         if (status == SSL_ERROR_WANT_READ) {
             send_records();  // TLS may have made an answer of its own
+            if (is_first && size == 0) {
+                on_partial_read();  // may destroy this
+            }
             return;
         }
+    }
+}
+
+void TlsStream::on_partial_read() {
+    if (!on_handshake_ && reading_) {
+        handler()->on_partial_read();
     }
 }
 
@@ -306,6 +315,11 @@ void TlsStream::close() {
     left_ = 0;
     resume_.cancel();
     below_->close();
+}
+
+void TlsStream::reset(const base::Error& why) {
+    below_->reset(why);
+    close();
 }
 
 base::Bytes TlsStream::take_records() {

@@ -17,6 +17,7 @@ struct HandshakeLimits {
     std::size_t at_once = 1'024;                       // limits.handshakes
     std::size_t per_address = 64;                      // limits.handshakes_per_address
     base::Duration timeout = std::chrono::seconds(5);  // limits.handshake_timeout
+    bool is_timeout_fixed = false;                     // else it grows with the round trip
 
     friend bool operator==(const HandshakeLimits&, const HandshakeLimits&) = default;
 };

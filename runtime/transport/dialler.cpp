@@ -45,7 +45,7 @@ private:
             return finish(std::move(socket));
         }
         owner_.head_start_.cancel();
-        timer_.set(deadline_);
+        timer_.set(deadline_ + base::handshake_allowance((*socket)->tcp_statistics().round_trip));
         handshakes_ = std::make_unique<Handshakes>(
             owner_.loop_, std::move(*socket), std::move(layers_),
             [this](base::Result<std::unique_ptr<io::Stream>> above) { finish(std::move(above)); });

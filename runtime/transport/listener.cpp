@@ -16,7 +16,8 @@ std::string host_of(const io::Stream& stream, const Target& at) {
 
 // An accepted connection that has not finished its handshakes.
 struct Listener::Handshake {
-    Handshake(Listener& owner, std::unique_ptr<io::Stream> socket, Layers layers)
+    Handshake(Listener& owner, std::unique_ptr<io::Stream> socket, Layers layers,
+              base::Duration timeout)
         : peer(socket->peer_name()),
           address(host_of(*socket, owner.at_)),
           deadline(owner.loop_,
@@ -29,7 +30,7 @@ struct Listener::Handshake {
                      [this, &owner](base::Result<std::unique_ptr<io::Stream>> result) {
                          owner.finish(*this, std::move(result));
                      }) {
-        deadline.set(owner.loop_.now() + owner.shared_.admission.limits().timeout);
+        deadline.set(owner.loop_.now() + timeout);
     }
 
     std::string peer;
@@ -102,7 +103,12 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
                                       "limits.handshakes_per_address allows"});
         return;
     }
-    auto handshake = std::make_unique<Handshake>(*this, std::move(socket), std::move(*layers));
+    const HandshakeLimits& limits = shared_.admission.limits();
+    const base::Duration allowance =
+        limits.is_timeout_fixed ? base::Duration{}
+                                : base::handshake_allowance(socket->tcp_statistics().round_trip);
+    auto handshake = std::make_unique<Handshake>(*this, std::move(socket), std::move(*layers),
+                                                 limits.timeout + allowance);
     Handshake* key = handshake.get();
     unfinished_.emplace(key, std::move(handshake));
 }

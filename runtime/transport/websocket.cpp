@@ -53,8 +53,13 @@ public:
     std::size_t write(std::vector<io::WriteChunk>&& chunks) override;
     std::size_t unfinished_bytes() const override { return below_->unfinished_bytes(); }
     void limit_unsent(int bytes) override { below_->limit_unsent(bytes); }
+    base::TcpStatistics tcp_statistics() const override { return below_->tcp_statistics(); }
     bool is_open() const override { return below_->is_open(); }
     void close() override;
+    void reset(const base::Error& why) override {
+        ended_by_us_ = true;
+        below_->reset(why);
+    }
     void end_with(base::Bytes last_words, base::Duration at_most) override;
     io::PeerCredentials peer_credentials() const override { return below_->peer_credentials(); }
     const std::string& peer_name() const override { return below_->peer_name(); }
@@ -64,6 +69,11 @@ public:
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+    void on_partial_read() override {
+        if (handler() != nullptr) {
+            handler()->on_partial_read();
+        }
+    }
     void on_writable() override;
     void on_closed(const base::Error& why) override;
     void flush();

@@ -82,6 +82,7 @@ std::map<std::string, std::string> limits() {
         {"file descriptors", count(kept_for_neighbours)},
         {"unfinished before HELLO",
          size(router::ConnectionLimits::most_before_hello) + " " + size(envelope::max_hello)},
+        {"unfinished frames in pieces", count(terminal::Reassembly::bytes_max(1))},
         {"unfinished frames after HELLO", count(router::ConnectionLimits::most_frames)},
         {"wait for its slow programs", count(router::ConnectionLimits::most_queues)},
         {"the machine's catalog", size(CatalogShares::most / 2) + " " + size(CatalogShares::most)},

@@ -294,7 +294,7 @@ The columns:
 - **twice**: Answers that arrived a second time. All of them were marked as possible duplicates, or answer a request that was marked.
 - **slowest**: The longest time until an answer.
 - **around**: How long requests were disturbed between machines that were not broken themselves. A request is disturbed when it is refused, gets no answer,
-  or takes longer than {late:g} s. A silent link is given up after 0.9 s (`gossip.dead_after`).
+  or takes longer than {late:g} s. A silent link is [suspect](wide-area.md#failure-detection) after 0.8 s at most.
 - **back**: The same for the broken machine or service, counted from the moment when it was started or connected again.
 - **links**: The time from that moment until all links were up again. Routers try to connect at least every 5 s.
 

@@ -90,6 +90,12 @@ class MixedMesh(TestCase):
             router.client().send(f"work-{far}", "frame", reply_to=f"encoder@{router.machine}")
             self.assertEqual(encoder.receive().data, "frame")
 
+    def test_large_messages_cross_both_releases(self):
+        routers = self.line()
+        data = os.urandom(3_000_000)
+        for router, far in ((routers[0], "new-2"), (routers[3], "old-1"), (routers[1], "old-2")):
+            self.assertEqual(router.client().request(f"work-{far}", data).data, data)
+
     def test_streams_end_and_reset_between_the_releases(self):
         self.line()
         data = os.urandom(100_000)

@@ -176,7 +176,34 @@ machines:
             "limits: {queue: 8MiB, max_frame: 16MiB, services: 4096, machines: 10000, "
             "terminals: 4096, errors: 10000, hello_timeout: 5s}\n"
             "gossip: {interval: 5s, min_interval: 20ms, request_timeout: 500ms, hello: 300ms, "
-            "dead_after: 900ms}\nmachines: {a: {}}\n");
+            "dead_after: 15s}\nmachines: {a: {}}\n");
+    }
+
+    TEST_CASE("a time or a cost that the file gives is fixed, even if it is the default") {
+        const Deployment deployment = valid(
+            "gossip: {hello: 300ms}\nmachines:\n"
+            "  a:\n    limits: {frame_timeout: 60s}\n    streams: {patience: 15s}\n"
+            "    terminals: [{name: to-b, type: network, address: 'localhost:9001', cost: 1}]\n"
+            "  b: {terminals: [{name: to-a, type: network}]}\n");
+        const MachineConfig& a = *deployment.find("a");
+        const MachineConfig& b = *deployment.find("b");
+        CHECK(a.router.terminal.fixed.hello);
+        CHECK(b.router.terminal.fixed.hello);
+        CHECK(a.router.terminal.fixed.frame_timeout);
+        CHECK_FALSE(b.router.terminal.fixed.frame_timeout);
+        CHECK(a.streams.is_patience_fixed);
+        CHECK(a.router.links[0].is_cost_fixed);
+        CHECK_FALSE(b.router.links[0].is_cost_fixed);
+    }
+
+    TEST_CASE("an encrypted seed turns on TLS, unless plain seeds would be lost") {
+        const auto with_seeds = [](const std::string& seeds) {
+            return uses_tls(*valid("security: {certificates: certs}\nseeds: [" + seeds +
+                                   "]\nmachines: {a: {listen: 'localhost:9001'}}\n")
+                                 .find("a"));
+        };
+        CHECK(with_seeds("'tls://one:9001'"));
+        CHECK_FALSE(with_seeds("'tls://one:9001', 'other:9001'"));
     }
 
     TEST_CASE("a service can be a map") {
@@ -362,7 +389,7 @@ machines:
         CHECK_FALSE(uses_tls(*deployment.find("c")));
         CHECK(a.security.certificates == "certs");
         CHECK(deployment.find("b")->security.key == "b.key");
-        CHECK(a.handshakes == HandshakeBounds{7, 3, std::chrono::seconds(2)});
+        CHECK(a.handshakes == HandshakeBounds{7, 3, std::chrono::seconds(2), true});
     }
 
     TEST_CASE("aliases share what machines have in common") {

@@ -284,8 +284,8 @@ TEST_SUITE("config.problems") {
 
     TEST_CASE("times are compared across the file and the machine") {
         const Case cases[] = {
-            {"gossip: {hello: 900ms}\nmachines: {a: {}}\n",
-             "d.yml:1:17: expected `hello` (900ms) to be shorter than `dead_after` (900ms)"},
+            {"gossip: {hello: 15s}\nmachines: {a: {}}\n",
+             "d.yml:1:17: expected `hello` (15s) to be shorter than `dead_after` (15s)"},
             {"gossip: {dead_after: 200ms}\nmachines: {a: {}}\n", "d.yml:1:22: expected `hello`"},
             {"gossip: {hello: 50ms, dead_after: 100ms}\nmachines:\n  a: {gossip: {hello: 100ms}}\n",
              "d.yml:3:23: expected `hello` (100ms)"},

@@ -23,7 +23,7 @@ from harness import BINARY, SANITIZED, SLOW, TestCase, free_addresses, run_jetwa
 
 NUMBERED = pathlib.Path(os.environ.get("JETWAY_NUMBERED", BINARY.parents[1] / "tests" / "faults" / "jetway-numbered"))
 LONG = bool(os.environ.get("JETWAY_LONG"))
-DEAD_AFTER = 0.9  # gossip.dead_after, seconds
+DEAD_AFTER = 0.9  # seconds, for tests that set gossip.dead_after
 
 if "ASAN_OPTIONS" not in os.environ and SANITIZED:
     os.environ["ASAN_OPTIONS"] = "detect_leaks=0"

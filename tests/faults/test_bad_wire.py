@@ -24,12 +24,12 @@ class BadWire(TestCase):
 
     def test_both_ends_of_a_half_open_link_agree_that_it_is_dead(self):
         wire = Wire(self.world)
-        mesh = MESH(self.world, [("a", "b")], {("a", "b"): wire.through})
+        mesh = MESH(self.world, [("a", "b")], {("a", "b"): wire.through}, f"gossip: {{dead_after: {DEAD_AFTER}s}}\n")
         before = {machine: len(mesh.link_changes(machine)) for machine in "ab"}
         stalled = time.monotonic()
         wire.stall()
         for machine, peer in (("a", "b"), ("b", "a")):
-            until(lambda: not mesh.link_up(machine, peer), DEAD_AFTER + 2, f"{machine} takes the link for dead")
+            until(lambda: len(mesh.link_changes(machine)) > before[machine], DEAD_AFTER + 2, f"{machine} takes the link for dead")
         took = time.monotonic() - stalled
         self.assertLess(took, DEAD_AFTER + 1.5)
         for machine in "ab":
@@ -37,6 +37,21 @@ class BadWire(TestCase):
             self.assertEqual(len(downs), 1, downs)
         wire.resume()
         until(lambda: mesh.link_up("a", "b") and mesh.link_up("b", "a"), 15, "the link back")
+
+    def test_a_stalled_link_is_suspect_and_goes_on_with_its_session(self):
+        wire = Wire(self.world)
+        mesh = MESH(self.world, [("a", "b")], {("a", "b"): wire.through})
+        receiver = mesh.receiver("b", ["sink"])
+        until(lambda: mesh.routers["a"].ways("sink"), 15, "the service")
+        sender = mesh.sender("a", ["sink"], 100)
+        wire.stall()
+        until(lambda: not mesh.link_up("a", "b") and not mesh.link_up("b", "a"), 10, "both ends suspect the link")
+        wire.resume()
+        until(lambda: mesh.link_up("a", "b") and mesh.link_up("b", "a"), 15, "the link back")
+        flow, = sender.flows(sender.stop()).values()
+        until(lambda: receiver.services()["sink"]["streams"][0]["distinct"] == flow["sent"], 15, "all messages")
+        self.assertEqual(receiver.services()["sink"]["streams"][0]["repeated"], 0)
+        self.assertNotIn("link down", [change[0] for machine in "ab" for change in mesh.link_changes(machine)])
 
     def test_a_router_that_stops_in_bursts_costs_no_other_pair_its_link(self):
         machines = "abcd"

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "envelope/frame.h"
+#include "terminal/reassembly.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -55,6 +56,7 @@ void frames(base::ByteView bytes) {
     const std::uint32_t max_frame = 4 + 16U * input.last();
     const bool owned = input.last() % 2 == 1;
     envelope::FrameReader reader(max_frame);
+    terminal::Reassembly reassembly;
     Bytes stream;
     Read got;
     while (!input.empty()) {
@@ -67,6 +69,11 @@ void frames(base::ByteView bytes) {
             ensure(frame.owner == nullptr || within(frame.body, base::ByteView(**frame.owner)),
                    "a frame's owner owns its body");
             got.frames.push_back(written(frame));
+            const auto whole = reassembly.add(frame, max_frame);  // as if it were a PIECE
+            ensure(!whole || !*whole || written((*whole)->frame).size() <= 4 + max_frame,
+                   "a frame in pieces is no longer than others");
+            ensure(reassembly.bytes() <= terminal::Reassembly::bytes_max(max_frame),
+                   "unfinished frames in pieces are bounded");
             return true;
         });
         ensure(reader.held() <= stream.size() && reader.held() <= std::size_t{4} + max_frame,

@@ -204,9 +204,10 @@ TEST_SUITE("router.recording") {
         seen = a.history().recorded();
 
         mesh.silence("a", "b");
-        mesh.wait(seconds(2));
-        CHECK(lines(a, seen).at(0) == "b: b/1 > - by link-down b silent");
-        CHECK(lines(a, seen).at(1) == "c: b/2 > - by link-down b silent");
+        mesh.wait(seconds(15));
+        CHECK(lines(a, seen).at(0) == "b: b/1 > b/61441 by link-suspect b");
+        CHECK(lines(a, seen).at(1) == "c: b/2 > b/61441 by link-suspect b");
+        CHECK(lines(a, seen).at(2) == "b: b/61441 > - by link-down b silent");
     }
 
     TEST_CASE("a detour is a loss and then another way; what is the same is no change") {

@@ -201,7 +201,7 @@ TEST_SUITE("router.mesh") {
         mesh.wait(milliseconds(1));
         CHECK(asker.error() == "no-route");
         CHECK(mesh["a"].forwarder().waiting() == 0);
-        mesh.wait(seconds(2));
+        mesh.wait(seconds(15));
         asker.send("gpu@c");
         CHECK(asker.error() == "no-route");
     }
@@ -232,8 +232,9 @@ TEST_SUITE("router.mesh") {
 
     TEST_CASE("silence ends a link after dead_after, and a PING keeps a quiet one") {
         Mesh mesh;
-        mesh.add("a", {"b"});
-        mesh.add("b");
+        const auto impatient = [](Options& o) { o.terminal.dead_after = milliseconds(900); };
+        mesh.add("a", {"b"}, impatient);
+        mesh.add("b", {}, impatient);
         mesh.wait(seconds(4));
         CHECK(mesh["a"].gossip().links().size() == 1);
         CHECK(mesh.dials == 2);  // the second one is for byte streams
@@ -258,7 +259,7 @@ TEST_SUITE("router.mesh") {
         CHECK(router.take(Kind::ping).empty());
         mesh.wait(milliseconds(300));
         CHECK(router.take(Kind::ping).size() == 1);
-        mesh.wait(seconds(1));
+        mesh.wait(seconds(15));
         CHECK(router.goodbye() == "silent");
         mesh.wait(seconds(100));
         CHECK(service.take(Kind::ping).empty());

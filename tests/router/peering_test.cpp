@@ -50,7 +50,7 @@ public:
             peering->on_envelope(connection, envelope::header_size + frame.body.size(), now);
             ++received;
         } else if (frame.kind == envelope::Kind::ack) {
-            peering->on_ack(connection, frame.body);
+            peering->on_ack(connection, frame.body, now);
         }
     }
     void on_goodbye(TerminalId, const envelope::Goodbye&) override {}

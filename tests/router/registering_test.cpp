@@ -61,7 +61,7 @@ TEST_SUITE("router.registering") {
         CHECK(gone["registered"] == false);
         CHECK(entries(mesh, "c").size() == 1);
         mesh.kill("a");
-        mesh.wait(seconds(3));
+        mesh.wait(seconds(16));
         CHECK(entries(mesh, "c").empty());
     }
 

@@ -109,7 +109,7 @@ TEST_SUITE("router.sessions") {
         mesh.unreachable("a", "b");
         mesh.run();
         asker.send("gpu@b");
-        mesh.wait(milliseconds(899));
+        mesh.wait(milliseconds(14'999));
         CHECK(mesh["a"].neighbours().size() == 1);
         CHECK(mesh["b"].neighbours().size() == 1);
         mesh.wait(milliseconds(1));

@@ -81,7 +81,7 @@ TEST_SUITE("router.stream_forwarder") {
         t.mesh.unreachable("a", "b");
         t.mesh.run();
         CHECK(t.send("a", "c") == Sent::full);  // the link may be resumed
-        t.mesh.wait(seconds(1));
+        t.mesh.wait(seconds(15));
         CHECK(t.send("a", "c") == Sent::no_way);
     }
 

@@ -67,6 +67,7 @@ Stage::Done Stage::option(Words& words) {
     const std::string value = words.take();
     const std::map<std::string, base::Duration*> times = {
         {"interval", &options_.gossip.interval},
+        {"dead-after", &options_.terminal.dead_after},
         {"min-interval", &options_.gossip.min_interval},
         {"request-timeout", &options_.gossip.request_timeout}};
     const std::uint64_t number = read_number(value).value_or(0);

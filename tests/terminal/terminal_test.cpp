@@ -171,6 +171,20 @@ TEST_SUITE("terminal.conversation") {
         }
     }
 
+    TEST_CASE("a long frame may take longer while it makes progress, unless the time is fixed") {
+        for (const bool is_fixed : {false, true}) {
+            Table t({.fixed = {.frame_timeout = is_fixed}});
+            t.meet();
+            const Bytes frame = Table::frame(Kind::envelope, Bytes(200'000, 0xc0));
+            for (auto at = frame.begin(); frame.end() - at > 20'000; at += 20'000) {
+                t.hear({at, at + 20'000});
+                t.now += std::chrono::seconds(30);
+                t.terminal.on_deadline(t.now);
+            }
+            CHECK(t.terminal.up() != is_fixed);
+        }
+    }
+
     TEST_CASE("every frame may be cut, as long as each is complete in time") {
         Table t;
         t.meet();
@@ -362,7 +376,7 @@ TEST_SUITE("terminal.time") {
     }
 
     TEST_CASE("any byte counts as heard, and dead_after without one ends a router's terminal") {
-        Table t;
+        Table t({.dead_after = milliseconds(900)});
         t.meet(true);
         t.now += milliseconds(899);
         t.hear({0});
@@ -375,7 +389,7 @@ TEST_SUITE("terminal.time") {
     }
 
     TEST_CASE("a connection for byte streams may be silent for four times as long") {
-        Table t;
+        Table t({.dead_after = milliseconds(900)});
         t.hear(Table::hello_frame(true, true));
         t.now += milliseconds(1199);
         t.terminal.on_deadline(t.now);

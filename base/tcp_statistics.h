@@ -1,0 +1,25 @@
+// What the operating system knows about a TCP connection.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "base/time.h"
+
+namespace jetway::base {
+
+// All zero for other connections. Behind a proxy, it describes only the part up to the proxy.
+struct TcpStatistics {
+    std::uint32_t segments = 0;  // with data, since the connection began; both counts wrap around
+    std::uint32_t retransmitted = 0;
+    Duration round_trip{};
+    Duration round_trip_min{};
+};
+
+// What a handshake gets on top of its timeout: TLS, an upgrade, TLS inside it, and some losses.
+// The peer can influence the round trip, so there is a limit.
+constexpr Duration handshake_allowance(Duration round_trip) {
+    return std::min<Duration>(8 * round_trip, std::chrono::seconds(10));
+}
+
+}  // namespace jetway::base

@@ -1,0 +1,78 @@
+#include "terminal/liveness.h"
+
+#include <utility>
+
+namespace jetway::terminal {
+
+namespace {
+
+constexpr base::Duration in_use_time = std::chrono::seconds(2);
+constexpr base::Duration in_use_measure_interval = std::chrono::seconds(1);
+constexpr base::Duration unmeasured_answer_timeout = std::chrono::seconds(3);
+constexpr base::Duration retransmission_timeout_min = std::chrono::milliseconds(200);  // Linux's
+constexpr int streams_slowdown = 4;
+constexpr std::uint8_t ping_nil = 0xc0;
+constexpr std::uint8_t ping_value_max = 127;  // msgpack writes it as one byte
+
+}  // namespace
+
+void Liveness::on_hello(bool idle_pings, bool for_streams, base::Instant now) {
+    peer_idles_ = idle_pings;
+    slowdown_ = for_streams ? streams_slowdown : 1;
+    if (idle_pings) {  // a new connection is measured at once, and a few times more
+        used_at_ = now;
+        pinged_at_ = now - std::max(in_use_measure_interval, options_->hello);
+    }
+}
+
+std::uint8_t Liveness::on_ping_sent(base::Instant now) {
+    pinged_at_ = now;
+    asked_at_ = std::min(asked_at_, now);
+    if (measured_from_ != base::never) {
+        return ping_nil;
+    }
+    measure_ = static_cast<std::uint8_t>(measure_ % ping_value_max + 1);
+    measured_from_ = now;
+    return measure_;
+}
+
+void Liveness::on_pong(base::ByteView value, base::Instant now) {
+    if (measured_from_ == base::never || value.size() != 1 || value[0] != measure_) {
+        return;
+    }
+    // One late answer is a stall, which must not slow down the next failover. Two are a slower path.
+    const base::Duration sample = now - std::exchange(measured_from_, base::never);
+    const bool is_late = sample > answer_timeout();
+    if (std::exchange(was_late_, is_late) || !is_late) {
+        round_trip_.add(sample);
+    }
+}
+
+base::Instant Liveness::ping_at() const {
+    const Options& options = *options_;
+    const base::Duration idle_interval =
+        std::max(options.hello, std::min(options.measure, options.dead_after / 3));
+    const base::Instant idle =
+        peer_idles_ && !options.fixed.hello
+            ? pinged_at_ + slowdown_ * idle_interval
+            : std::min(last_sent_ + slowdown_ * options.hello, pinged_at_ + options.measure);
+    base::Instant in_use = is_waiting() ? base::never : last_heard_ + options.hello;
+    if (peer_idles_) {
+        // The peer's own PINGs may wait behind its data, so it needs to hear from us.
+        in_use = std::min({in_use, last_sent_ + options.hello,
+                           pinged_at_ + std::max(in_use_measure_interval, options.hello)});
+    }
+    // A deadline before the use began would look as if this process had been paused.
+    return in_use <= used_at_ + in_use_time ? std::min(std::max(in_use, used_at_), idle) : idle;
+}
+
+base::Duration Liveness::answer_timeout() const {
+    if (round_trip_.samples() == 0) {
+        return unmeasured_answer_timeout;
+    }
+    // TCP probes for a lost last segment after two round trips (RFC 8985, 7.2).
+    return std::max(answer_timeout_min, 3 * round_trip_.smoothed() + 4 * round_trip_.variation() +
+                                            retransmission_timeout_min);
+}
+
+}  // namespace jetway::terminal

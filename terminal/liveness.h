@@ -1,0 +1,76 @@
+// Liveness: failure detection for one connection to a router. It says when to send a PING, and when
+// the peer's silence makes the connection suspect or dead (docs/wide-area.md).
+//
+//     heard ── `hello` ──► PING ── answer_timeout() ──► suspect ── `dead_after` in all ──► dead
+//
+// Left to Terminal: sending the PINGs, and closing.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "base/bytes.h"
+#include "base/time.h"
+#include "terminal/options.h"
+#include "terminal/round_trip.h"
+
+namespace jetway::terminal {
+
+class Liveness {
+public:
+    static constexpr base::Duration answer_timeout_min = std::chrono::milliseconds(400);
+    // A busy host can be silent for a moment. A link that was idle is judged sooner, because the
+    // answer to a rerouted request may have to find the same failure from the other end.
+    static constexpr base::Duration suspect_silence_min = std::chrono::milliseconds(800);
+
+    // `options` must outlive this object.
+    Liveness(const Options& options, base::Instant now)
+        : options_(&options), last_heard_(now), last_sent_(now), pinged_at_(now) {}
+
+    // Takes what the peer's HELLO says.
+    void on_hello(bool idle_pings, bool for_streams, base::Instant now);
+
+    void on_heard(base::Instant now) {
+        last_heard_ = now;
+        asked_at_ = base::never;
+    }
+    void on_sent(base::Instant now) { last_sent_ = now; }
+    // An envelope or a part of a stream has passed, in either direction.
+    void on_used(base::Instant now) { used_at_ = now; }
+    // Returns the value for the PING: a number if it measures the round trip, else nil.
+    std::uint8_t on_ping_sent(base::Instant now);
+    void on_pong(base::ByteView value, base::Instant now);
+
+    base::Instant ping_at() const;
+    // base::never while no PING waits for a sign of life.
+    base::Instant suspect_at() const {
+        return is_waiting()
+                   ? std::max(std::max(asked_at_, last_heard_ + options_->hello) + answer_timeout(),
+                              last_heard_ + suspect_silence_min)
+                   : base::never;
+    }
+    base::Instant dead_at() const { return last_heard_ + slowdown_ * options_->dead_after; }
+    // The time in which TCP delivers a PING and its PONG, even if it has to retransmit one.
+    base::Duration answer_timeout() const;
+
+    // True if nothing has come since a PING.
+    bool is_waiting() const { return asked_at_ != base::never; }
+    base::Instant last_heard() const { return last_heard_; }
+    const RoundTrip& round_trip() const { return round_trip_; }
+
+private:
+    const Options* options_;
+    bool peer_idles_ = false;
+    int slowdown_ = 1;  // the link's own connection shows whether the neighbour is dead
+    base::Instant last_heard_;
+    base::Instant last_sent_;
+    base::Instant pinged_at_;
+    base::Instant used_at_ = base::Instant::min();
+    base::Instant asked_at_ = base::never;       // the first PING since last_heard_
+    base::Instant measured_from_ = base::never;  // the PING that measures
+    std::uint8_t measure_ = 0;                   // its value
+    bool was_late_ = false;                      // the latest PONG missed answer_timeout()
+    RoundTrip round_trip_;
+};
+
+}  // namespace jetway::terminal

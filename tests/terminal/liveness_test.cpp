@@ -1,0 +1,82 @@
+#include "terminal/liveness.h"
+
+#include <doctest/doctest.h>
+
+namespace jetway::terminal {
+
+namespace {
+
+// A peer that answers every PING after `round_trip`.
+struct Pinger {
+    explicit Pinger(const Options& given = {}, bool peer_idles = true) : options(given) {
+        liveness.on_hello(peer_idles, false, now);
+    }
+
+    void exchange(base::Duration round_trip) {
+        now = std::max(now, liveness.ping_at());
+        const std::uint8_t value = liveness.on_ping_sent(now);
+        liveness.on_sent(now);
+        now += round_trip;
+        liveness.on_heard(now);
+        liveness.on_pong({&value, 1}, now);
+    }
+    int pings_in(base::Duration time, base::Duration round_trip = std::chrono::milliseconds(1)) {
+        int pings = 0;
+        for (const base::Instant end = now + time; liveness.ping_at() < end; ++pings) {
+            exchange(round_trip);
+        }
+        return pings;
+    }
+
+    Options options;
+    base::Instant now{std::chrono::seconds(1000)};
+    Liveness liveness{options, now};
+};
+
+}  // namespace
+
+TEST_SUITE("terminal.liveness") {
+    using std::chrono::milliseconds;
+    using std::chrono::seconds;
+
+    TEST_CASE("an idle link pings every 5 s, and at once when it is used") {
+        Pinger link;
+        link.pings_in(seconds(10));
+        CHECK(link.pings_in(seconds(60)) == 12);
+        link.now += seconds(1);
+        link.liveness.on_used(link.now);
+        CHECK(link.liveness.ping_at() == link.now);
+        CHECK(link.pings_in(seconds(2)) == 7);
+    }
+
+    TEST_CASE("a written `hello`, a short `dead_after` or an older peer keeps the PINGs fast") {
+        Pinger written({.fixed = {.hello = true}});
+        Pinger impatient({.dead_after = milliseconds(900)});
+        Pinger older({}, false);
+        for (Pinger* link : {&written, &impatient, &older}) {
+            link->pings_in(seconds(10));
+            CHECK(link->pings_in(seconds(30)) >= 99);
+        }
+    }
+
+    TEST_CASE("the answer timeout follows the round trip") {
+        Pinger lan;
+        lan.pings_in(seconds(60));
+        CHECK(lan.liveness.answer_timeout() == milliseconds(400));
+        Pinger satellite;
+        satellite.pings_in(seconds(120), milliseconds(600));
+        CHECK(satellite.liveness.answer_timeout() >= milliseconds(2'000));
+        CHECK(satellite.liveness.answer_timeout() < milliseconds(2'100));
+    }
+
+    TEST_CASE("one stall leaves the timeout as it is, and a slower path raises it") {
+        Pinger link;
+        link.pings_in(seconds(10));
+        link.exchange(seconds(3));
+        CHECK(link.liveness.answer_timeout() == milliseconds(400));
+        link.exchange(seconds(3));
+        CHECK(link.liveness.answer_timeout() > seconds(3));
+    }
+}
+
+}  // namespace jetway::terminal
