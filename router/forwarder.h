@@ -76,6 +76,8 @@ public:
     // The same for a suspect link, whenever the table has changed. Envelopes without a sound route
     // stay there.
     void reroute(Neighbour& suspect, base::Instant now);
+    // For shutdown: refuses all envelopes that the neighbours haven't acknowledged.
+    void refuse_unacknowledged(base::Instant now);
     // Call it at the end of every turn.
     void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
     bool has_pieces_due() const { return transmitter_.has_pieces_due(neighbours_); }

@@ -35,6 +35,24 @@ void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
     send_again(suspect.take_back(has_sound_route), now);
 }
 
+void Forwarder::refuse_unacknowledged(base::Instant now) {
+    std::vector<OwnedEnvelope> all;  // first all of them, since the errors take these links, too
+    neighbours_.for_each([&all](Neighbour& neighbour) {
+        for (OwnedEnvelope& envelope :
+             neighbour.take_back([](const envelope::Frame&) { return true; })) {
+            all.push_back(std::move(envelope));
+        }
+    });
+    for (const OwnedEnvelope& envelope : all) {
+        ++counters_.returned;
+        Transit transit = returned_transit(envelope.frame(), now);
+        if (parse(transit, now)) {
+            refuse(transit, Refusal::link_lost,
+                   "this router stopped before the next one had it (shutdown_grace)", now);
+        }
+    }
+}
+
 // True if binding the envelope again would lead it around all suspect links.
 bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
     if (!transit.reroutable() || transit.hops <= 2 || transit.parse() != nullptr) {

@@ -65,7 +65,7 @@ struct Neighbour {
 
     bool suspended() const { return terminal == 0; }
     std::string_view state_name() const {
-        return suspended() ? "suspended" : is_suspect ? "suspect" : "up";
+        return is_suspect ? "suspect" : suspended() ? "suspended" : "up";
     }
     // The size of the envelopes that it hasn't acknowledged, sent or not.
     std::size_t kept_bytes() const {

@@ -403,7 +403,9 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
     Neighbour* neighbour = neighbours_.find(connection.neighbour);
     if (neighbour != nullptr && neighbour->terminal == id) {
         neighbour->terminal = 0;
-        const bool broken = terminal.closing_code().empty();  // neither end closed it
+        // Neither end closed it, or the neighbour gave this dial up while we were paused.
+        const bool broken =
+            terminal.closing_code().empty() || terminal.closing_code() == "hello-timeout";
         if (broken && neighbour->session.numbered() && !stopped()) {
             suspend(*neighbour, terminal, now);
         } else {

@@ -63,6 +63,8 @@ bool Router::drained() const {
 
 void Router::end_shutdown(base::Instant now) {
     now_ = now;
+    refresh();
+    forwarder_.refuse_unacknowledged(now);
     connections_.for_each([&](Connection& connection) {
         if (connection.terminal.state() != terminal::State::closing) {
             close(connection, "shutdown", "this router is shutting down");

@@ -307,6 +307,7 @@ only path between two machines. There are limits:
 - The router must be back within 5 s, and within the request's timeout.
 - A router waits 2 s (half of `shutdown_grace`) for the answers that its own clients expect. Slower requests fail with `link-lost`.
   So do those whose handler, on the same machine, begins a request of its own in that time.
+- Messages that a slow link has not carried within `shutdown_grace` fail with `link-lost`, too.
 - Byte streams that begin or end at this router break.
 
 When a router is killed, the requests in it fail with `link-lost` or `timeout`. Services connect again and serve on.

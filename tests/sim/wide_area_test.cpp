@@ -101,6 +101,25 @@ TEST_SUITE("sim.wide_area") {
         CHECK(mesh.at(2).traffic().find_link("m1")->down == 0);
     }
 
+    TEST_CASE("a router that is frozen for longer than hello_timeout keeps its session") {
+        for (const int pause_seconds : {3, 7, 12}) {
+            WideMesh mesh({wide_link(100'000, 1)});
+            mesh.world.at(mesh.world.now() + seconds(1),
+                          [&] { mesh.world.pause(1, seconds(pause_seconds)); });
+            CHECK(mesh.slowest_answer(4) < seconds(pause_seconds + 1));
+            CHECK(mesh.counts().down == 0);
+        }
+    }
+
+    TEST_CASE("a relay that stops in the midst of a slow transfer tells the caller") {
+        WideMesh mesh({wide_link(256, 200, 2, 1), wide_link(100'000, 1, 0, 2)});
+        mesh.bulk.send_to(mesh.world, "s", 1'000'000);
+        mesh.pass(seconds(2));
+        mesh.world.stop(2);
+        mesh.pass(seconds(1));
+        CHECK(mesh.ledger.entries().at(1).refusal.code == "link-lost");
+    }
+
     TEST_CASE("a link that stays silent is dead after 15 s, and callers are told") {
         WideMesh mesh({wide_link(5'000, 80)});
         mesh.world.stall(0, true, true);
