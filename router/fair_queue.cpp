@@ -33,25 +33,17 @@ envelope::Frame OwnedEnvelope::frame() const {
     return {.flags = flags, .hops = hops, .pin = pin, .body = body, .owner = &owner};
 }
 
-// The arrival of the first waiting envelope that the flow must not overtake, or of its own first.
-std::uint64_t FairQueue::first_arrival(const FlowKey& key) const {
-    std::uint64_t first = none;
-    const auto consider = [&](auto flow) {
-        if (flow != flows_.end()) {
-            first = std::min(first, flow->second.waiting.front().arrival);
-        }
-    };
-    const FlowKey any{.sender = key.sender};
-    if (key != any) {
-        consider(flows_.find(key));
-        consider(flows_.find(any));
-        return first;
+bool FairQueue::waits_for_other_flows(const FlowKey& key) const {
+    if (key.service != FlowKey::any_service) {
+        return false;
     }
-    for (auto flow = flows_.lower_bound(any);
-         flow != flows_.end() && flow->first.sender == key.sender; ++flow) {
-        consider(flow);
-    }
-    return first;
+    const auto next = flows_.upper_bound(key);
+    return next != flows_.end() && next->first.sender == key.sender;
+}
+
+bool FairQueue::has_earlier(const FlowKey& key) const {
+    return flows_.contains(key) || flows_.contains({.sender = key.sender}) ||
+           waits_for_other_flows(key);
 }
 
 bool FairQueue::has_window_for(std::size_t size) const {
@@ -65,9 +57,9 @@ void FairQueue::on_sent_whole(std::size_t size, const terminal::LinkSession& ses
 }
 
 bool FairQueue::push(const FlowKey& key, const envelope::Frame& frame, std::size_t bytes) {
-    Flow& flow = flows_[key];
-    flow.waiting.push_back({.envelope = OwnedEnvelope(frame), .arrival = ++arrivals_});
-    const std::size_t size = flow.waiting.back().envelope.size();
+    const FlowKey any{.sender = key.sender};
+    Flow& flow = flows_[flows_.contains(any) ? any : key];
+    const std::size_t size = flow.waiting.emplace_back(frame).size();
     flow.bytes += size;
     unsent_bytes_ += size;
     kept_bytes_ += size + entry_overhead;
@@ -96,7 +88,7 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
     }
     const std::size_t batch = std::min(budget_.bytes() / 8, batch_max);
     carrier.set_unsent_limit(std::max(kernel_unsent_min, std::bit_floor(batch)));
-    // This ends, because the oldest envelope can go on, or one that has a lane.
+    // This ends, because some flow can always go on: it has a lane, or finds all of them free.
     for (std::size_t sent = 0;
          has_flows() && sent <= batch && budget_.allows_more(in_flight_bytes_);) {
         auto next = flows_.upper_bound(last_turn_);
@@ -113,14 +105,14 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
 std::size_t FairQueue::send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
                                  terminal::LinkSession& session, std::uint32_t max_frame,
                                  std::size_t batch_max, base::Instant now) {
-    OwnedEnvelope& envelope = flow.waiting.front().envelope;
+    OwnedEnvelope& envelope = flow.waiting.front();
     const std::size_t piece_max = std::max(
         cut_bytes_min, std::min<std::size_t>(batch_max, max_frame - envelope::least_length));
     const bool is_whole =
         flow.sent == 0 &&
         envelope.size() <= std::min({budget_.bytes() / 4, whole_bytes_max, piece_max});
-    if (flow.sent == 0 && (first_arrival(key) < flow.waiting.front().arrival ||
-                           (!is_whole && !take_lane(flow, max_frame)))) {
+    if (flow.sent == 0 &&
+        (waits_for_other_flows(key) || (!is_whole && !take_lane(flow, max_frame)))) {
         return 0;
     }
     const std::size_t size = is_whole ? envelope.size()
@@ -160,7 +152,7 @@ std::size_t FairQueue::send_next(const FlowKey& key, Flow& flow, terminal::Termi
 }
 
 bool FairQueue::take_lane(Flow& flow, std::uint32_t max_frame) {
-    const std::size_t size = flow.waiting.front().envelope.size();
+    const std::size_t size = flow.waiting.front().size();
     if (begun_bytes_ + size > terminal::Reassembly::bytes_max(max_frame)) {
         return false;
     }
@@ -177,7 +169,7 @@ bool FairQueue::take_lane(Flow& flow, std::uint32_t max_frame) {
 
 void FairQueue::free_lane(Flow& flow) {
     used_lanes_.reset(flow.lane);
-    begun_bytes_ -= flow.waiting.front().envelope.size();
+    begun_bytes_ -= flow.waiting.front().size();
 }
 
 void FairQueue::on_ack(std::uint64_t count, base::Instant now) {
@@ -215,30 +207,28 @@ std::vector<OwnedEnvelope> FairQueue::take(const Filter& is_wanted) {
             unacknowledged_.push_back(std::move(envelope));
         }
     }
-    std::map<std::uint64_t, OwnedEnvelope> by_arrival;
-    for (auto& [key, flow] : flows_) {
-        std::deque<Waiting> staying;
-        for (Waiting& one : flow.waiting) {
-            if (!is_wanted(one.envelope.frame())) {
-                staying.push_back(std::move(one));
+    // Backwards, because a sender's flow to any service has its latest envelopes.
+    for (auto entry = flows_.rbegin(); entry != flows_.rend(); ++entry) {
+        Flow& flow = entry->second;
+        std::deque<OwnedEnvelope> staying;
+        for (OwnedEnvelope& envelope : flow.waiting) {
+            if (!is_wanted(envelope.frame())) {
+                staying.push_back(std::move(envelope));
                 continue;
             }
-            std::size_t unsent = one.envelope.size();
-            if (&one == &flow.waiting.front() && flow.sent > 0) {
+            std::size_t unsent = envelope.size();
+            if (&envelope == &flow.waiting.front() && flow.sent > 0) {
                 unsent -= std::exchange(flow.sent, 0);
                 lanes_to_cancel_.push_back(flow.lane);
                 free_lane(flow);
             }
             flow.bytes -= unsent;
             unsent_bytes_ -= unsent;
-            by_arrival.emplace(one.arrival, std::move(one.envelope));
+            taken.push_back(std::move(envelope));
         }
         flow.waiting = std::move(staying);
     }
     std::erase_if(flows_, [](const auto& flow) { return flow.second.waiting.empty(); });
-    for (auto& [arrival, envelope] : by_arrival) {
-        taken.push_back(std::move(envelope));
-    }
     for (const OwnedEnvelope& envelope : taken) {
         forget(envelope);
     }

@@ -28,7 +28,8 @@ namespace jetway::router {
 
 // The envelopes that must stay in order. Both members are hashes: a collision only joins two flows.
 struct FlowKey {
-    static constexpr std::size_t any_service = 0;  // stays in order with all flows of its sender
+    // This flow waits for the other ones of its sender, and takes all that sender's later envelopes.
+    static constexpr std::size_t any_service = 0;
 
     std::size_t sender = 0;  // with the machine that it sends to
     std::size_t service = any_service;
@@ -57,7 +58,8 @@ public:
     static constexpr std::size_t large = terminal::OutputQueue::large;
 
     bool has_flows() const { return !flows_.empty(); }
-    bool has_earlier(const FlowKey& key) const { return first_arrival(key) != none; }
+    // True if an envelope of this flow has to wait behind another one.
+    bool has_earlier(const FlowKey& key) const;
     // True if a large envelope may go at once, and whole. Then call on_sent_whole().
     bool has_window_for(std::size_t size) const;
     void on_sent_whole(std::size_t size, const terminal::LinkSession& session);
@@ -86,15 +88,10 @@ public:
     std::size_t piece_bytes() const { return piece_bytes_; }
 
 private:
-    static constexpr std::uint64_t none = ~std::uint64_t{0};
     static constexpr std::size_t lanes_max = 64;
 
-    struct Waiting {
-        OwnedEnvelope envelope;
-        std::uint64_t arrival = 0;
-    };
     struct Flow {
-        std::deque<Waiting> waiting;
+        std::deque<OwnedEnvelope> waiting;
         std::size_t bytes = 0;
         std::size_t sent = 0;   // of the first envelope
         std::uint8_t lane = 0;  // if `sent` is above 0
@@ -106,7 +103,7 @@ private:
         bool is_piece = false;
     };
 
-    std::uint64_t first_arrival(const FlowKey& key) const;
+    bool waits_for_other_flows(const FlowKey& key) const;
     std::size_t send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
                           terminal::LinkSession& session, std::uint32_t max_frame,
                           std::size_t batch_max, base::Instant now);
@@ -116,7 +113,6 @@ private:
 
     std::map<FlowKey, Flow> flows_;
     FlowKey last_turn_;
-    std::uint64_t arrivals_ = 0;
     std::bitset<lanes_max> used_lanes_;
     std::vector<std::uint8_t> lanes_to_cancel_;
     std::size_t begun_bytes_ = 0;  // the sizes of the envelopes that have a lane

@@ -367,6 +367,16 @@ std::string Checker::unsettled(const World& world) {
             by_name[world.host(id).name] = id;
         }
     }
+    // A link stays suspect for long, so look for that before the costly checks.
+    for (const auto& [name, id] : by_name) {
+        std::string suspect;
+        world.host(id).router->neighbours().for_each([&](const router::Neighbour& neighbour) {
+            suspect = neighbour.is_suspect ? neighbour.machine : suspect;
+        });
+        if (!suspect.empty()) {
+            return name + " suspects its link to " + suspect;
+        }
+    }
     for (HostId id = 0; id < world.hosts(); ++id) {
         if (!world.runs(id)) {
             continue;
