@@ -52,10 +52,10 @@ void Peering::review(Connection& connection, base::Instant now) {
         return;
     }
     // If only streams use the link, they notice its failure first.
-    if (carrier != nullptr && !carrier->terminal.liveness().is_waiting() &&
-        connection.terminal.liveness().is_waiting() &&
-        now >= connection.terminal.last_heard() + options.hello) {
-        carrier->terminal.probe(now);
+    const terminal::Liveness& liveness = connection.terminal.liveness();
+    if (carrier != nullptr && carrier != &connection && liveness.is_waiting() &&
+        liveness.is_in_use(now) && now >= liveness.last_heard() + options.hello) {
+        carrier->terminal.hurry(now);
         of_.connections.list_for_write(*carrier);
     }
     measure(*neighbour, connection, now);

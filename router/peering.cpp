@@ -382,7 +382,7 @@ void Peering::resume(Neighbour& neighbour, Connection& connection, const envelop
     of_.connections.list_for_write(connection);
     if (Connection* second = of_.connections.find(neighbour.stream_terminal);
         second != nullptr && second->terminal.up()) {  // it may have failed in the same way
-        second->terminal.probe(now);
+        second->terminal.hurry(now);
         of_.connections.list_for_write(*second);
     }
     dials_.set_up(neighbour.machine, true, lacks_streams(neighbour) ? now : base::never);

@@ -539,8 +539,8 @@ void Router::end_turn(base::Instant now) {
         Connection& connection = *carrier(announce.link);
         connection.terminal.send_control(Kind::announce, announce.body, now);
         // A request means that a route has failed somewhere. This link may be idle and dead, too.
-        if (announce.has_requests && !connection.terminal.liveness().is_waiting()) {
-            connection.terminal.probe(now);
+        if (announce.has_requests) {
+            connection.terminal.hurry(now);
         }
         connections_.list_for_write(connection);
     }

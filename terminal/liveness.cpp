@@ -8,6 +8,12 @@ namespace {
 
 constexpr base::Duration in_use_time = std::chrono::seconds(2);
 constexpr base::Duration in_use_measure_interval = std::chrono::seconds(1);
+constexpr base::Duration answer_timeout_min = std::chrono::milliseconds(400);
+// A busy host can be silent for a moment. A link that was idle is judged sooner, because the answer
+// to a rerouted request may have to find the same failure from the other end.
+constexpr base::Duration suspect_silence_min = std::chrono::milliseconds(800);
+// While nobody waits, a short stall isn't worth new routes and new handshakes.
+constexpr base::Duration idle_answer_timeout = std::chrono::seconds(3);
 constexpr base::Duration unmeasured_answer_timeout = std::chrono::seconds(3);
 constexpr base::Duration retransmission_timeout_min = std::chrono::milliseconds(200);  // Linux's
 constexpr int streams_slowdown = 4;
@@ -64,6 +70,20 @@ base::Instant Liveness::ping_at() const {
     }
     // A deadline before the use began would look as if this process had been paused.
     return in_use <= used_at_ + in_use_time ? std::min(std::max(in_use, used_at_), idle) : idle;
+}
+
+bool Liveness::is_in_use(base::Instant now) const {
+    return now <= used_at_ + in_use_time;
+}
+
+base::Instant Liveness::answer_due() const {
+    const base::Instant due =
+        std::max(std::max(asked_at_, last_heard_ + options_->hello) + answer_timeout(),
+                 last_heard_ + suspect_silence_min);
+    const base::Instant wanted_at = std::max(used_at_, hurried_at_);
+    const bool is_idle =
+        peer_idles_ && !options_->fixed.hello && wanted_at + in_use_time < asked_at_;
+    return std::max(due, is_idle ? asked_at_ + idle_answer_timeout : wanted_at);
 }
 
 base::Duration Liveness::answer_timeout() const {

@@ -18,11 +18,6 @@ namespace jetway::terminal {
 
 class Liveness {
 public:
-    static constexpr base::Duration answer_timeout_min = std::chrono::milliseconds(400);
-    // A busy host can be silent for a moment. A link that was idle is judged sooner, because the
-    // answer to a rerouted request may have to find the same failure from the other end.
-    static constexpr base::Duration suspect_silence_min = std::chrono::milliseconds(800);
-
     // `options` must outlive this object.
     Liveness(const Options& options, base::Instant now)
         : options_(&options), last_heard_(now), last_sent_(now), pinged_at_(now) {}
@@ -37,18 +32,16 @@ public:
     void on_sent(base::Instant now) { last_sent_ = now; }
     // An envelope or a part of a stream has passed, in either direction.
     void on_used(base::Instant now) { used_at_ = now; }
+    bool is_in_use(base::Instant now) const;
+    // Somebody needs to know soon whether the link works, although it may be idle.
+    void hurry(base::Instant now) { hurried_at_ = now; }
     // Returns the value for the PING: a number if it measures the round trip, else nil.
     std::uint8_t on_ping_sent(base::Instant now);
     void on_pong(base::ByteView value, base::Instant now);
 
     base::Instant ping_at() const;
     // base::never while no PING waits for a sign of life.
-    base::Instant suspect_at() const {
-        return is_waiting()
-                   ? std::max(std::max(asked_at_, last_heard_ + options_->hello) + answer_timeout(),
-                              last_heard_ + suspect_silence_min)
-                   : base::never;
-    }
+    base::Instant suspect_at() const { return is_waiting() ? answer_due() : base::never; }
     base::Instant dead_at() const { return last_heard_ + slowdown_ * options_->dead_after; }
     // The time in which TCP delivers a PING and its PONG, even if it has to retransmit one.
     base::Duration answer_timeout() const;
@@ -59,6 +52,8 @@ public:
     const RoundTrip& round_trip() const { return round_trip_; }
 
 private:
+    base::Instant answer_due() const;
+
     const Options* options_;
     bool peer_idles_ = false;
     int slowdown_ = 1;  // the link's own connection shows whether the neighbour is dead
@@ -66,6 +61,7 @@ private:
     base::Instant last_sent_;
     base::Instant pinged_at_;
     base::Instant used_at_ = base::Instant::min();
+    base::Instant hurried_at_ = base::Instant::min();
     base::Instant asked_at_ = base::never;       // the first PING since last_heard_
     base::Instant measured_from_ = base::never;  // the PING that measures
     std::uint8_t measure_ = 0;                   // its value

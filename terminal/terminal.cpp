@@ -282,6 +282,13 @@ void Terminal::probe(base::Instant now) {
     send_control(Kind::ping, {&value, 1}, now);
 }
 
+void Terminal::hurry(base::Instant now) {
+    liveness_.hurry(now);
+    if (!liveness_.is_waiting()) {
+        probe(now);
+    }
+}
+
 void Terminal::forgive_silence(base::Instant now) {
     if (state_ == State::up && is_router()) {
         liveness_.on_heard(now);

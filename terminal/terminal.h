@@ -139,6 +139,9 @@ public:
     // next ones carry nil.
     void probe(base::Instant now);
 
+    // Finds out soon whether a router is alive, even on an idle link.
+    void hurry(base::Instant now);
+
     // Call it when this process was paused and could not hear the peer. The peer's silence until
     // now then doesn't count.
     void forgive_silence(base::Instant now);

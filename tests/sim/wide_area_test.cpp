@@ -149,6 +149,20 @@ TEST_SUITE("sim.wide_area") {
         }
     }
 
+    TEST_CASE("on a LAN, the route changes within a second if only streams use the link") {
+        WideMesh mesh(with_detour(wide_link(100'000, 1)));
+        const base::Bytes frame(100, 0);
+        for (int i = 0; i < 40; ++i) {  // the last 900 ms are in the stall
+            if (i == 31) {
+                mesh.world.stall(0, true, true);
+            }
+            mesh.world.host(0).router->streams().send("m1", frame, {}, nullptr, mesh.world.now());
+            mesh.world.ask(0, {.name = "status", .texts = {}, .flags = {}, .numbers = {}});
+            mesh.pass(milliseconds(100));
+        }
+        CHECK(mesh.hops() == 2);
+    }
+
     TEST_CASE("on a LAN, requests go to another instance within a second, by every policy") {
         for (const char* policy : {"nearest", "round-robin", "least-conn", "random"}) {
             WideMesh mesh({wide_link(100'000, 1), wide_link(100'000, 1, 0, 2)});
@@ -218,9 +232,12 @@ TEST_SUITE("sim.wide_area") {
         CHECK(mesh.ledger.answers() == 30);
     }
 
-    TEST_CASE("an idle link carries few bytes") {
+    TEST_CASE("an idle link carries few bytes, also with short stalls") {
         WideMesh mesh({wide_link(10'000, 30)});
         const std::uint64_t before = mesh.world.bytes_over_links();
+        for (int i = 0; i < 30; ++i) {
+            mesh.stall_after(milliseconds(19'300 * i), seconds(2));
+        }
         mesh.pass(seconds(600));
         CHECK(mesh.world.bytes_over_links() - before < 600 * 40);
         CHECK(mesh.counts().suspect == 0);
