@@ -69,7 +69,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
     } else {
         liveness_.on_used(now);
         if (frame_since_ == base::never || counters_.frames_in != frames ||
-            (!options_->fixed.frame_timeout &&
+            (!options_->fixed.frame_timeout && !has_short_frames_ &&
              reader_.held() >= frame_progress_ + frame_progress_min)) {
             frame_since_ = now;
             frame_progress_ = reader_.held();
@@ -173,6 +173,7 @@ bool Terminal::on_first_frame(const Frame& frame, base::Instant now, Receiver& r
     reader_.set_max_frame(options_->max_frame);
     role_ = hello->role;
     for_streams_ = is_router() && hello->for_streams;
+    has_short_frames_ = is_router() && hello->pieces;
     unsent_limit_ = for_streams_ ? streams_unsent_limit : 0;
     liveness_.on_hello(hello->idle_pings, for_streams_, now);
     peer_machine_ = role_ == envelope::Role::router ? hello->machine_id : std::string();

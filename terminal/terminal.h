@@ -201,6 +201,7 @@ private:
     std::size_t unsent_limit_ = 0;
     base::Instant opened_at_;
     Liveness liveness_;
+    bool has_short_frames_ = false;  // the peer sends long ones in pieces
     bool silent_ = false;
     bool abandoned_ = false;
     base::Instant frame_since_ = base::never;  // when the unfinished frame began or last progressed

@@ -185,6 +185,29 @@ TEST_SUITE("terminal.conversation") {
         }
     }
 
+    TEST_CASE("a peer that has pieces needs no long frames, so its length must be damaged") {
+        Table t;
+        Bytes hello;
+        envelope::append_hello(hello, {.protocol = {1},
+                                       .role = envelope::Role::router,
+                                       .machine_id = "b",
+                                       .incarnation = 1,
+                                       .services = {},
+                                       .token = {},
+                                       .session = {},
+                                       .address = {},
+                                       .connect = {},
+                                       .pieces = true});
+        t.say(Kind::hello, hello);
+        t.hear({0, 0x80, 0, 0});
+        for (int i = 0; i < 6; ++i) {
+            t.now += std::chrono::seconds(10);
+            t.hear(Bytes(20'000, 0));
+            t.terminal.on_deadline(t.now);
+        }
+        CHECK(t.terminal.closing_code() == "bad-frame");
+    }
+
     TEST_CASE("every frame may be cut, as long as each is complete in time") {
         Table t;
         t.meet();
