@@ -6,9 +6,11 @@
 #include <filesystem>
 #include <set>
 
+#include "base/in_quotes.h"
 #include "cli/deployment_file.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
+#include "envelope/address.h"
 #include "runtime/io/certificate.h"
 #include "runtime/io/file.h"
 #include "runtime/io/issuer.h"
@@ -31,6 +33,7 @@ constexpr unsigned for_owner = 0600;
 struct CertsOptions {
     std::string file;
     std::string out;
+    std::vector<std::string> machines;  // that the file has only as `*`
     std::int64_t days = 365;
     bool force = false;
 };
@@ -254,9 +257,23 @@ std::string folder_for_file(const CertsOptions& options) {
 
 int certs(const CertsOptions& options) {
     int exit_code = exit_yes;
-    const auto deployment = read_deployment(options.file, exit_code);
+    auto deployment = read_deployment(options.file, exit_code);
     if (!deployment) {
         return exit_code;
+    }
+    for (const std::string& name : options.machines) {
+        auto machine = envelope::valid_name(name) ? deployment->machine(name) : std::nullopt;
+        if (!machine) {
+            complain("--machine " + base::in_quotes(name) + ": expected a machine of " +
+                     options.file + ", or any machine name if the file has `*`");
+            return exit_code_of("usage");
+        }
+        if (deployment->find(name) == nullptr) {
+            deployment->machines.push_back(std::move(*machine));
+        }
+    }
+    if (deployment->others && options.machines.empty()) {
+        complain("the machines of `*` get no certificate: name each of them with --machine");
     }
     Certs all(options);
     const base::Result<void> made = all.make(*deployment);
@@ -295,6 +312,10 @@ void add_certs(CLI::App& verb, Context& context) {
     verb.add_option("--out", options->out, "the folder for the certificates")
         ->required()
         ->type_name("DIR");
+    verb.add_option("--machine", options->machines,
+                    "also for this machine, which the file has as `*`; may be repeated")
+        ->type_name("NAME")
+        ->allow_extra_args(false);
     verb.add_option("--days", options->days, "how long the certificates are valid")
         ->capture_default_str()
         ->check(CLI::Range(1, 36'500));

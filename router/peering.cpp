@@ -601,7 +601,35 @@ void Peering::reconfigure(base::Instant now) {
         }
     }
     by_deployment_ = false;
+    expel_forbidden(now);
     neighbours_.for_each([&](Neighbour& neighbour) { review(neighbour, now); });
+}
+
+void Peering::expel_forbidden(base::Instant now) {
+    of_.connections.for_each([&](Connection& connection) {
+        const terminal::Terminal& terminal = connection.terminal;
+        if (terminal.is_router() && terminal.up()) {
+            if (const auto why = why_forbidden(connection, terminal.peer_machine())) {
+                expel(connection, *why, now);
+            }
+        }
+    });
+    for (const LinkId id : std::vector<LinkId>(suspended_)) {
+        Neighbour& neighbour = *neighbours_.find(id);
+        if (of_.options.known_neighbours &&
+            !contains(*of_.options.known_neighbours, neighbour.machine)) {
+            end_link(neighbour, "forbidden", std::string(deployment_changed), now);
+        }
+    }
+}
+
+void Peering::expel(Connection& connection, const std::string& why, base::Instant now) {
+    const LinkId link = connection.neighbour;
+    refuse(connection, "forbidden", why);
+    if (Neighbour* neighbour = neighbours_.find(link);
+        neighbour != nullptr && neighbour->suspended()) {
+        end_link(*neighbour, "forbidden", why, now);
+    }
 }
 
 void Peering::redial(const std::string& machine, base::Instant now) {

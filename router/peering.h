@@ -121,6 +121,8 @@ public:
     // Call it when the options have changed. It ends links that they no longer contain, and dials
     // new ones.
     void reconfigure(base::Instant now);
+    // Ends a connection that the present rules wouldn't let in, and the link that it belongs to.
+    void expel(Connection& connection, const std::string& why, base::Instant now);
     // Ends the link to a neighbour, so that it is dialled again.
     void redial(const std::string& machine, base::Instant now);
     // Another router has our name. Ends all links, and makes none until the routes lead there again.
@@ -179,6 +181,7 @@ private:
     void suspend(Neighbour& neighbour, const terminal::Terminal& broken, base::Instant now);
     void end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
                   base::Instant now);
+    void expel_forbidden(base::Instant now);
     void end_by_deployment(Neighbour& neighbour, base::Instant now);
     void send_ack(Neighbour& neighbour, base::Instant now);
     void retry_dial(std::size_t link, base::Instant now);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -26,6 +27,12 @@ struct ProcessFigures {
         std::uint64_t last_loaded_unix_ms = 0;
         std::uint64_t last_failed_unix_ms = 0;  // 0 if it never failed
     } configuration;
+    // This machine's certificate, if it uses TLS.
+    struct Certificate {
+        std::int64_t expires_unix_ms = 0;
+        std::int64_t left_ms = 0;  // by this machine's clock; below 0 if it has expired
+    };
+    std::optional<Certificate> certificate{};
     // Connections at listeners, before they carry frames.
     struct Handshakes {
         std::uint64_t accepted = 0;

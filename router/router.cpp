@@ -628,6 +628,14 @@ void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
     record({Event::reconfigure, {}, {}});
 }
 
+void Router::expel(TerminalId id, const std::string& why, base::Instant now) {
+    now_ = now;
+    Connection* connection = connections_.find(id);
+    if (connection != nullptr && connection->terminal.state() != terminal::State::closing) {
+        peering_.expel(*connection, why, now);
+    }
+}
+
 void Router::redial(const std::string& peer, base::Instant now) {
     now_ = now;
     peering_.redial(peer, now);

@@ -95,6 +95,8 @@ public:
 
     // Applies a changed deployment: services, links and limits. Unaffected connections stay open.
     void reconfigure(Options options, base::Instant now);
+    // Ends a connection to another router, which the present certificates or listeners don't allow.
+    void expel(TerminalId id, const std::string& why, base::Instant now);
     // Ends a link so that it is dialled again, for example at another address.
     void redial(const std::string& peer, base::Instant now);
 

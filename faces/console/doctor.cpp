@@ -52,6 +52,7 @@ public:
             events(router);
             catalog(router);
             settings(router);
+            certificate(router);
         }
         for (const RouterAnswers& router : routers_) {
             unreachable(router);
@@ -395,6 +396,24 @@ private:
         if (flag_at(router.status, "insecure")) {
             add(Severity::note, router.machine,
                 "listens beyond loopback without encryption or authentication (insecure: true)",
+                "jetway certs --help");
+        }
+    }
+
+    void certificate(const RouterAnswers& router) {
+        constexpr std::uint64_t day_ms = 24 * 3'600'000;
+        constexpr std::uint64_t warning_days = 14;
+        const Json& certificate = object_at(router.status, "certificate");
+        const std::uint64_t days = number_at(certificate, "expiresInMs") / day_ms;
+        const std::string remedy = ": renew it, and reload the router";
+        if (flag_at(certificate, "expired")) {
+            add(Severity::error, router.machine,
+                "its certificate has expired, so its links can't reconnect" + remedy,
+                "jetway certs --help");
+        } else if (!certificate.empty() && days < warning_days) {
+            add(Severity::warning, router.machine,
+                "its certificate expires in " +
+                    (days > 0 ? format_plural(days, "day") : "less than a day") + remedy,
                 "jetway certs --help");
         }
     }

@@ -371,6 +371,11 @@ private:
               "When the deployment file was last applied, or refused; 0: never.");
         out_.add({{"result", "applied"}}, number(configuration, "lastLoadedUnixMs") * milli);
         out_.add({{"result", "refused"}}, number(configuration, "lastFailedUnixMs") * milli);
+        gauge("jetway_certificate_expiry_timestamp_seconds",
+              "When this machine's certificate expires.");
+        if (const Json& certificate = at(all_, "certificate"); certificate.is_object()) {
+            out_.add({}, number(certificate, "expiresUnixMs") * milli);
+        }
     }
 
     void listeners() {

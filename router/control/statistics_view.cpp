@@ -150,6 +150,15 @@ Json links_json(const RouterState& router) {
     return rows;
 }
 
+Json certificate_json(const ProcessFigures& figures) {
+    if (!figures.certificate) {
+        return nullptr;
+    }
+    return {{"expiresUnixMs", figures.certificate->expires_unix_ms},
+            {"expiresInMs", std::max<std::int64_t>(0, figures.certificate->left_ms)},
+            {"expired", figures.certificate->left_ms < 0}};
+}
+
 // How often each limit was reached, by its name.
 Json limits_json(const ConnectionLimits& limits) {
     Json reached = Json::object();
@@ -233,6 +242,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["incarnation"] = router.options.incarnation;
     answer["version"] = JETWAY_VERSION;
     answer["insecure"] = router.options.insecure;
+    answer["certificate"] = certificate_json(figures);
     answer["uptimeMs"] = base::to_microseconds(router.now - router.started) / 1000;
     answer["terminals"] = {{"up", up}, {"all", router.connections.size()}};
     answer["machines"] = router.forwarder.table().machine_count();
@@ -327,6 +337,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
                                {"failed", configuration.failed},
                                {"lastLoadedUnixMs", configuration.last_loaded_unix_ms},
                                {"lastFailedUnixMs", configuration.last_failed_unix_ms}};
+    answer["certificate"] = certificate_json(figures);
     answer["handshakes"] = {{"accepted", figures.handshakes.accepted},
                             {"unfinished", figures.handshakes.unfinished},
                             {"refused", Json::object()}};

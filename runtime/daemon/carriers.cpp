@@ -72,7 +72,8 @@ Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
     loop_.on_turn_end([this] { turn(); });
     router_.set_tcp_sampler([this](router::TerminalId id) {
         const auto found = carriers_.find(id);
-        return found != carriers_.end() ? found->second->tcp_statistics() : base::TcpStatistics{};
+        return found != carriers_.end() ? found->second->stream().tcp_statistics()
+                                        : base::TcpStatistics{};
     });
 }
 
@@ -88,7 +89,28 @@ void Carriers::accept(router::Entry by, const std::string& terminal,
     const router::TerminalId id = router_.accepted(std::move(from), loop_.now());
     if (id != 0) {
         const std::string peer = stream->peer_name();
+        check_link_rules(id, *stream);
         carriers_.emplace(id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(stream)));
+    }
+}
+
+void Carriers::set_link_rules(bool accepts_plain) {
+    accepts_plain_ = accepts_plain;
+    for (const auto& [id, carrier] : carriers_) {
+        check_link_rules(id, carrier->stream());
+    }
+}
+
+void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream) {
+    const router::Connection* connection = router_.connections().find(id);
+    if (connection == nullptr || connection->arrival.by == router::Entry::local_listener) {
+        return;
+    }
+    if (tls_ && !stream.is_trusted_by(*tls_)) {
+        router_.expel(id, "its certificate is from a CA that is no longer trusted here",
+                      loop_.now());
+    } else if (!accepts_plain_ && !stream.encrypted() && !connection->terminal.dialled()) {
+        router_.expel(id, "links without TLS are no longer accepted here", loop_.now());
     }
 }
 
@@ -157,6 +179,7 @@ void Carriers::dial(std::size_t link) {
             const router::TerminalId id =
                 router_.dialled(*index, arrival_of(router::Entry::dialled, **stream), loop_.now());
             if (id != 0) {
+                check_link_rules(id, **stream);
                 carriers_.emplace(
                     id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(*stream)));
             }

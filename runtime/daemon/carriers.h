@@ -32,7 +32,7 @@ public:
 
     // Writes everything that the terminal has queued, unless a write is unfinished.
     void write(terminal::OutputQueue& output);
-    base::TcpStatistics tcp_statistics() const { return stream_->tcp_statistics(); }
+    const io::Stream& stream() const { return *stream_; }
     // Stops reading, or starts again.
     void pause(bool paused);
     // Ends the connection after everything that is queued, with GOODBYE, has been written.
@@ -82,6 +82,10 @@ public:
 
     // Sets the certificates for neighbours that are dialled from now on.
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+    // Ends the connections to other routers that would be refused now: by the CAs of set_tls(), or
+    // because they came without TLS. It checks later connections, too, since their handshakes may
+    // have begun before.
+    void set_link_rules(bool accepts_plain);
     void set_proxy(transport::ProxySettings proxy) { proxy_ = std::move(proxy); }
     const transport::ProxySettings& proxy() const { return proxy_; }
 
@@ -121,6 +125,7 @@ public:
 
 private:
     void carry_out(const router::Router::Effects& effects);
+    void check_link_rules(router::TerminalId id, const io::Stream& stream);
     void dial(std::size_t link);
     void connect(const router::Router::Connect& asked);
     void close(router::TerminalId id);
@@ -142,6 +147,7 @@ private:
     std::function<void()> after_turn_;
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
+    bool accepts_plain_ = true;
     bool in_turn_ = false;
 };
 

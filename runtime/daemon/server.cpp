@@ -249,6 +249,12 @@ router::ProcessFigures Server::figures() const {
     figures.started_unix_ms = started_unix_ms_;
     figures.log_lines_dropped = options_.log_lines_dropped ? options_.log_lines_dropped() : 0;
     figures.configuration = configuration_;
+    if (tls_) {
+        const std::int64_t expires = tls_->own()->not_after;
+        figures.certificate = {
+            .expires_unix_ms = 1'000 * expires,
+            .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms())};
+    }
     const transport::Admission::Counters& handshakes = admission_.counters();
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
     figures.clients = {
@@ -289,6 +295,15 @@ transport::InnerTls Server::inner_tls() const {
     return options_.machine.security.behind_reverse_proxy && !is_insecure
                ? transport::InnerTls::required
                : transport::InnerTls::offered;
+}
+
+// Without any listener, the links that came earlier stay as they are.
+bool Server::accepts_plain_links() const {
+    const std::vector<config::Address>& listen = options_.machine.listen;
+    const bool has_inner_tls = inner_tls() == transport::InnerTls::required;
+    return listen.empty() || std::any_of(listen.begin(), listen.end(), [&](const auto& address) {
+               return !address.is_encrypted() && !(address.is_websocket() && has_inner_tls);
+           });
 }
 
 void Server::set_targets(const config::MachineConfig& machine) {
@@ -402,6 +417,7 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
         }
     }
     options_.machine = std::move(fresh);
+    carriers_.set_link_rules(accepts_plain_links());
     discovery_.update(options_.machine);
     for (const std::string& line : config::describe(changes)) {
         report({base::Report::Level::info, "reloaded", {{"change", line}}});

@@ -65,6 +65,7 @@ public:
 };
 
 using WriteChunk = base::Chunk;
+class TlsContext;
 
 class Stream {
 public:
@@ -127,6 +128,8 @@ public:
     virtual bool encrypted() const = 0;
     // The DNS names in the peer's certificate, which was verified; empty if it showed none.
     virtual const std::vector<std::string>& certified() const = 0;
+    // False if the peer's certificate doesn't lead to one of these CAs.
+    virtual bool is_trusted_by(const TlsContext& /*context*/) const { return true; }
 
 protected:
     Stream() = default;

@@ -148,6 +148,23 @@ std::string TlsStream::version() const {
     return SSL_get_version(ssl_);
 }
 
+// The dates were checked in the handshake, and a connection may outlive them.
+bool TlsStream::is_trusted_by(const TlsContext& context) const {
+    X509* peer = SSL_get0_peer_certificate(ssl_);
+    if (&context == context_.get() || peer == nullptr) {
+        return true;
+    }
+    const std::unique_ptr<X509_STORE_CTX, FreeWith<X509_STORE_CTX_free>> check(
+        X509_STORE_CTX_new());
+    ensure(check && X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context.native()), peer,
+                                        SSL_get_peer_cert_chain(ssl_)) == 1,
+           "OpenSSL can verify a certificate");
+    X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
+    const bool is_trusted = X509_verify_cert(check.get()) == 1;
+    ERR_clear_error();
+    return is_trusted;
+}
+
 base::Error TlsStream::failure(int status) {
     if (refused_) {
         return refused_by_us(*refused_, expected_);

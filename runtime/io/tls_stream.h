@@ -71,6 +71,7 @@ public:
     const std::string& local_name() const override { return below_->local_name(); }
     bool encrypted() const override { return true; }
     const std::vector<std::string>& certified() const override { return certified_; }
+    bool is_trusted_by(const TlsContext& context) const override;
 
 private:
     friend struct TlsBio;

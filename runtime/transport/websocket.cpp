@@ -66,6 +66,9 @@ public:
     const std::string& local_name() const override { return below_->local_name(); }
     bool encrypted() const override { return below_->encrypted(); }
     const std::vector<std::string>& certified() const override { return below_->certified(); }
+    bool is_trusted_by(const io::TlsContext& context) const override {
+        return below_->is_trusted_by(context);
+    }
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;

@@ -9,6 +9,7 @@ import shutil
 import signal
 import socket
 import ssl
+import time
 import unittest
 
 import msgpack
@@ -297,9 +298,70 @@ class Faults(Tls):
         a, = self.world.routers(file, ["machine-a"])
         line = self.says(a, "certificate", "it expires in ", day(10)[1], "jetway certs")
         self.assertEqual(line["level"], "warning")
+        self.assertIn("its certificate expires in 9 days", run_jetway("doctor", "--socket", a.socket).stdout)
+        expires = a.ask("statistics")["certificate"]["expiresUnixMs"] / 1000
+        self.assertAlmostEqual(expires, time.time() + 10 * 86400, delta=600)
+
+    def test_doctor_reports_an_expired_certificate(self):
+        file = self.deployment()
+        jetway_certs(file, self.certs)
+        issue(self.certs, "machine-a", ["machine-a"], -10, -1)
+        a, = self.world.routers(file, ["machine-a"])
+        self.assertRegex(run_jetway("doctor", "--socket", a.socket).stdout, "error +machine-a: its certificate has expired")
 
 
 class Reload(Tls):
+    def linked_pair(self):
+        a, b = self.mesh(["machine-a", "machine-b"])
+        a.client("near")
+        until(lambda: b.ways("near"), 10, "the link")
+        return a, b
+
+    def assert_expels(self, router, why):
+        router.signal(signal.SIGHUP)
+        self.says(router, "link down", "forbidden", why)
+        until(lambda: not router.ways("near"), 10, "its service gone")
+
+    def test_a_new_ca_ends_the_links_of_the_old_one(self):
+        for end in (0, 1):  # the dialling end, and the listening one
+            with self.subTest(end):
+                routers = self.linked_pair()
+                shutil.rmtree(self.certs)
+                jetway_certs(self.world.folder / "mesh.yml", self.certs)
+                routers[end].signal(signal.SIGHUP)
+                self.says(routers[end], "link down", "forbidden", "no longer trusted")
+                until(lambda: not routers[1].ways("near"), 10, "its service gone")
+                for router in routers:
+                    router.signal(signal.SIGTERM)
+                    router.wait()
+
+    def test_a_second_ca_keeps_the_links(self):
+        a, b = self.linked_pair()
+        old = (self.certs / "ca.pem").read_text()
+        shutil.rmtree(self.certs)
+        jetway_certs(self.world.folder / "mesh.yml", self.certs)
+        (self.certs / "ca.pem").write_text((self.certs / "ca.pem").read_text() + old)
+        for router in (a, b):
+            router.signal(signal.SIGHUP)
+            self.says(router, "reloaded")
+        self.assertEqual([row["state"] for row in a.ask("neighbours")["neighbours"]], ["up"])
+        self.assertFalse(events(a, "link down") + events(b, "link down"))
+
+    def test_a_machine_that_leaves_the_file_loses_its_link(self):
+        _, b = self.linked_pair()
+        self.deployment(links=(("machine-b", "machine-c"),), top="unknown_neighbours: refuse")
+        self.assert_expels(b, "unknown_neighbours")
+
+    def test_a_listener_that_turns_to_tls_ends_its_plain_links(self):
+        file = self.deployment()
+        jetway_certs(file, self.certs)
+        file.write_text(file.read_text().replace("network: tls", "network: tcp"))
+        a, b = self.world.routers(file, ["machine-a", "machine-b"])
+        a.client("near")
+        until(lambda: b.ways("near"), 10, "the link")
+        self.deployment()
+        self.assert_expels(b, "without TLS")
+
     def serial(self):
         """The serial number of the certificate that machine-a uses now."""
         pem = openssl("s_client", "-connect", self.at("services"), "-CAfile", self.certs / "ca.pem").stdout
@@ -423,6 +485,15 @@ class Start(Tls):
         self.assertRegex(said, r"kept \S*machine-a.pem")
         self.assertRegex(said, r"made \S*machine-b.pem, .*the old one expires")
         self.assertRegex(said, r"made \S*machine-c.pem, .*its names or addresses have changed")
+
+    def test_certs_for_the_machines_of_a_star(self):
+        file = self.world.write("star.yml", "security: {certificates: certs, network: tls}\nseeds: ['localhost:1']\n"
+                                            "machines: {'*': {listen: 'localhost:9001'}}\n")
+        self.assertIn("--machine", run_jetway("certs", file, "--out", self.certs).stderr)
+        jetway_certs(file, self.certs, "--machine", "one", "--machine", "two")
+        for name in ("one", "two"):
+            self.assertIn(f"DNS:{name}", openssl("x509", "-noout", "-text", "-in", self.certs / f"{name}.pem").text)
+        self.assertEqual(run_jetway("certs", file, "--out", self.certs, "--machine", "../three").returncode, 2)
 
     def test_certs_says_what_to_write(self):
         (host, (port,)), = free_addresses(1)
