@@ -403,9 +403,11 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
     Neighbour* neighbour = neighbours_.find(connection.neighbour);
     if (neighbour != nullptr && neighbour->terminal == id) {
         neighbour->terminal = 0;
-        // Neither end closed it, or the neighbour gave this dial up while we were paused.
-        const bool broken =
-            terminal.closing_code().empty() || terminal.closing_code() == "hello-timeout";
+        // Neither end closed it, or the neighbour gave this dial up before its HELLO arrived here:
+        // we were paused, or a stall held the HELLO up while another connection resumed the link.
+        const bool broken = terminal.closing_code().empty() ||
+                            terminal.closing_code() == "hello-timeout" ||
+                            (terminal.closing_code() == "duplicate" && neighbour->resumed > 0);
         if (broken && neighbour->session.numbered() && !stopped()) {
             suspend(*neighbour, terminal, now);
         } else {

@@ -230,6 +230,26 @@ TEST_SUITE("router.sessions") {
         CHECK(mesh["a"].gossip().links().size() == 1);
     }
 
+    TEST_CASE("a late HELLO of a dial that was given up as a duplicate doesn't end the link") {
+        Mesh mesh;
+        mesh.add("a");
+        mesh.connect("a", Entry::network_listener).hello_router("b", 1, 0, Bytes(16, 3), 0);
+        mesh.run();
+        const Bytes session = link(mesh, "a", "b").session.id();
+        Peer& late = mesh.connect("a", Entry::network_listener);
+        late.hello_router("b", 1, 0, session, 0);
+        mesh.run();
+        Bytes goodbye;
+        envelope::append_goodbye(goodbye, {"duplicate", "the other connection is kept"});
+        late.say(Kind::goodbye, goodbye);
+        mesh.run();
+        CHECK(link(mesh, "a", "b").suspended());
+        mesh.connect("a", Entry::network_listener).hello_router("b", 1, 0, session, 0);
+        mesh.run();
+        CHECK(link(mesh, "a", "b").session.id() == session);
+        CHECK(link(mesh, "a", "b").resumed == 2);
+    }
+
     TEST_CASE("an ACK of what was never sent ends the link") {
         for (const Bytes& body : {Bytes{0xc0}, number(5), number(UINT64_MAX), text("a")}) {
             Mesh mesh;
