@@ -4,6 +4,13 @@
 
 namespace jetway::gossip {
 
+namespace {
+
+// A selected route with more hops than this is given up when it becomes unfeasible.
+constexpr std::uint16_t unfeasible_hops_max = 64;
+
+}  // namespace
+
 std::uint16_t add_saturating(std::uint16_t a, std::uint16_t b) {
     const unsigned sum = static_cast<unsigned>(a) + b;
     return sum >= envelope::infinity ? envelope::infinity : static_cast<std::uint16_t>(sum);
@@ -68,8 +75,11 @@ void MachineRoutes::hear(const LearnedRoute& route) {
     sorted_ = false;
     for (LearnedRoute& known : routes_) {
         if (known.link == route.link) {
-            // select() must still know which route was the selected one.
-            const RouteState state = known.state;
+            // select() must still know which route was the selected one. But a false announcement
+            // can form a loop, in which the selected routes would count to infinity.
+            const bool may_loop =
+                route.hops > unfeasible_hops_max && !feasible(route.sequence, route.announced_cost);
+            const RouteState state = may_loop ? RouteState::unfeasible : known.state;
             known = route;
             known.state = state;
             return;

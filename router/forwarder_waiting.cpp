@@ -9,6 +9,16 @@ namespace jetway::router {
 
 using envelope::Address;
 
+namespace {
+
+// Binding such a copy of `service@*` again would send the envelope to every machine again.
+bool is_copy_for_one_machine(const Transit& transit) {
+    const Address to = envelope::split_address(transit.view.destination);
+    return to.everywhere() && !transit.pin.empty() && transit.pin != to.machine;
+}
+
+}  // namespace
+
 // A new route takes a request and an announcement, perhaps across the slowest link.
 base::Duration Forwarder::route_timeout() const {
     base::Duration timeout = options_.gossip.request_timeout;
@@ -68,7 +78,7 @@ void Forwarder::on_table_changed(base::Instant now) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
         if (parse(transit, now) && somebody_waits(transit, now)) {
-            if (transit.origin == Origin::router) {
+            if (transit.origin == Origin::router || is_copy_for_one_machine(transit)) {
                 from_router(transit, now);
             } else {
                 bind(transit, now);
