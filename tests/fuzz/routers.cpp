@@ -100,8 +100,9 @@ public:
                 net_.connect(i);
             }
         }
-        // Waits until all disturbed connections have ended and all links are up again.
-        for (int i = 0; i < 150 && (i < 15 || !all_reach()); ++i) {
+        // Waits until all disturbed connections have ended and all links are up again. A silent
+        // link keeps its routes for `dead_after`, 15 s.
+        for (int i = 0; i < 350 && (i < 200 || !all_reach()); ++i) {
             net_.settle(100);
             net_.pass(milliseconds(100));
         }
