@@ -1,4 +1,4 @@
-// What the operating system knows about a TCP connection.
+// The kernel's statistics for a TCP connection.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ struct TcpStatistics {
     Duration round_trip_min{};
 };
 
-// What a handshake gets on top of its timeout: TLS, an upgrade, TLS inside it, and some losses.
+// A handshake gets this on top of its timeout, for TLS, an upgrade, inner TLS and some losses.
 // The peer can influence the round trip, so there is a limit.
 constexpr Duration handshake_allowance(Duration round_trip) {
     return std::min<Duration>(8 * round_trip, std::chrono::seconds(10));
