@@ -10,7 +10,9 @@
 #include "cli/deployment_file.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
+#include "enrollment/validity.h"
 #include "envelope/address.h"
+#include "runtime/daemon/ca_folder.h"
 #include "runtime/io/certificate.h"
 #include "runtime/io/file.h"
 #include "runtime/io/issuer.h"
@@ -102,6 +104,11 @@ public:
         if (const base::Result<void> done = open_ca(); !done) {
             return done;
         }
+        auto revocations = daemon::CaFolder(out_).revocations();
+        if (!revocations) {
+            return revocations.error();
+        }
+        revocations_ = std::move(*revocations);
         for (const config::MachineConfig& machine : deployment.machines) {
             if (machine.name == "ca") {
                 return base::Error{"usage",
@@ -197,6 +204,9 @@ private:
         if (!pem || !facts) {
             return "the old file was not a certificate";
         }
+        if (daemon::is_revoked(*facts, revocations_)) {
+            return "the old one is revoked";
+        }
         if (options_.force) {
             return "because of --force";
         }
@@ -225,11 +235,12 @@ private:
             return {};
         }
         const std::int64_t until = std::min(ca_until_, now_ + options_.days * day);
-        const auto issued = ca_->issue({.name = name,
-                                        .names = needs.names,
-                                        .addresses = needs.addresses,
-                                        .from = now_ - clocks_differ,
-                                        .until = until});
+        const auto issued = ca_->issue(
+            {.name = name,
+             .names = needs.names,
+             .addresses = needs.addresses,
+             .from = enrollment::after_revocations(revocations_, name, now_ - clocks_differ),
+             .until = until});
         if (!issued) {
             return issued.error();
         }
@@ -242,6 +253,7 @@ private:
     std::int64_t now_;
     std::optional<io::Issuer> ca_;
     std::int64_t ca_until_ = 0;
+    std::vector<envelope::Revocation> revocations_;
     std::string said_;
 };
 

@@ -62,7 +62,7 @@ std::vector<std::string> only_there(const config::MachineConfig& machine, bool c
                                     const io::TlsFiles& certificates) {
     bool ids = !machine.control_group.empty();
     std::vector<std::string> found;
-    if (config::uses_tls(machine) && !certificate_here) {
+    if (config::needs_certificates(machine) && !certificate_here) {
         found.push_back(certificates.certificate);
     }
     const auto look_at = [&](const config::LocalRules& rules) {

@@ -198,7 +198,9 @@ int set_up(const NamesOptions& options) {
     if (!deployment) {
         return exit_code;
     }
-    const std::string name = options.machine.empty() ? io::host_name() : options.machine;
+    const std::string name = !options.machine.empty()           ? options.machine
+                             : !deployment->own_machine.empty() ? deployment->own_machine
+                                                                : io::host_name();
     const std::optional<config::MachineConfig> machine = deployment->machine(name);
     if (!machine) {
         complain(options.file + " has no machine `" + name + "`: expected --machine NAME");

@@ -21,7 +21,7 @@ void add_run(CLI::App& verb, Context& context) {
     options->file = "/etc/jetway/deployment.yml";
     verb.add_option("FILE", options->file, "the deployment file")->capture_default_str();
     verb.add_option("--machine", options->machine,
-                    "which machine of the file this is; the host name by default")
+                    "which machine of the file this is; by default its `machine`, or the host name")
         ->type_name("NAME")
         ->envname("JETWAY_MACHINE");
     verb.add_option("--socket", options->socket, "the Unix socket for services")->type_name("PATH");

@@ -13,6 +13,10 @@
 
 // A row: function, name, group in the help, one line of help.
 #define JETWAY_VERBS(ROW)                                                                  \
+    ROW(init, "init", deploy, "Start an encrypted mesh on this machine")                   \
+    ROW(invite, "invite", deploy, "Print a token with which a machine can join")           \
+    ROW(join, "join", deploy, "Join this machine to a mesh")                               \
+    ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
     ROW(run, "run", deploy, "Run the router of this machine")                              \
     ROW(ingress, "ingress", deploy, "Run the HTTP ingress")                                \
     ROW(control_plane, "control-plane", deploy, "Serve the routing file to every ingress") \

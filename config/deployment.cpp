@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/near_miss.h"
+#include "config/access.h"
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/warnings.h"
@@ -394,10 +395,17 @@ Checked parse_deployment(std::string_view text) {
     if (const YamlNode* node = section.find("expect")) {
         expectations = read_expectations(*node, problems);
     }
+    const std::string own_machine = MachineName::read(section, "machine").value_or("");
     report_lookalikes(text, problems);
     if (problems.empty()) {
         Deployment deployment = mesh.finish();
         check_expectations(expectations, deployment, problems);
+        deployment.own_machine = own_machine;
+        if (!own_machine.empty() && !deployment.machine(own_machine)) {
+            problems.add(section.find("machine")->place,
+                         "machine: " + in_quotes(own_machine) + " is not under `machines`");
+        }
+        check_issuers(deployment, problems);
         deployment.warnings = problems.take_warnings();
         deployment.expectations = std::move(expectations);
         checked.deployment = std::move(deployment);
@@ -425,6 +433,10 @@ bool uses_tls(const MachineConfig& machine) {
     }
     for_each_listener(machine, look_at);
     return encrypted || machine.security.behind_reverse_proxy;
+}
+
+bool needs_certificates(const MachineConfig& machine) {
+    return uses_tls(machine) || !machine.router.access.empty() || !machine.security.issuer.empty();
 }
 
 std::string web_text(const Address& address) {

@@ -102,6 +102,8 @@ struct Security {
     bool network_tls = false;  // addresses between machines mean TLS when they have no scheme
     // Inferred: neighbours dial wss://, and a reverse proxy passes that on to our ws:// listener.
     bool behind_reverse_proxy = false;
+    std::string issuer{};  // the machine whose router admits machines and renews their certificates
+    base::Duration lifetime = std::chrono::hours(365 * 24);  // of the certificates that it issues
 
     // True if all three files are known.
     bool complete() const {
@@ -208,6 +210,7 @@ struct Deployment {
     std::vector<MachineConfig> machines;    // in the order of the file, without `*`
     std::optional<MachineConfig> others;    // the machine `*`
     std::vector<Expectation> expectations;  // all of them hold
+    std::string own_machine{};              // `machine`; empty: the host name
     std::vector<Problem> warnings;          // such as deprecated keys, and config/warnings.h
 
     const MachineConfig* find(std::string_view name) const;
@@ -236,6 +239,8 @@ std::string web_text(const Address& address);
 
 // True if the machine listens or dials with TLS, and so needs its certificates.
 bool uses_tls(const MachineConfig& machine);
+// True also if it needs them only for tunnels.
+bool needs_certificates(const MachineConfig& machine);
 
 // The default sockets of a router whose own socket is `socket`: `/run/jetway/a.sock` has its /svc
 // tree at `/run/jetway/a/svc`, and its debug terminal at `/run/jetway/a/debug`.

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/near_miss.h"
+#include "config/access.h"
 #include "config/deployment.h"
 #include "config/section.h"
 #include "config/settings.h"
@@ -74,7 +75,7 @@ public:
             } else if (targets.empty()) {
                 why = "no machine of this file has the service " + in_quotes(to) +
                       suggest(address.service, hosts_);
-            } else {
+            } else if (why = denied(from, address.service, targets); why.empty()) {
                 why = from.empty() ? wrong_anywhere(*expectation, paths)
                                    : wrong_from(*expectation, paths, numbers_.at(from));
             }
@@ -110,6 +111,20 @@ private:
             return !to.machine.empty() && name(host) != to.machine;
         });
         return hosts;
+    }
+
+    // Why the access rules keep `from`, or any machine if it is empty, from an instance.
+    std::string denied(const std::string& from, std::string_view service,
+                       const std::vector<std::size_t>& targets) const {
+        for (const MachineConfig& caller : machines_) {
+            for (std::size_t i = 0; (from.empty() || caller.name == from) && i < targets.size();
+                 ++i) {
+                if (const auto why = why_not_call(caller, service, machines_[targets[i]])) {
+                    return *why;
+                }
+            }
+        }
+        return {};
     }
 
     std::string wrong_anywhere(const Expectation& expectation, const ShortestPaths& paths) const {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/units.h"
+#include "config/access.h"
 #include "config/settings.h"
 #include "envelope/address.h"
 
@@ -44,6 +45,7 @@ public:
             }
         }
         choose_default_socket();
+        check_access(config(), problems_);
         return std::move(draft_);
     }
 

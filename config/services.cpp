@@ -147,6 +147,18 @@ void read_capabilities(const Section& section, router::ConfiguredService& servic
     }
 }
 
+void read_connection_options(const Section& section, router::ConfiguredService& service) {
+    service.logs_connections = section.read_bool("log_connections").value_or(false);
+    service.sends_proxy_header = section.read_bool("proxy_protocol").value_or(false);
+    if ((service.logs_connections || service.sends_proxy_header) &&
+        std::any_of(service.addresses.begin(), service.addresses.end(),
+                    [](const auto& address) { return address.speaks_ninep(); })) {
+        section.problems().add(section.node().place,
+                               "`log_connections` and `proxy_protocol` don't work for 9P servers, "
+                               "whose connections are shared by many callers");
+    }
+}
+
 bool is_kind_of_check(std::string_view key) {
     return key == "tcp" || key == "http" || key == "https" || key == "command";
 }
@@ -173,6 +185,7 @@ std::optional<router::ConfiguredService> read_service(const YamlNode& item,
         service.check = read_check(section, "check", check).value_or(check);
         read_policy(section, service);
         read_capabilities(section, service);
+        read_connection_options(section, service);
     } else {
         service.name = text_of(item, expected, problems).value_or("");
     }

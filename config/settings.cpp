@@ -6,6 +6,7 @@
 
 #include "base/ipv4.h"
 #include "base/units.h"
+#include "config/access.h"
 #include "config/deprecated.h"
 #include "config/setting_types.h"
 
@@ -73,6 +74,16 @@ std::vector<Setting> make_settings() {
                 "The file that takes the place of `MACHINE.key`."),
         setting("security.network", Choice{"tcp", "tls"}, FIELD(security.network_tls),
                 "What an address between machines means when it has no scheme."),
+        setting("security.issuer", MachineName{}, FIELD(security.issuer),
+                "The machine that has `ca.key`. Its router lets machines [join](joining.md), and "
+                "renews their certificates."),
+        setting("security.lifetime", Time{seconds(3), hours(24 * 3650)}, FIELD(security.lifetime),
+                "At the issuer: how long new certificates are valid."),
+        setting("security.end_to_end", Boolean{}, FIELD(router.access.protects_all),
+                "All messages and streams are [encrypted from end to end](access.md), not only "
+                "those of services with a rule."),
+        setting("access", AccessType{}, FIELD(router.access.rules),
+                "Which machines may call a service, and which may offer it."),
         setting("strict_services", Boolean{}, FIELD(strict_services),
                 "A machine can have only the services that this file lists for it."),
         setting("unknown_neighbours", Choice{"allow", "refuse"}, FIELD(refuse_unknown_neighbours),
@@ -130,9 +141,10 @@ std::vector<Setting> make_settings() {
         setting(
             "neighbours", Count{1, 64}, FIELD(neighbours),
             "With `seeds` or `discovery`: how many other machines this one has a link to, about."),
-        setting("state", Text{"the path of a folder"}, FIELD(state),
-                "Where the router keeps its persistent state: the virtual IPs of services, and the "
-                "last good rules of the `ingress`."),
+        setting(
+            "state", Text{"the path of a folder"}, FIELD(state),
+            "Where the router keeps its persistent state: [decisions](services.md#decisions-last), "
+            "revocations, the virtual IPs of services, and the last good rules of the `ingress`."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "

@@ -10,6 +10,8 @@
 
 #include <array>
 
+#include "base/hex.h"
+
 namespace jetway::envelope {
 
 namespace {
@@ -29,6 +31,15 @@ Hash sha256(base::ByteView bytes) {
 
 std::uint64_t first_of_sha256(base::ByteView bytes) {
     return base::read_be<std::uint64_t>(sha256(bytes).data());
+}
+
+std::string sha256_hex(base::ByteView bytes) {
+    return base::to_hex(sha256(bytes));
+}
+
+bool is_sha256_hex(std::string_view text) {
+    return text.size() == std::size_t{2} * SHA256_DIGEST_LENGTH &&
+           text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
 // Compares the hashes, since they always have the same length.

@@ -13,6 +13,10 @@ namespace jetway::envelope {
 // The first 8 bytes of the SHA-256, as a big-endian number.
 std::uint64_t first_of_sha256(base::ByteView bytes);
 
+// The whole SHA-256, as 64 hexadecimal digits in lower case.
+std::string sha256_hex(base::ByteView bytes);
+bool is_sha256_hex(std::string_view text);
+
 // Compares a secret with the text that a peer sent. The time that this takes doesn't tell the peer
 // where the two differ, or how long the secret is.
 bool same_secret(std::string_view secret, std::string_view given);

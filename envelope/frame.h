@@ -31,6 +31,8 @@ enum class Kind : std::uint8_t {
     data = 13,
     end = 14,
     piece = 15,
+    records = 16,
+    enroll = 17,
 };
 
 namespace flag {

@@ -16,10 +16,10 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 18> hello_keys = {
-    "protocol", "role",     "machineId",    "incarnation", "services",     "token",
-    "session",  "received", "address",      "limits",      "catalogParts", "streams",
-    "carries",  "connect",  "introduction", "to",          "pieces",       "idlePings"};
+constexpr std::array<std::string_view, 19> hello_keys = {
+    "protocol",     "role",    "machineId", "incarnation",  "services", "token",   "session",
+    "received",     "address", "limits",    "catalogParts", "streams",  "carries", "connect",
+    "introduction", "to",      "pieces",    "idlePings",    "records"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -121,6 +121,9 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "idlePings") {
         return cursor.read_boolean(hello.idle_pings);
+    }
+    if (key == "records") {
+        return cursor.read_boolean(hello.records);
     }
     if (key == "introduction") {
         return cursor.read_boolean(hello.introduction);
@@ -260,7 +263,7 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.catalog_parts ? 1U : 0U) + (hello.streams ? 1U : 0U) +
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
                (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
-               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U));
+               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -301,6 +304,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.idle_pings) {
         packer.text("idlePings").boolean(true);
+    }
+    if (hello.records) {
+        packer.text("records").boolean(true);
     }
     if (hello.for_streams) {
         packer.text("carries").text("streams");

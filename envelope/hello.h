@@ -43,6 +43,7 @@ struct Hello {
     std::string dialled_for{};    // the machine that this router wants to reach
     bool pieces = false;          // this router understands PIECE
     bool idle_pings = false;      // this router needs no fast PINGs while the link is idle
+    bool records = false;         // this router understands RECORDS
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

@@ -8,13 +8,16 @@ namespace jetway::envelope {
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     Packer(to)
-        .map(3)
+        .map(request.peer.empty() ? 3 : 4)
         .text("service")
         .text(request.service)
         .text("address")
         .text(request.address)
         .text("from")
         .text(request.from);
+    if (!request.peer.empty()) {
+        Packer(to).text("peer").text(request.peer);
+    }
 }
 
 base::Result<StreamRequest> read_stream_request(base::ByteView body) {
@@ -28,6 +31,7 @@ base::Result<StreamRequest> read_stream_request(base::ByteView body) {
         std::string* const field = key == "service"   ? &request.service
                                    : key == "address" ? &request.address
                                    : key == "from"    ? &request.from
+                                   : key == "peer"    ? &request.peer
                                                       : nullptr;
         whole = whole && (field == nullptr ? cursor.skip() : read_short_text(cursor, *field));
     }

@@ -20,6 +20,7 @@ struct StreamRequest {
     std::string service{};
     std::string address{};  // of the instance, as it is registered there
     std::string from{};     // who asks, for people: `user 1000`
+    std::string peer{};     // its IP address and port, for the PROXY protocol; may be empty
 };
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request);

@@ -99,6 +99,7 @@ public:
     // are no longer allowed are dropped at once, and we ask again for entries that are allowed now.
     // Other routers keep the catalogs that we passed on until the next revision of each.
     void set_rules(Rules rules, base::Instant now);
+    const Rules& rules() const { return rules_; }
     // Applies new intervals and limits. If there are more machines than the new limit, they stay.
     void set_options(const Options& options, base::Instant now);
     // Sets whether this router forwards envelopes between other machines. If not, it announces only
@@ -177,6 +178,9 @@ public:
     std::vector<LinkView> links() const;  // sorted by LinkId
     const Counters& counters() const { return counters_; }
 
+    // A number far above every honest clock, in milliseconds. It grows with time.
+    std::uint64_t latest_incarnation(base::Instant now) const;
+
     std::string_view machine() const { return own_->first; }
     std::uint64_t sequence() const { return own_number_.sequence(); }
     // The number of machines that use memory: those with routes, and those whose distance is still
@@ -200,7 +204,6 @@ private:
     void hear_part(LinkId id, Link& link, const envelope::CatalogPart& part, base::Instant now);
     void hear_own_catalog(Link& link, const envelope::Catalog& catalog, base::Instant now);
     void overtake(base::Instant now);
-    std::uint64_t latest_incarnation(base::Instant now) const;
     void hear_request(LinkId id, Link& link, const envelope::SequenceRequest& request,
                       base::Instant now);
     void pass_on(LinkId from, Record& record, const envelope::SequenceRequest& request,

@@ -77,12 +77,14 @@ bool Gossip::filter(Link& link, envelope::Catalog& catalog, base::Instant now) {
     if (lacks > 0) {
         const bool listed =
             rules_.lists == nullptr || gives(*rules_.lists, catalog.machine_id, first);
+        const auto denial = rules_.access.why_not_offer(first, catalog.machine_id);
         refuse(link, catalog.machine_id,
                "service " + first +
                    (lacks > 1 ? " (and " + std::to_string(lacks - 1) + " more)" : "") +
-                   (listed ? ": announce.services does not allow it for this neighbour"
-                           : ": the deployment does not give it to this machine "
-                             "(strict_services)"),
+                   (denial   ? ": " + *denial
+                    : listed ? ": announce.services does not allow it for this neighbour"
+                             : ": the deployment does not give it to this machine "
+                               "(strict_services)"),
                now);
         counters_.refused += lacks - 1;
         link.refusals += lacks - 1;

@@ -26,13 +26,14 @@ bool Rules::may_list(std::string_view neighbour, std::string_view machine,
     const AnnounceRules* rules = of(neighbour);
     return (rules == nullptr || !rules->services ||
             envelope::matches_any(*rules->services, service)) &&
-           (lists == nullptr || gives(*lists, machine, service));
+           (lists == nullptr || gives(*lists, machine, service)) &&
+           access.may_offer(service, machine);
 }
 
 std::uint32_t Rules::filter(std::string_view neighbour, envelope::Catalog& catalog,
                             std::string& first) const {
     const AnnounceRules* rules = of(neighbour);
-    if (lists == nullptr && (rules == nullptr || !rules->services)) {
+    if (lists == nullptr && access.rules.empty() && (rules == nullptr || !rules->services)) {
         return 0;
     }
     return static_cast<std::uint32_t>(

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "envelope/access.h"
 #include "envelope/announce.h"
 
 namespace jetway::gossip {
@@ -39,6 +40,7 @@ struct Rules {
     // The services that each machine may have, no matter which neighbour announces its catalog. A
     // machine that isn't listed may have none. Null allows all.
     std::shared_ptr<const ServiceLists> lists;
+    envelope::AccessRules access{};  // who may offer a service
 
     // Null if it may announce everything.
     const AnnounceRules* of(std::string_view neighbour) const;
@@ -52,7 +54,7 @@ struct Rules {
                          std::string& first) const;
 
     friend bool operator==(const Rules& a, const Rules& b) {
-        return a.neighbours == b.neighbours && same_lists(a.lists, b.lists);
+        return a.neighbours == b.neighbours && same_lists(a.lists, b.lists) && a.access == b.access;
     }
 
     static bool same_lists(const std::shared_ptr<const ServiceLists>& a,

@@ -1,5 +1,10 @@
-# The mesh that this machine belongs to. All machines of a mesh can have the same file.
-# Every key is explained in `man deployment.yml`.
+# The mesh that this machine belongs to. Every key is explained in `man deployment.yml`.
+#
+# To connect machines, leave this file as it is. These commands replace it:
+#
+#   sudo jetway init --address hub.example:9001    # on the first machine
+#   sudo jetway invite laptop                      # there, for each further machine
+#   sudo jetway join TOKEN                         # on that machine
 #
 # Check your changes:  jetway check /etc/jetway/deployment.yml
 # Use them:            systemctl reload jetway
@@ -7,13 +12,5 @@
 machines:
   "*": {}          # any machine, under its host name. Its programs can use each other's services.
 
-# To connect several machines, let each one listen, and name one or more that the others can ask.
-# Remove the lines above, and use these:
-#
-# insecure: true                  # no encryption: only for a network that you trust
-# seeds: ["mesh.example:9001"]    # a DNS name or an address of one of your machines
-# machines:
-#   "*": {listen: "0.0.0.0:9001"}
-
-# What Jetway remembers: the addresses of services (`names`), and the last good rules (`ingress`).
+# What the router remembers: decisions, revocations, virtual IPs, and the rules of the ingress.
 state: /var/lib/jetway

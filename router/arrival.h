@@ -20,6 +20,13 @@ struct SystemUser {
     std::vector<std::uint32_t> groups{};  // supplementary groups
 };
 
+// What a revocation is compared with.
+struct PeerCertificate {
+    std::vector<std::string> names{};
+    std::string key{};            // see envelope::Revocation; empty if there is no certificate
+    std::int64_t not_before = 0;  // seconds since 1970
+};
+
 struct Arrival {
     Entry by = Entry::local_listener;
     std::string peer_address;              // for tables and logs
@@ -29,6 +36,10 @@ struct Arrival {
     bool encrypted = false;                // with TLS
     std::vector<std::string> certified{};  // DNS names in the peer's verified certificate
     base::Duration round_trip{};           // by TCP's handshake; 0 if unknown
+    std::string certificate_key{};         // these two are for PeerCertificate
+    std::int64_t certified_since = 0;
+
+    PeerCertificate certificate() const { return {certified, certificate_key, certified_since}; }
 };
 
 // Who has the connection, for limits that all connections of one user or address share: "user 1000"

@@ -17,6 +17,7 @@
 #include "router/arrival.h"
 #include "router/open_requests.h"
 #include "router/permissions.h"
+#include "router/protected_callers.h"
 #include "router/slots.h"
 #include "terminal/terminal.h"
 
@@ -34,6 +35,9 @@ public:
             used_ = 0;
         }
         return used_++ < rate;
+    }
+    bool is_used_up(std::size_t rate, base::Instant now) const {
+        return used_ >= rate && now < window_ + std::chrono::seconds(1);
     }
 
 private:
@@ -53,6 +57,8 @@ struct ForwardingState {
     std::deque<std::string> detached;
     std::string allowed_destination;  // the last destination that its terminal's rules allowed
     RateLimit errors;                 // error envelopes and trace reports that it causes
+    ProtectedCallers protected_callers;  // its answers to them take a tunnel
+    bool has_called_protected = false;   // see ProtectedCalls
 };
 
 struct Connection {
@@ -85,6 +91,8 @@ struct Connection {
     LinkId neighbour = 0;        // the link that it belongs to or has belonged to, or 0
 
     // Only for routers.
+    bool is_tunnel = false;
+    RateLimit refused_records;
     std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
     std::uint64_t round_trips_seen = 0;
     std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence

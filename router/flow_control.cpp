@@ -61,6 +61,11 @@ void FlowControl::end_congestion(Congestions& among, std::uint32_t id, base::Ins
 
 // Held destinations.
 
+bool FlowControl::leads_to(LinkId link, const MachineEntry& machine) const {
+    const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
+    return machine.next == link || (tunnel != nullptr && tunnel->id == link);
+}
+
 HeldDestination* FlowControl::find_held(std::string_view machine, std::string_view service) {
     const auto at = held_.find(machine);
     if (at == held_.end()) {
@@ -98,7 +103,7 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
 void FlowControl::on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
     const envelope::Address address = envelope::split_address(destination);
     const MachineEntry* machine = destinations_.table().machine(address.machine);
-    if (!envelope::valid_address(destination) || machine == nullptr || machine->next != by.id) {
+    if (!envelope::valid_address(destination) || machine == nullptr || !leads_to(by.id, *machine)) {
         return;  // our route to that machine doesn't use this link
     }
     HeldDestination* held = find_held(address.machine, address.service);
@@ -154,7 +159,7 @@ void FlowControl::on_table_changed(base::Instant now) {
     for (auto& [machine, services] : held_) {
         const MachineEntry* entry = destinations_.table().machine(machine);
         for (auto& [service, held] : services) {
-            if (!held.ending && (entry == nullptr || entry->next != held.by)) {
+            if (!held.ending && (entry == nullptr || !leads_to(held.by, *entry))) {
                 held.ending = true;
                 held.next_slice = now;
             }
@@ -167,7 +172,9 @@ void FlowControl::release(const std::string& machine, const std::string& service
                           const GoOn& go_on) {
     HeldDestination& held = *find_held(machine, service);
     const MachineEntry* entry = destinations_.table().machine(machine);
-    const Neighbour* next = entry != nullptr ? neighbours_.find(entry->next) : nullptr;
+    const Neighbour* next =
+        entry != nullptr ? neighbours_.find(leads_to(held.by, *entry) ? held.by : entry->next)
+                         : nullptr;
     const bool too_late = !held.ending;
     std::deque<WaitingQueue::Entry> released;
     if (too_late) {
@@ -198,7 +205,9 @@ bool FlowControl::held_at(const MachineEntry& machine, const ServiceEntry& servi
         return std::all_of(service.here.begin(), service.here.end(),
                            [this](TerminalId id) { return congested(id); });
     }
-    return links_.contains(machine.next) || held(machine.name, service.name) != nullptr;
+    const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
+    return links_.contains(machine.next) || (tunnel != nullptr && links_.contains(tunnel->id)) ||
+           held(machine.name, service.name) != nullptr;
 }
 
 bool FlowControl::held_everywhere(const std::string& service) const {

@@ -155,6 +155,7 @@ private:
     HoldReason reason_of(Congestions& among, std::uint32_t id, base::Instant now);
     static std::vector<std::pair<std::uint32_t, base::Instant>> list(const Congestions& among);
     void end_congestion(Congestions& among, std::uint32_t id, base::Instant now);
+    bool leads_to(LinkId link, const MachineEntry& machine) const;
     HeldDestination* find_held(std::string_view machine, std::string_view service);
     void release(const std::string& machine, const std::string& service, base::Instant now,
                  const GoOn& go_on);

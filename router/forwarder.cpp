@@ -27,7 +27,8 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
-      addresses_(options, table) {}
+      addresses_(options, table),
+      access_(options, connections) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.
@@ -46,8 +47,9 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
     transit.arrived = now;
     if (from.terminal.is_router()) {
         transit.origin = Origin::router;
+        transit.trust = Trust::link;
         transit.pin = frame.pin;
-        from_router(transit, now);
+        from.is_tunnel ? from_tunnel(from, transit, now) : from_router(transit, now);
     } else {
         from.forwarding.last_envelope = now;
         transit.flags &= flag::trace;  // only routers may set the other flags
@@ -89,6 +91,10 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
         from.forwarding.watched = now;
     }
     from.forwarding.open_requests.on_sent(transit.view, now);
+    if (const ProtectedCallers& callers = from.forwarding.protected_callers; !callers.empty()) {
+        transit.is_protected =
+            transit.view.is_answer() && callers.contains(transit.view.destination);
+    }
     bind(transit, now);
 }
 
@@ -122,6 +128,8 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.body = *body;
     transit.owner = &body;
     transit.arrived = now;
+    transit.is_protected = !transit.dry() && access_.own_callers().contains(fields.destination) &&
+                           envelope::split_address(fields.source).machine == options_.machine;
     if (parse(transit, now)) {
         bind(transit, now);
     }
@@ -225,6 +233,10 @@ Decision Forwarder::decide_stream(std::string_view destination, Takes what,
 
 void Forwarder::carry_out(Transit& transit, const Destination& to, const Decision& decision,
                           base::Instant now) {
+    if ((transit.is_protected || !options_.access.empty()) &&
+        !pass_access(transit, to, decision, now)) {
+        return;
+    }
     if (decision.turns > 0) {
         to.service->turn += decision.turns;
     }
@@ -333,7 +345,10 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
         refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
         return;
     }
-    Neighbour* next = neighbours_.find(to);
+    Neighbour* next = transit.is_protected ? tunnel_for(transit, now) : neighbours_.find(to);
+    if (next == nullptr && transit.is_protected) {
+        return;
+    }
     const std::size_t length = envelope::least_length + transit.pin.size() + transit.body.size();
     if (next != nullptr && next->max_frame != 0 && length > next->max_frame) {
         refuse(transit, Refusal::too_large, "the next router takes no frame that long", now);

@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "router/access_check.h"
 #include "router/address_check.h"
 #include "router/answer_watch.h"
 #include "router/connection.h"
@@ -38,6 +39,8 @@
 #include "router/transmitter.h"
 
 namespace jetway::router {
+
+class Tunnels;
 
 class Forwarder {
 public:
@@ -70,7 +73,10 @@ public:
     // Without this, envelopes to services at http:// addresses are refused.
     void on_http(OnHttp callback) { on_http_ = std::move(callback); }
 
-    // Call it when a link is dead. Envelopes that its neighbour hasn't acknowledged go another way,
+    // Without this, protected envelopes to other machines are refused. `tunnels` is borrowed.
+    void set_tunnels(Tunnels& tunnels) { tunnels_ = &tunnels; }
+
+    // Call it when a link or a tunnel is dead. Envelopes that its neighbour hasn't acknowledged go another way,
     // marked as possible duplicates, or are refused with `link-lost`.
     void take_back(Neighbour& dead, base::Instant now);
     // The same for a suspect link, whenever the table has changed. Envelopes without a sound route
@@ -123,6 +129,7 @@ public:
         flow_.on_link_resumed(neighbour, now);
     }
     void forget_sender(Sender sender) { flow_.forget(sender); }
+    void on_tunnel_down(base::Instant now) { flow_.on_table_changed(now); }
     void flow_turn(base::Instant now);
     using Pause = FlowControl::Pause;
     std::vector<Pause> take_pauses() { return flow_.take_pauses(); }
@@ -198,7 +205,14 @@ private:
 
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
-    void send_again(const std::vector<OwnedEnvelope>& envelopes, base::Instant now);
+    void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+                    base::Instant now);
+
+    // forwarder_tunnels.cpp
+    void from_tunnel(const Connection& from, Transit& transit, base::Instant now);
+    bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
+                     base::Instant now);
+    Neighbour* tunnel_for(Transit& transit, base::Instant now);
 
     // forwarder_waiting.cpp
     base::Duration route_timeout() const;
@@ -233,6 +247,8 @@ private:
     AnswerWatch answer_watch_;
     DuplicateWatch duplicates_;
     AddressCheck addresses_;
+    AccessCheck access_;
+    Tunnels* tunnels_ = nullptr;
     std::function<base::Instant()> clock_;
 };
 

@@ -8,6 +8,7 @@ namespace {
 Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     Transit transit;
     transit.origin = Origin::router;
+    transit.trust = Trust::link;
     transit.flags = frame.flags;
     transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent
     transit.pin = frame.pin;
@@ -20,19 +21,19 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
 }  // namespace
 
 void Forwarder::take_back(Neighbour& dead, base::Instant now) {
-    send_again(dead.take_back([](const envelope::Frame&) { return true; }), now);
+    send_again(dead.take_back([](const envelope::Frame&) { return true; }), dead.is_tunnel, now);
 }
 
 void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
     const auto has_sound_route = [&](const envelope::Frame& frame) {
         const MachineEntry* machine = table().machine(frame.pin);
         if (machine != nullptr && machine->is_sound()) {
-            return machine->next != suspect.id;
+            return machine->next != suspect.id && !suspect.is_tunnel;
         }
         Transit transit = returned_transit(frame, now);
         return has_sound_instance(transit, now);
     };
-    send_again(suspect.take_back(has_sound_route), now);
+    send_again(suspect.take_back(has_sound_route), suspect.is_tunnel, now);
 }
 
 void Forwarder::refuse_unacknowledged(base::Instant now) {
@@ -65,10 +66,16 @@ bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
            (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound());
 }
 
-void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, base::Instant now) {
+void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+                           base::Instant now) {
     for (const OwnedEnvelope& envelope : envelopes) {
         ++counters_.returned;
         Transit transit = returned_transit(envelope.frame(), now);
+        if (is_from_tunnel) {
+            transit.trust = Trust::local;
+            transit.is_protected = true;
+            --transit.hops;  // so tunnels that keep breaking don't repeat it for ever
+        }
         follow_pin(transit, Refusal::link_lost, "the link broke before the next router had it",
                    now);
     }

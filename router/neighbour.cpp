@@ -3,17 +3,12 @@
 #include <algorithm>
 
 #include "base/ensure.h"
+#include "base/hex.h"
 
 namespace jetway::router {
 
 std::string session_text(const base::Bytes& id) {
-    static constexpr char digits[] = "0123456789abcdef";
-    std::string text;
-    for (const std::uint8_t byte : id) {
-        text += digits[byte >> 4U];
-        text += digits[byte & 15U];
-    }
-    return text;
+    return base::to_hex(id);
 }
 
 std::uint64_t Neighbour::acknowledged_envelopes() const {
@@ -35,7 +30,7 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
     for (OwnedEnvelope& envelope : taken) {
         if (envelope.last_frame != 0) {
             session.withdraw(envelope.last_frame);
-            envelope.flags |= envelope::flag::possible_duplicate;
+            envelope.flags |= is_opening ? std::uint8_t{0} : envelope::flag::possible_duplicate;
         }
     }
     taken_back += taken.size();
@@ -44,6 +39,36 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
 
 Neighbour& NeighbourTable::add(std::string machine, base::Bytes session, bool takes_pieces) {
     ensure(to(machine) == nullptr, "one link to a machine");
+    Neighbour& neighbour = add_slot(std::move(machine), std::move(session), takes_pieces);
+    by_machine_.emplace(neighbour.machine, neighbour.id);
+    return neighbour;
+}
+
+// A tunnel is never resumed, so its session needs no id of its own.
+Neighbour& NeighbourTable::add_tunnel(std::string machine) {
+    Neighbour& tunnel = add_slot(std::move(machine), base::Bytes(1), true);
+    tunnel.is_tunnel = true;
+    tunnels_.emplace(tunnel.machine, tunnel.id);
+    return tunnel;
+}
+
+Neighbour* NeighbourTable::tunnel_to(std::string_view machine) {
+    const auto oldest = tunnels_.lower_bound(machine);
+    return oldest != tunnels_.end() && oldest->first == machine ? all_.find(oldest->second)
+                                                                : nullptr;
+}
+
+std::vector<LinkId> NeighbourTable::tunnels(std::string_view machine) const {
+    auto [tunnel, end] = machine.empty() ? std::pair(tunnels_.begin(), tunnels_.end())
+                                         : tunnels_.equal_range(machine);
+    std::vector<LinkId> ids;
+    for (; tunnel != end; ++tunnel) {
+        ids.push_back(tunnel->second);
+    }
+    return ids;
+}
+
+Neighbour& NeighbourTable::add_slot(std::string machine, base::Bytes session, bool takes_pieces) {
     Neighbour& neighbour = all_.add([&](LinkId id) {
         auto fresh = std::make_unique<Neighbour>();
         fresh->id = id;
@@ -51,7 +76,6 @@ Neighbour& NeighbourTable::add(std::string machine, base::Bytes session, bool ta
         return fresh;
     });
     neighbour.machine = std::move(machine);
-    by_machine_.emplace(neighbour.machine, neighbour.id);
     return neighbour;
 }
 
@@ -65,7 +89,11 @@ Neighbour NeighbourTable::remove(LinkId id) {
     ensure(found != nullptr, "a link that ends is in the table");
     Neighbour neighbour = std::move(*found);
     all_.erase(id);
-    by_machine_.erase(neighbour.machine);
+    if (neighbour.is_tunnel) {
+        std::erase_if(tunnels_, [id](const auto& tunnel) { return tunnel.second == id; });
+    } else {
+        by_machine_.erase(neighbour.machine);
+    }
     return neighbour;
 }
 

@@ -16,6 +16,7 @@
 #include <string>
 
 #include "gossip/routes.h"
+#include "router/arrival.h"
 #include "router/fair_queue.h"
 #include "router/link_quality.h"
 #include "router/slots.h"
@@ -46,6 +47,13 @@ struct Neighbour {
     std::uint64_t resumed = 0;         // how often it was resumed
     std::uint64_t resent = 0;          // frames that were sent again after that
     bool listed_for_ack = false;
+    bool takes_records = false;     // it understands RECORDS
+    PeerCertificate certificate{};  // of its last connection
+
+    // A tunnel to any machine has the same session, queues and holds as a link: see tunnels.h.
+    bool is_tunnel = false;
+    bool is_opening = false;          // a tunnel that has sent nothing yet
+    std::uint64_t stream_frames = 0;  // through a tunnel, in both directions
 
     FairQueue fair_queue;
     terminal::Reassembly reassembly;
@@ -94,19 +102,34 @@ public:
     // Removes the link and returns it. Its session still has the frames that were not acknowledged.
     Neighbour remove(LinkId id);
 
-    std::size_t size() const { return all_.size(); }
+    // Tunnels have ids, too. But to(), size() and for_each() know only links.
+    Neighbour& add_tunnel(std::string machine);
+    // The tunnel that this router sends into: the oldest one to that machine.
+    Neighbour* tunnel_to(std::string_view machine);
+    const Neighbour* tunnel_to(std::string_view machine) const {
+        return const_cast<NeighbourTable*>(this)->tunnel_to(machine);
+    }
+    // All tunnels, or those to one machine, the oldest first.
+    std::vector<LinkId> tunnels(std::string_view machine = {}) const;
+    bool has_tunnels() const { return !tunnels_.empty(); }
+
+    std::size_t size() const { return by_machine_.size(); }
     template <typename Visit>
     void for_each(Visit&& visit) {
-        all_.for_each(visit);
+        all_.for_each([&visit](Neighbour& one) { one.is_tunnel ? void() : void(visit(one)); });
     }
     template <typename Visit>
     void for_each(Visit&& visit) const {
-        all_.for_each(visit);
+        all_.for_each(
+            [&visit](const Neighbour& one) { one.is_tunnel ? void() : void(visit(one)); });
     }
 
 private:
+    Neighbour& add_slot(std::string machine, base::Bytes session, bool takes_pieces);
+
     Slots<Neighbour> all_;
     std::map<std::string, LinkId, std::less<>> by_machine_;
+    std::multimap<std::string, LinkId, std::less<>> tunnels_;
 };
 
 }  // namespace jetway::router

@@ -61,6 +61,7 @@ struct Options {
     // Null if machines also find each other by themselves: then the file doesn't show all links.
     std::shared_ptr<const DeployedMesh> deployed;
     ControlRights control;
+    envelope::AccessRules access;
     gossip::Options gossip;
     services::Check check;
     // How long a request without an answer counts as in flight.

@@ -33,6 +33,8 @@ bool contains(const std::vector<std::string>& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
 }
 
+}  // namespace
+
 // DNS names compare without case (RFC 5280, section 7.2), but machine names have one. So a name
 // that belongs to a machine of the deployment certifies only that machine.
 bool certifies(const std::vector<std::string>& names, const std::string& peer,
@@ -43,8 +45,6 @@ bool certifies(const std::vector<std::string>& names, const std::string& peer,
         return is_machine ? name == peer : ::strcasecmp(name.c_str(), peer.c_str()) == 0;
     });
 }
-
-}  // namespace
 
 envelope::Hello our_hello(const Options& options) {
     envelope::Hello hello;
@@ -57,6 +57,7 @@ envelope::Hello our_hello(const Options& options) {
     hello.streams = true;
     hello.pieces = true;
     hello.idle_pings = true;
+    hello.records = true;
     return hello;
 }
 
@@ -296,6 +297,7 @@ void Peering::welcome(Neighbour& neighbour, Connection& connection, const envelo
     } else {
         neighbour.terminal = connection.terminal.id();
         neighbour.since = now;
+        neighbour.certificate = connection.arrival.certificate();
     }
     connection.neighbour = neighbour.id;
     connection.terminal.accept(neighbour.name + (hello.for_streams ? "-streams" : ""), hello);
@@ -324,6 +326,7 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
     neighbour.max_frame = hello.max_frame;
     neighbour.catalog_parts = hello.catalog_parts;
     neighbour.streams = hello.streams;
+    neighbour.takes_records = hello.records;
     welcome(neighbour, connection, hello, now);
     ++of_.traffic.link(neighbour.machine).up;
     dials_.set_up(neighbour.machine, false, lacks_streams(neighbour) ? now : base::never);
@@ -605,33 +608,6 @@ void Peering::reconfigure(base::Instant now) {
     by_deployment_ = false;
     expel_forbidden(now);
     neighbours_.for_each([&](Neighbour& neighbour) { review(neighbour, now); });
-}
-
-void Peering::expel_forbidden(base::Instant now) {
-    of_.connections.for_each([&](Connection& connection) {
-        const terminal::Terminal& terminal = connection.terminal;
-        if (terminal.is_router() && terminal.up()) {
-            if (const auto why = why_forbidden(connection, terminal.peer_machine())) {
-                expel(connection, *why, now);
-            }
-        }
-    });
-    for (const LinkId id : std::vector<LinkId>(suspended_)) {
-        Neighbour& neighbour = *neighbours_.find(id);
-        if (of_.options.known_neighbours &&
-            !contains(*of_.options.known_neighbours, neighbour.machine)) {
-            end_link(neighbour, "forbidden", std::string(deployment_changed), now);
-        }
-    }
-}
-
-void Peering::expel(Connection& connection, const std::string& why, base::Instant now) {
-    const LinkId link = connection.neighbour;
-    refuse(connection, "forbidden", why);
-    if (Neighbour* neighbour = neighbours_.find(link);
-        neighbour != nullptr && neighbour->suspended()) {
-        end_link(*neighbour, "forbidden", why, now);
-    }
 }
 
 void Peering::redial(const std::string& machine, base::Instant now) {

@@ -31,12 +31,17 @@
 #include "router/dial_schedule.h"
 #include "router/neighbour.h"
 #include "router/options.h"
+#include "router/revocations.h"
 #include "router/traffic.h"
 
 namespace jetway::router {
 
 // What this router says in each HELLO, to routers and services alike.
 envelope::Hello our_hello(const Options& options);
+
+// True if a certificate with these names is one of the machine `peer`.
+bool certifies(const std::vector<std::string>& names, const std::string& peer,
+               const Options& options);
 
 class Peering {
 public:
@@ -123,6 +128,8 @@ public:
     void reconfigure(base::Instant now);
     // Ends a connection that the present rules wouldn't let in, and the link that it belongs to.
     void expel(Connection& connection, const std::string& why, base::Instant now);
+    // Ends all links and tunnels whose certificate the revocation covers.
+    void expel_revoked(const envelope::Revocation& revocation, base::Instant now);
     // Ends the link to a neighbour, so that it is dialled again.
     void redial(const std::string& machine, base::Instant now);
     // Another router has our name. Ends all links, and makes none until the routes lead there again.

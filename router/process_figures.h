@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -31,8 +32,12 @@ struct ProcessFigures {
     struct Certificate {
         std::int64_t expires_unix_ms = 0;
         std::int64_t left_ms = 0;  // by this machine's clock; below 0 if it has expired
+        std::string issuer{};      // the machine that renews it; empty if none does
+        bool is_renewal_overdue = false;
     };
     std::optional<Certificate> certificate{};
+    // At the issuer: when the certificate of each machine expires. Empty elsewhere.
+    std::function<std::map<std::string, std::int64_t>()> issued_until_unix_ms{};
     // Connections at listeners, before they carry frames.
     struct Handshakes {
         std::uint64_t accepted = 0;

@@ -109,17 +109,23 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
     // the connection that sent it.
     const bool to_sender = refusal == Refusal::bad_envelope ||
                            refusal == Refusal::forbidden_source || refusal == Refusal::forbidden;
-    if (to_sender && transit.origin == Origin::router) {
+    if (to_sender && transit.origin == Origin::router && !transit.is_denied) {
         return;
     }
     std::string_view to = view.answer_to();
-    if (to_sender && from != nullptr) {
+    if (transit.is_denied && (from == nullptr || from->terminal.is_router())) {
+        to = view.source;
+    } else if (to_sender && from != nullptr) {
         to = from->address;
     }
     const envelope::Address address = envelope::split_address(to);
     if (!view.error.empty() || to.empty() || address.everywhere() || address.service == "router" ||
-        address.service == "echo" || !may_answer(transit, now)) {
+        address.service == "echo" || !access_.may_answer(transit, to) ||
+        !may_answer(transit, now)) {
         return;
+    }
+    if (transit.trust == Trust::tunnel) {
+        access_.own_callers().add(to);
     }
     const envelope::ErrorFields error{
         .code = std::string(refusal_code(refusal)),
@@ -166,10 +172,14 @@ void Forwarder::report_trace(const Transit& transit, std::string_view to, std::s
         return;  // the router that reads the envelope will refuse it
     }
     const envelope::EnvelopeView& view = copy.view;
-    if (view.reply_to.empty() || !may_answer(transit, now)) {
+    if (view.reply_to.empty() || !access_.may_answer(copy, view.reply_to) ||
+        !may_answer(transit, now)) {
         return;
     }
     const Connection* from = connections_.find(transit.from);
+    if (transit.trust == Trust::tunnel) {
+        access_.own_callers().add(view.reply_to);
+    }
     const base::Instant until = clock_ ? clock_() : now;
     base::Bytes data;
     envelope::Packer packer(data);

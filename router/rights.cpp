@@ -19,16 +19,16 @@ Refused Router::why_not_connect(const Arrival& who, std::string_view token,
                                 std::string_view destination, const std::string& terminal,
                                 base::Instant now) {
     const TerminalRules* rules = rules_for(options_.locals, who);
-    if (rules == nullptr) {
-        return std::nullopt;
-    }
-    Refused why = router::why_not_connect(*rules, who, token);
-    if (!why && !may_send(*rules, destination, options_.machine)) {
+    Refused why = rules != nullptr ? router::why_not_connect(*rules, who, token) : std::nullopt;
+    if (!why && rules != nullptr && !may_send(*rules, destination, options_.machine)) {
         why = not_sent_to(destination);
     }
+    if (!why) {
+        const std::string_view address = destination.substr(0, destination.find('#'));
+        why = why_not_reach(options_, {.address = envelope::split_address(address)}, {});
+    }
     if (why) {
-        forwarder_.refusal_log().note(Refusal::forbidden, destination, owner_of(who), terminal,
-                                      *why, now);
+        note_forbidden(destination, owner_of(who), terminal, *why, now);
     }
     return why;
 }
@@ -40,6 +40,9 @@ Refused Router::why_not_attach(const Connection& connection,
             if (Refused why = router::why_not_attach(*connection.rules, service.name)) {
                 return why;
             }
+        }
+        if (Refused why = options_.access.why_not_offer(service.name, options_.machine)) {
+            return why;
         }
         if (options_.strict_services &&
             !gossip::gives(*options_.strict_services, options_.machine, service.name)) {
@@ -54,6 +57,7 @@ Refused Router::why_not_attach(const Connection& connection,
 void Router::set_gossip_rules() {
     gossip::Rules rules;
     rules.lists = options_.strict_services;
+    rules.access = options_.access;
     for (const ConfiguredLink& link : options_.links) {
         if (!link.announce.all()) {
             rules.neighbours.emplace(link.peer, link.announce);

@@ -166,12 +166,24 @@ std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip
     }
     const auto& attached = services.attachments().instances();
     for (const std::string& service : services.take_changed_entries()) {
+        set_commanded(service, services.policies().record(service));
         const auto found = attached.find(service);
         set_own_service(
             service, services.entries(service),
             found != attached.end() ? found->second : std::vector<services::Instance>());
     }
     return finish();
+}
+
+void RouteTable::set_commanded(const std::string& service, const envelope::PolicyRecord* record) {
+    commanded_.erase(service);
+    if (record == nullptr || record->policy.empty()) {
+        return;
+    }
+    if (base::Result<services::Policy> policy = services::parse_policy(record->policy)) {
+        commanded_[service] = {std::make_shared<const services::Policy>(std::move(*policy)),
+                               record->revision, record->set_at};
+    }
 }
 
 RouteTable::Pending& RouteTable::pending(std::string_view name) {
@@ -321,6 +333,12 @@ void RouteTable::compute(ServiceEntry& service) {
         if (offer.here != 0) {
             service.here.push_back(offer.here);
         }
+    }
+    if (const auto commanded = commanded_.find(service.name);
+        commanded != commanded_.end() && commanded->second.revision >= service.policy_revision) {
+        service.policy = commanded->second.policy;
+        service.policy_revision = commanded->second.revision;
+        service.policy_machine = commanded->second.set_at;
     }
     service.has_sound = std::any_of(
         service.offers.begin(), service.offers.end(),

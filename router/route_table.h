@@ -217,6 +217,7 @@ private:
     void set_domain(const ServiceEntry& service, const std::string& before);
     void set_capabilities(ServiceEntry& service);
     void adopt_policy(ServiceEntry& service, const Offer& offer);
+    void set_commanded(const std::string& service, const envelope::PolicyRecord* record);
     void sort_candidates(ServiceEntry& service);
     void settle_policy(ServiceEntry& service);
     void add_instances(ServiceEntry& service);
@@ -225,6 +226,13 @@ private:
     std::vector<std::uint32_t> free_;     // indices of machines that are gone
     Map<std::uint32_t> machine_index_;
     Map<ServiceEntry> services_;
+    // Policies that were set by command. They don't depend on any machine's catalog.
+    struct Commanded {
+        std::shared_ptr<const services::Policy> policy;
+        std::uint64_t revision = 0;
+        std::string set_at;
+    };
+    Map<Commanded> commanded_;
     std::vector<Pending> pending_;
     std::map<std::string, std::set<std::string>, std::less<>>
         domains_;  // the services that want it

@@ -19,7 +19,7 @@ constexpr std::uint64_t most_changes = 4'096;
 envelope::Hello hello_to_client(const Options& options) {
     envelope::Hello hello = our_hello(options);
     // Only routers want to know.
-    hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = false;
+    hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = hello.records = false;
     return hello;
 }
 
@@ -36,6 +36,13 @@ Router::Router(Options options, base::Random random, base::Instant now,
                   close(connection, "overloaded", why);
               }),
       peering_({options_, connections_, limits_, traffic_, feed_.reports()}, random, *this),
+      tunnels_(
+          {options_, connections_, limits_, traffic_, feed_.reports()}, peering_.neighbours(),
+          [this](Connection& connection, std::string_view code, std::string_view why) {
+              close(connection, code, why);
+          },
+          [this](Neighbour tunnel) { on_tunnel_down(std::move(tunnel)); }),
+      records_(connections_, peering_.neighbours(), revocations_, services_.policies()),
       table_(options_.machine),
       forwarder_(options_, connections_, peering_.neighbours(), table_,
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
@@ -45,8 +52,9 @@ Router::Router(Options options, base::Random random, base::Instant now,
       history_(options_.history, now),
       requests_({options_, gossip_, connections_, limits_, peering_.neighbours(), peering_.dials(),
                  services_.attachments(), services_.registrations(), services_.drains(), forwarder_,
-                 history_, feed_.log(), traffic_, *this, std::move(figures), now},
+                 history_, feed_.log(), traffic_, revocations_, *this, std::move(figures), now},
                 forwarder_) {
+    forwarder_.set_tunnels(tunnels_);
     set_gossip_rules();
     deploy_services();
     record({Event::start, {}, {}});
@@ -155,6 +163,10 @@ void Router::on_ended(Connection& connection) {
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.forget_sender({.service = terminal.id(), .link = 0});
+    if (connection.is_tunnel) {
+        tunnels_.on_ended(connection, now_);
+        return;
+    }
     peering_.on_ended(connection, now_);
     if (!terminal.is_router() && terminal.closing_code() != "shutdown" &&
         !terminal.closing_code().empty() && !connection.refused) {
@@ -172,6 +184,13 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
     Connection& connection = *connections_.find(from);
     if (peering_.stopped()) {
         close(connection, "shutdown", "this router is shutting down");
+    } else if (const Refused why =
+                   connection.arrival.by == Entry::local_listener
+                       ? std::nullopt
+                       : revocations_.why_revoked(connection.arrival.certificate())) {
+        peering_.expel(connection, *why, now_);
+    } else if (connection.is_tunnel) {
+        tunnels_.on_hello(connection, hello, now_);
     } else if (hello.role == envelope::Role::service) {
         greet_service(connection, hello);
     } else if (limits_.allows_router(connection, hello.machine_id, now_)) {
@@ -231,7 +250,8 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
 void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
     const Connection* connection = connections_.find(from);
     if (connection->terminal.is_router() || peering_.dialled(*connection)) {
-        const bool usual = goodbye.code == "duplicate" || connection->terminal.for_streams();
+        const bool usual = goodbye.code == "duplicate" || connection->terminal.for_streams() ||
+                           connection->is_tunnel;
         say(usual ? Level::debug : Level::info, "goodbye received",
             {{"terminal", connection->terminal.name()},
              {"code", goodbye.code},
@@ -245,11 +265,13 @@ void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
                        {neighbour.catalog_parts, neighbour.max_frame});
     record({Event::link_up, neighbour.machine, {}});
+    records_.compare(neighbour);
 }
 
 void Router::on_link_resumed(const Neighbour& neighbour) {
     gossip_.on_link_resumed(neighbour.id, now_);
     forwarder_.on_link_resumed(neighbour, now_);
+    records_.compare(neighbour);
 }
 
 void Router::on_link_quality(const Neighbour& neighbour) {
@@ -264,6 +286,7 @@ void Router::on_streams_replaced(const Neighbour& neighbour) {
 
 void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) {
     gossip_.on_link_down(neighbour.id, now_);
+    records_.on_link_down(neighbour.id);
     record({by_deployment ? Event::reconfigure : Event::link_down, neighbour.machine, code});
     forwarder_.forget_sender({.service = 0, .link = neighbour.id});
     forwarder_.count_gone(neighbour);
@@ -315,7 +338,11 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
             }
             break;
         case Kind::stream:
-            streams_.on_frame(connection, frame, now_);
+            connection.is_tunnel ? tunnels_.on_stream_frame(connection, frame)
+                                 : streams_.on_frame(connection, frame, now_);
+            break;
+        case Kind::records:
+            on_records(connection, frame.body);
             break;
         case Kind::announce:
             on_announce(connection, frame.body);
@@ -436,15 +463,12 @@ void Router::refresh() {
         return;
     }
     forwarder_.returning().note_changes(table_, gossip_, now_);
-    for (const ServiceEntry* service : table_.update(gossip_, services_)) {
-        if (service->policy_revision > 0 && service->policy_machine != options_.machine) {
-            services_.forget_policy(service->name);
-        }
-    }
+    table_.update(gossip_, services_);
     forwarder_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
         forwarder_.reroute(*peering_.neighbours().find(link), now_);
     }
+    review_tunnels();
 }
 
 void Router::on_deadline(base::Instant now) {
@@ -471,6 +495,7 @@ void Router::on_deadline(base::Instant now) {
     }
     peering_.settle_contests(now);
     peering_.end_suspended(now);
+    tunnels_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
     if (forwarder_.waiting() > 0) {
@@ -502,7 +527,8 @@ base::Instant Router::next_deadline() const {
     return std::min({connections_.next_deadline(), peering_.next_deadline(),
                      gossip_.next_deadline(), forwarder_.next_deadline(),
                      services_.next_drain_check(), services_.next_probe(), feed_.next_deadline(),
-                     forwarder_.refusal_log().next_report(), requests_.next_deadline()});
+                     forwarder_.refusal_log().next_report(), requests_.next_deadline(),
+                     tunnels_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -544,9 +570,10 @@ void Router::end_turn(base::Instant now) {
         }
         connections_.list_for_write(connection);
     }
+    records_.end_turn(now);
     peering_.send_acks(now);
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || !peering_.suspects().empty() ||
-        forwarder_.returning().needs_update(gossip_, now) ||
+        peering_.neighbours().has_tunnels() || forwarder_.returning().needs_update(gossip_, now) ||
         table_.behind(gossip_, services_) > most_changes) {
         refresh();
     }
@@ -577,6 +604,7 @@ Router::Effects Router::take_effects() {
     Effects effects;
     effects.connects = take_connects();
     effects.dials = peering_.take_dials(now_);
+    effects.tunnels = tunnels_.take_opens();
     effects.writes = connections_.take_writes();
     for (const TerminalId id : effects.writes) {
         if (Connection* connection = connections_.find(id)) {

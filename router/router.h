@@ -30,8 +30,10 @@
 #include "router/history.h"
 #include "router/options.h"
 #include "router/peering.h"
+#include "router/record_exchange.h"
 #include "router/stream_forwarder.h"
 #include "router/traffic.h"
+#include "router/tunnels.h"
 #include "services/local_services.h"
 
 namespace jetway::router {
@@ -80,6 +82,7 @@ public:
         std::vector<TerminalId> closes;        // write their output(), close them, call on_closed()
         std::vector<InstanceProbe> probes;     // call on_probed() when it is known how they ended
         std::vector<Connect> connects;
+        std::vector<Tunnels::Open> tunnels;
         std::vector<base::Report> reports;
     };
     Effects take_effects();
@@ -138,7 +141,8 @@ public:
         std::shared_ptr<const void> stream;
     };
     // Chooses one by the policy of the service. `destination` is `service` or `service@machine`.
-    // `asker` says who connects. The caller has checked that the asker may send there. `tried` are
+    // `asker` says who connects. The caller has checked that the asker may send there, by the rules
+    // of its terminal. `tried` are
     // the ids of instances that have refused this connection: then the result is another one, if the
     // policy allows a further attempt. Errors have the codes of refused envelopes.
     base::Result<ChosenInstance> choose_instance(std::string_view destination,
@@ -170,6 +174,12 @@ public:
     Refused why_not_connect(const Arrival& who, std::string_view token,
                             std::string_view destination, const std::string& terminal,
                             base::Instant now);
+
+    // Adds a refused stream to the refusals.
+    void note_forbidden(std::string_view destination, std::string_view source,
+                        std::string_view terminal, std::string_view why, base::Instant now) {
+        forwarder_.refusal_log().note(Refusal::forbidden, destination, source, terminal, why, now);
+    }
 
     // Shutdown, before the first step: asks clients to hold what they would send, and other machines
     // to go to other instances, or to wait. The services here go on, so that answers can pass.
@@ -213,6 +223,26 @@ public:
 
     // Sends and receives the frames of byte streams.
     StreamForwarder& streams() { return streams_; }
+
+    // For the daemon, which opens and accepts tunnels. They take the time of this call.
+    Tunnels& tunnels(base::Instant now) {
+        now_ = now;
+        return tunnels_;
+    }
+
+    // mesh_records.cpp. Errors: see Revocations::add.
+    base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now);
+    void set_revocation_check(Revocations::Verify verify);
+    const Revocations& revocations() const { return revocations_; }
+    // Takes what the router before this one has stored. Call these before the first connection.
+    void restore(const std::vector<envelope::Revocation>& revocations);
+    void restore(const services::Decisions& decisions, base::Instant now);
+    // They must not call the router.
+    struct StateWatchers {
+        std::function<void()> on_decision{};  // services().decisions() may have changed
+        std::function<void(const envelope::Revocation&)> on_revocation{};
+    };
+    void watch_state(StateWatchers watchers) { watchers_ = std::move(watchers); }
 
     // See Forwarder::OnHttp. The callback must not call the router.
     void on_http(Forwarder::OnHttp callback) { forwarder_.on_http(std::move(callback)); }
@@ -279,6 +309,13 @@ private:
     std::vector<envelope::CatalogService> own_catalog() const;
     void services_commanded();
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
+    // mesh_records.cpp
+    void on_records(Connection& connection, base::ByteView body);
+    void spread_policies();
+    base::Result<void> revoke(std::string_view encoded) override;
+    // router_tunnels.cpp
+    void on_tunnel_down(Neighbour tunnel);
+    void review_tunnels();
     // rights.cpp
     void apply_rules(Connection& connection);
     std::optional<std::string> why_not_attach(
@@ -296,12 +333,16 @@ private:
     EventFeed feed_;
     ConnectionLimits limits_;
     Peering peering_;
+    Tunnels tunnels_;
+    Revocations revocations_;
+    RecordExchange records_;
     RouteTable table_;
     Forwarder forwarder_;
     StreamForwarder streams_;
     History history_;
     Requests requests_;
     std::function<void(std::string_view)> watch_;
+    StateWatchers watchers_;
     base::Instant stopping_since_ = base::never;
 };
 

@@ -40,11 +40,17 @@ void Router::deploy_services() {
             deployment.allowed = ours->second;
         }
     }
+    deployment.machine = options_.machine;
+    deployment.access = options_.access;
     services_.deploy(std::move(deployment), [this](std::string_view service) {
         const ServiceEntry* known = forwarder_.table().service(service);
         return known != nullptr ? known->policy_revision : 0;
     });
+    spread_policies();
     announce_services();
+    if (watchers_.on_decision) {
+        watchers_.on_decision();
+    }
 }
 
 // Passes the changes of the services to the history and the log.
@@ -138,7 +144,7 @@ void Router::check_drains() {
                              "`" + service + "` is drained, and detached here (jetway drain)", now_,
                              service);
     };
-    activity.has_queued = forwarder_.waiting() > 0;
+    activity.has_queued = forwarder_.waiting() > 0 || tunnels_.has_unacknowledged();
     activity.last_transit = forwarder_.last_transit();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
@@ -169,7 +175,11 @@ void Router::services_commanded() {
     gossip_.set_transit(services_.drains().all() == nullptr, now_);
     record({Event::drain, {}, {}});
     record_services();
+    spread_policies();
     announce_services();
+    if (watchers_.on_decision) {
+        watchers_.on_decision();
+    }
 }
 
 base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
@@ -203,7 +213,7 @@ base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, 
         if (forbidden) {
             error = {"forbidden", *forbidden};
         } else if (const RequestKind* kind = find_request(requests[i].name);
-                   kind == nullptr || !kind->can_change()) {
+                   kind == nullptr || !kind->can_change() || kind->name == "certificates") {
             error = {"bad-envelope", requests[i].name + " changes nothing here"};
         } else if (const auto done = change_services(next, requests[i], forwarder_.table(), now);
                    !done) {

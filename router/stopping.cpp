@@ -27,7 +27,7 @@ std::vector<std::string> Router::expected_names(base::Instant now) const {
 }
 
 bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
-    bool quiet_now = forwarder_.waiting() == 0;
+    bool quiet_now = forwarder_.waiting() == 0 && !tunnels_.has_unacknowledged();
     connections_.for_each([&](const Connection& connection) {
         const ForwardingState& client = connection.forwarding;
         if (connection.terminal.is_router()) {  // the news needs time to spread
@@ -46,6 +46,7 @@ void Router::begin_shutdown(base::Instant now) {
     refresh();
     forwarder_.returning() = {};
     forwarder_.on_table_changed(now);
+    tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged
     peering_.stop();
     gossip_.retract_self(now);
 }

@@ -5,6 +5,9 @@ namespace jetway::router {
 namespace {
 
 std::string_view name_of(const Connection& connection) {
+    if (connection.is_tunnel) {
+        return "tunnels";
+    }
     if (connection.neighbour != 0) {
         return connection.terminal.name();
     }
@@ -26,7 +29,7 @@ void Traffic::add(Rows& rows, const Connection& connection) {
     if (connection.arrival.by != Entry::local_listener) {
         sums.type = "network";
     }
-    if (connection.neighbour != 0) {
+    if (connection.neighbour != 0 && !connection.is_tunnel) {
         sums.peer = connection.terminal.peer_machine();
     }
     sums.envelopes_in += connection.forwarding.envelopes_in;
@@ -40,9 +43,9 @@ void Traffic::add(Rows& rows, const Connection& connection) {
 }
 
 void Traffic::add(Rows& rows, const Neighbour& neighbour) {
-    Sums& sums = row(rows, neighbour.name);
+    Sums& sums = row(rows, neighbour.is_tunnel ? std::string_view("tunnels") : neighbour.name);
     sums.type = "network";
-    sums.peer = neighbour.machine;
+    sums.peer = neighbour.is_tunnel ? "" : neighbour.machine;
     sums.envelopes_out += neighbour.forwarded;
 }
 
@@ -52,7 +55,9 @@ void Traffic::ended(const Connection& connection) {
 
 void Traffic::ended(const Neighbour& neighbour) {
     add(gone_, neighbour);
-    ++link(neighbour.machine).down;
+    if (!neighbour.is_tunnel) {
+        ++link(neighbour.machine).down;
+    }
 }
 
 Traffic::Rows Traffic::rows(const ConnectionTable& connections,
@@ -68,6 +73,9 @@ Traffic::Rows Traffic::rows(const ConnectionTable& connections,
         add(rows, neighbour);
         row(rows, neighbour.name).queued_bytes += neighbour.fair_queue.unsent_bytes();
     });
+    for (const LinkId tunnel : neighbours.tunnels()) {
+        add(rows, *neighbours.find(tunnel));
+    }
     return rows;
 }
 

@@ -18,6 +18,10 @@ using terminal::TerminalId;
 
 enum class Origin { service, router, self };
 
+// How it came here, and so who vouches for its `source`: this router, the machine at the other end
+// of a tunnel, or nobody.
+enum class Trust : std::uint8_t { local, tunnel, link };
+
 // The views point into the frame, which its reader owns.
 struct Transit {
     Origin origin = Origin::service;
@@ -34,6 +38,9 @@ struct Transit {
     bool was_held = false;                // it waited for a held destination, and isn't held again
     bool redirected = false;              // a rule has sent it to another service
     bool floods_link = false;             // its flow has more than its share of a link's queue
+    Trust trust = Trust::local;
+    bool is_protected = false;  // it travels only through a tunnel
+    bool is_denied = false;     // by an access rule: the error goes to its `source`
 
     bool reroutable() const { return (flags & envelope::flag::reroutable) != 0; }
     bool traced() const { return (flags & envelope::flag::trace) != 0; }

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "envelope/access.h"
 #include "envelope/instance_address.h"
 #include "services/check.h"
 #include "services/policy.h"
@@ -22,6 +23,8 @@ struct ConfiguredService {
     std::vector<envelope::InstanceAddress> addresses{};
     Check check{};  // for all addresses
     std::optional<Policy> policy{};
+    bool logs_connections = false;
+    bool sends_proxy_header = false;  // the PROXY protocol
 
     friend bool operator==(const ConfiguredService&, const ConfiguredService&) = default;
 };
@@ -34,6 +37,8 @@ struct Deployment {
     // With strict_services: the only services that this machine may have. Without a value, it may
     // have any.
     std::optional<std::set<std::string, std::less<>>> allowed{};
+    std::string machine{};
+    envelope::AccessRules access{};
 };
 
 }  // namespace jetway::services

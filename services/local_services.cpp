@@ -110,6 +110,9 @@ std::vector<envelope::CatalogService> LocalServices::entries(std::string_view se
 
 void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                                    std::string_view service) const {
+    if (!deployment_.access.may_offer(service, deployment_.machine)) {
+        return;  // the rule came after the service
+    }
     const std::size_t first = to.size();
     const ConfiguredService* listed = configured(service);
     if (const auto attached = attachments_.instances().find(service);
@@ -239,7 +242,16 @@ void LocalServices::deploy(
             leases_.set({one.service.name, one.address}, one.until, base::never);
         }
     }
+    policies_.set_machine(deployment_.machine);
     policies_.deploy(deployment_.services, revision_of);
+    if (before.access != deployment_.access) {
+        for (const std::string& name : names()) {
+            entries_changed(name);
+        }
+        for (const auto& [name, setting] : policies_.requested()) {
+            entries_changed(name);
+        }
+    }
     for (const Deployment* deployed : {&before, &std::as_const(deployment_)}) {
         for (const ConfiguredService& service : deployed->services) {
             entries_changed(service.name);
@@ -323,13 +335,23 @@ void LocalServices::end_probe(ClientId client, ProbeOutcome outcome, base::Insta
 
 // --- Policies
 
-Result<void> LocalServices::set_policy(std::string_view service, std::string_view text,
-                                       std::optional<PolicySettings::Setting> known) {
+std::optional<Error> LocalServices::why_not_set_policy(std::string_view service) const {
     if (deployment_.allowed && !deployment_.allowed->contains(service)) {
         return Error{"forbidden",
                      "the policy of " + in_quotes(service) +
                          " can't be set at this machine (strict_services): set it at a machine "
                          "that has the service (--at)"};
+    }
+    if (const auto why = deployment_.access.why_not_offer(service, deployment_.machine)) {
+        return Error{"forbidden", *why + ", so set its policy at a machine that may"};
+    }
+    return std::nullopt;
+}
+
+Result<void> LocalServices::set_policy(std::string_view service, std::string_view text,
+                                       std::optional<PolicySettings::Setting> known) {
+    if (const std::optional<Error> why = why_not_set_policy(service)) {
+        return *why;
     }
     const PolicySettings::Setting* ours = policies_.find(service);
     if (ours != nullptr && (!known || ours->revision > known->revision)) {
@@ -346,17 +368,13 @@ Result<void> LocalServices::set_policy(std::string_view service, std::string_vie
         return Error{"overloaded", "policies of " + std::to_string(policies_.requested().size()) +
                                        " services are set here: raise limits.services"};
     }
-    const std::uint64_t revision = known ? known->revision : 0;
-    policies_.set(service, *wanted, std::min(revision + 1, envelope::max_policy_revision));
+    if (!policies_.command(service, wanted->text(), known ? known->revision : 0)) {
+        return Error{"overloaded", "the mesh has " + std::to_string(PolicySettings::records_max) +
+                                       " policies that were set by command: clear some"};
+    }
     entries_changed(service);
     report("policy", {{"service", std::string(service)}, {"policy", wanted->text()}});
     return {};
-}
-
-void LocalServices::forget_policy(std::string_view service) {
-    if (policies_.forget(service)) {
-        entries_changed(service);
-    }
 }
 
 // --- Drains

@@ -25,6 +25,7 @@
 #include "base/time.h"
 #include "envelope/announce.h"
 #include "services/attachments.h"
+#include "services/decisions.h"
 #include "services/deployment.h"
 #include "services/drains.h"
 #include "services/policy_settings.h"
@@ -94,9 +95,16 @@ public:
     // stays as it is.
     base::Result<void> set_policy(std::string_view service, std::string_view text,
                                   std::optional<PolicySettings::Setting> known);
-    // Drops the policy that was set here by request, if there is one. Call it when another machine
-    // has set a newer one.
-    void forget_policy(std::string_view service);
+    // Takes a record from another router. Returns true if it is news.
+    bool merge_policy(const envelope::PolicyRecord& record);
+    const PolicySettings& policies() const { return policies_; }
+    std::vector<std::string> take_changed_policies() { return policies_.take_changed(); }
+
+    // decisions.cpp. Call restore() once, after the first deploy().
+    Decisions decisions() const;
+    void restore(const Decisions& decisions, base::Instant now);
+    // Undoes the decisions about a service, or all of them if `service` is empty.
+    base::Result<void> clear_decisions(std::string_view service, base::Instant now);
 
     // Drains a service, or the whole router. `ending` means that the router stops afterwards.
     base::Result<void> drain(const std::string& service, base::Duration quiet, base::Instant now);
@@ -137,6 +145,7 @@ public:
     std::vector<envelope::CatalogService> entries(std::string_view service) const;
     std::vector<std::string> names() const;  // of services with an instance
     bool has(std::string_view service) const;
+    const ConfiguredService* configured(std::string_view service) const;  // null if it isn't
     const Attachments& attachments() const { return attachments_; }
     const Registrations& registrations() const { return registrations_; }
     const Drains& drains() const { return drains_; }
@@ -153,8 +162,9 @@ private:
     using Cause = ServiceChange::Cause;
 
     void append_entries(std::vector<envelope::CatalogService>& to, std::string_view service) const;
-    const ConfiguredService* configured(std::string_view service) const;
     std::optional<ServiceState> state_of(std::string_view service) const;
+    std::optional<base::Error> why_not_set_policy(std::string_view service) const;
+    void restore(const Decisions::Instance& stored);
     void entries_changed(std::string_view service);
     void changed(const std::string& service, Cause cause, ClientId client = 0);
     void drains_changed(const std::vector<std::string>& services, base::Instant now);

@@ -6,17 +6,47 @@
 
 namespace jetway::services {
 
-void PolicySettings::set(std::string_view service, const Policy& policy, std::uint64_t revision) {
-    requested_.insert_or_assign(std::string(service), Setting{policy, revision});
+const envelope::PolicyRecord* PolicySettings::record(std::string_view service) const {
+    const auto found = records_.find(service);
+    return found != records_.end() ? &found->second : nullptr;
 }
 
-bool PolicySettings::forget(std::string_view service) {
-    const auto found = requested_.find(service);
-    if (found == requested_.end()) {
+bool PolicySettings::merge(const envelope::PolicyRecord& record) {
+    const envelope::PolicyRecord* known = this->record(record.service);
+    if (known != nullptr && !record.supersedes(*known)) {
         return false;
     }
-    requested_.erase(found);
+    if (known == nullptr && records_.size() >= records_max) {
+        const auto cleared = std::find_if(records_.begin(), records_.end(), [](const auto& one) {
+            return one.second.policy.empty();
+        });
+        if (cleared == records_.end() || record.policy.empty()) {
+            return false;
+        }
+        records_.erase(cleared);
+    }
+    records_.insert_or_assign(record.service, record);
+    changed_.push_back(record.service);
+    requested_.erase(record.service);
+    if (record.set_at == machine_ && !record.policy.empty()) {
+        if (const base::Result<Policy> policy = parse_policy(record.policy)) {
+            requested_.emplace(record.service, Setting{*policy, record.revision});
+        }
+    }
     return true;
+}
+
+std::uint64_t PolicySettings::next_revision(std::string_view service, std::uint64_t known) const {
+    const envelope::PolicyRecord* last = record(service);
+    return std::min(std::max(known, last != nullptr ? last->revision : 0) + 1,
+                    envelope::max_policy_revision);
+}
+
+bool PolicySettings::command(std::string_view service, std::string policy, std::uint64_t revision) {
+    return merge({.service = std::string(service),
+                  .revision = next_revision(service, revision),
+                  .set_at = machine_,
+                  .policy = std::move(policy)});
 }
 
 void PolicySettings::deploy(
@@ -30,13 +60,34 @@ void PolicySettings::deploy(
         const auto before = deployed_.find(service.name);
         if (before != deployed_.end() && before->second.policy == *service.policy) {
             now.insert(*before);
-        } else {
-            const std::uint64_t revision =
-                std::min(revision_of(service.name) + 1, envelope::max_policy_revision);
-            now.emplace(service.name, Setting{*service.policy, revision});
+            continue;
+        }
+        const std::uint64_t known = revision_of(service.name);
+        now.emplace(service.name, Setting{*service.policy, next_revision(service.name, known)});
+        if (has_deployed_) {
+            command(service.name, {}, known);
         }
     }
     deployed_ = std::move(now);
+    has_deployed_ = true;
+}
+
+std::map<std::string, std::string> PolicySettings::deployed_texts() const {
+    std::map<std::string, std::string> texts;
+    for (const auto& [service, setting] : deployed_) {
+        texts.emplace(service, setting.policy.text());
+    }
+    return texts;
+}
+
+void PolicySettings::compare_deployed(const std::map<std::string, std::string>& before) {
+    for (auto& [service, setting] : deployed_) {
+        const auto old = before.find(service);
+        if (old == before.end() || old->second != setting.policy.text()) {
+            setting.revision = next_revision(service, 0);
+            command(service, {}, 0);
+        }
+    }
 }
 
 const PolicySettings::Setting* PolicySettings::find(std::string_view service) const {

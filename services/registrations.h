@@ -1,6 +1,6 @@
 // Registrations: the instances of this machine's services that have an address. They don't attach.
 // Instead, the deployment lists them (`address:`), or somebody registers them by request. They stay
-// until they are deregistered or this router stops.
+// until they are deregistered.
 //
 // An instance is identified by its service and its address, as InstanceAddress::text() writes it.
 // It is up once it has passed its first check. A draining instance stays listed but isn't
@@ -30,6 +30,7 @@ struct Registration {
     // Why its checks find it unhealthy; empty while it is healthy.
     std::string reason{not_checked};
     Check check{};
+    std::string requested_check{};      // as it was given to `register`
     base::Instant until = base::never;  // the end of its lease
     bool draining = false;
 

@@ -62,6 +62,9 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
                                       " may not be registered at this machine: the deployment "
                                       "does not list it there (strict_services)"};
     }
+    if (const auto why = deployment_.access.why_not_offer(instance.service, deployment_.machine)) {
+        return Error{"forbidden", *why};
+    }
     const auto address = envelope::parse_instance_address(instance.address);
     if (!address) {
         return malformed(address.error().detail);
@@ -98,6 +101,7 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
                              .weight = static_cast<std::uint32_t>(instance.weight)},
                             *address, *check);
     one.draining = drained;
+    one.requested_check = instance.check;
     const bool stays = is_deployed(one.service.name, *address);
     leases_.set({one.service.name, one.address}, one.until, stays ? base::never : instance.until);
     if (before == entries(one.service.name)) {

@@ -113,6 +113,13 @@ void World::start(HostId id, std::uint64_t incarnation) {
     if (streams_ != nullptr) {
         host.streams = std::make_unique<StreamEnds>(*host.router, *streams_, now_);
     }
+    host.router->set_revocation_check([](const envelope::Revocation& revocation) {
+        return revocation.signature == ca_signature;
+    });
+    host.router->restore(host.revocations);
+    if (host.decisions) {
+        host.router->restore(*host.decisions, now_);
+    }
     host.router->expect(std::exchange(host.expected, {}), now_);
     if (!topology_.seeds.empty()) {
         start_discovery(id);
@@ -149,8 +156,16 @@ void World::drop_connections(HostId id, bool notify_peers) {
 }
 
 void World::end_router(HostId id) {
-    hosts_[id]->streams.reset();
-    hosts_[id]->router.reset();
+    Host& host = *hosts_[id];
+    if (host.has_state && host.router) {
+        host.decisions = host.router->services().decisions();
+        host.revocations.clear();
+        for (const auto& [statement, revocation] : host.router->revocations().all()) {
+            host.revocations.push_back(revocation);
+        }
+    }
+    host.streams.reset();
+    host.router.reset();
 }
 
 void World::crash(HostId id, bool silent) {
@@ -414,10 +429,17 @@ void World::establish(HostId id, std::size_t link, std::size_t over) {
     Host& from = *hosts_[id];
     const HostId to_id = topology_.links[over].other(id);
     Host& to = *hosts_[to_id];
-    const TerminalId theirs = to.router->accepted(
-        {.by = router::Entry::network_listener, .peer_address = from.name}, now_);
-    const TerminalId ours =
-        from.router->dialled(link, {.by = router::Entry::dialled, .peer_address = to.name}, now_);
+    const auto arrival = [](router::Entry by, const Host& peer) {
+        return router::Arrival{.by = by,
+                               .peer_address = peer.name,
+                               .encrypted = !peer.certificate.key.empty(),
+                               .certified = peer.certificate.names,
+                               .certificate_key = peer.certificate.key,
+                               .certified_since = peer.certificate.not_before};
+    };
+    const TerminalId theirs =
+        to.router->accepted(arrival(router::Entry::network_listener, from), now_);
+    const TerminalId ours = from.router->dialled(link, arrival(router::Entry::dialled, to), now_);
     if (ours != 0 && theirs != 0) {
         open(over, {.host = id, .terminal = ours}, {.host = to_id, .terminal = theirs});
     } else if (ours != 0) {

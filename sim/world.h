@@ -87,6 +87,10 @@ struct Host {
     std::optional<discovery::Membership> membership;  // if the mesh has seeds
     std::map<std::string, std::uint64_t> dials;       // to each machine; only the last one counts
     std::vector<std::string> expected;                // what a router leaves for the next one
+    router::PeerCertificate certificate;              // without a key, its links have no TLS
+    bool has_state = false;                           // the next two outlive its router
+    std::optional<services::Decisions> decisions;
+    std::vector<envelope::Revocation> revocations;
 };
 
 // One end of a connection.
@@ -145,6 +149,9 @@ public:
     // Answers the routers' checks of instances with this address. Without it, all are well.
     using Probes = std::function<services::ProbeOutcome(HostId, const std::string& address)>;
     void set_probes(Probes probes) { probes_ = std::move(probes); }
+
+    // The simulated CA signs with these bytes.
+    static inline const base::Bytes ca_signature{'C', 'A'};
 
     // Starts the router of a machine.
     void start(HostId host, std::uint64_t incarnation);

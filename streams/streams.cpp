@@ -302,6 +302,14 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now) {
     }
 }
 
+void Streams::break_all(std::string_view machine, const base::Error& why) {
+    if (const auto peer = peers_.find(machine); peer != peers_.end()) {
+        for (const StreamId id : peer->second.streams) {
+            break_off(*find(id), why);
+        }
+    }
+}
+
 void Streams::break_off(Stream& stream, base::Error why) {
     if (!stream.broken && stream.end.on_gone()) {
         stream.pending_reset = nullptr;

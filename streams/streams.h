@@ -164,6 +164,9 @@ public:
     // streams to it find out at once what has arrived there.
     void on_way_changed(std::string_view machine, base::Instant now);
 
+    // Breaks all streams with this machine, without telling it.
+    void break_all(std::string_view machine, const base::Error& why);
+
     // Sends what can be sent. Each call does a bounded amount of work.
     void turn(base::Instant now);
     // When to call turn() even if nothing else happens. If that is not after now, look at the

@@ -120,7 +120,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
         ++counters_.pings;
         send_control(Kind::pong, frame.body, now);
     } else if (wants(frame.kind)) {
-        if (frame.kind != Kind::announce) {
+        if (frame.kind != Kind::announce && frame.kind != Kind::records) {
             liveness_.on_used(now);
         }
         receiver.on_frame(spec_.id, frame);
@@ -142,6 +142,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::hold:
         case Kind::resume:
         case Kind::piece:
+        case Kind::records:
             return is_router() && !for_streams_;
         case Kind::stream:
             return is_router();

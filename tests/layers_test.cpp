@@ -34,6 +34,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"services", {"base", "envelope"}},
     {"streams", {"base", "envelope"}},
     {"names", {"base"}},
+    {"enrollment", {"base", "envelope"}},
     {"router", {"base", "envelope", "terminal", "gossip", "services", "streams"}},
     {"discovery", mesh},
     {"config", mesh_and({"http"})},
@@ -51,12 +52,12 @@ const std::map<std::string, std::set<std::string>> may_include = {
      {"base", "envelope", "services", "config", "ingress", "faces/console", "faces/http",
       "runtime/io", "runtime/transport", "runtime/client", "runtime/daemon"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
-    {"runtime/daemon",
-     mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc", "faces/console",
-               "faces/http", "http", "discovery", "runtime/io", "runtime/transport"})},
+    {"runtime/daemon", mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc",
+                                 "faces/console", "faces/http", "http", "discovery", "enrollment",
+                                 "runtime/io", "runtime/transport"})},
     {"cli", mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console",
                       "faces/http", "sim", "runtime/io", "runtime/transport", "runtime/client",
-                      "runtime/ingress", "runtime/daemon", "names", "http"})},
+                      "runtime/ingress", "runtime/daemon", "names", "http", "enrollment"})},
 };
 
 const std::set<std::string> pure = {

@@ -182,6 +182,14 @@ envelope::Json plan_json(const PlanStudy& study) {
     for (std::size_t i = 0; i < study.topology.links.size(); ++i) {
         links.push_back(link_json(study.topology, i));
     }
+    Json access = Json::array();
+    for (const ServiceAccess& one : study.access) {
+        access.push_back({{"service", one.service},
+                          {"machineId", one.machine},
+                          {"rule", one.rule},
+                          {"callers", one.callers},
+                          {"refused", one.refused}});
+    }
     return {{"schema", "jetway.plan/1"},
             {"file", study.file},
             {"machines", machines_json(study)},
@@ -191,6 +199,7 @@ envelope::Json plan_json(const PlanStudy& study) {
             {"islands", study.reach.islands()},
             {"singlePoints", single_points_json(study)},
             {"findings", findings_json(study.findings)},
+            {"access", std::move(access)},
             {"fail", fail_json(study)},
             {"against", against_json(study)}};
 }

@@ -214,6 +214,7 @@ base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& d
     study.took = rehearsal.took();
     study.single_points = find_single_points(study.topology, study.reach);
     study.findings = find_slips(deployment, study.reach);
+    study.access = study_access(deployment);
     study.failures = failures;
     if (!failures.empty()) {
         rehearsal.fail(failures);

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "cli/plan/access.h"
 #include "cli/plan/reach.h"
 #include "cli/plan/rehearsal.h"
 #include "config/deployment.h"
@@ -66,6 +67,7 @@ struct PlanStudy {
     base::Duration took{};  // simulated time until the routes settled
     std::vector<SinglePoint> single_points;
     PlanFindings findings;
+    std::vector<ServiceAccess> access;
 
     Failures failures;
     std::optional<Reach> without;  // what is reached after the failures

@@ -39,6 +39,7 @@ public:
         }
         add_unusual();
         add_single_points();
+        add_access();
         add_findings();
         if (study_.without) {
             add_failed();
@@ -251,6 +252,20 @@ private:
         }
         return islands_text(islands, most_) +
                (rest ? " | the other " + std::to_string(largest) : "");
+    }
+
+    void add_access() {
+        std::vector<std::string> lines;
+        for (const ServiceAccess& one : study_.access) {
+            lines.push_back(one.service + "@" + one.machine + ": " +
+                            (one.refused.empty()   ? "every machine"
+                             : one.callers.empty() ? "no machine"
+                                                   : "only " + names_text(one.callers, most_)) +
+                            " may call it (" +
+                            (one.rule.empty() ? "security.end_to_end" : "access: " + one.rule) +
+                            ")");
+        }
+        add_list("services that are encrypted from end to end", lines);
     }
 
     void add_findings() {

@@ -54,6 +54,8 @@ public:
             settings(router);
             certificate(router);
         }
+        revocations();
+        access_rules();
         for (const RouterAnswers& router : routers_) {
             unreachable(router);
         }
@@ -406,7 +408,21 @@ private:
         const Json& certificate = object_at(router.status, "certificate");
         const std::uint64_t days = number_at(certificate, "expiresInMs") / day_ms;
         const std::string remedy = ": renew it, and reload the router";
-        if (flag_at(certificate, "expired")) {
+        const std::string issuer = text_at(certificate, "issuer");
+        if (!issuer.empty() && flag_at(certificate, "expired")) {
+            add(Severity::error, router.machine,
+                "its certificate has expired, so its links can't reconnect: invite it again at " +
+                    issuer,
+                "jetway join --help");
+        } else if (!issuer.empty()) {
+            if (flag_at(certificate, "renewalOverdue")) {
+                add(Severity::warning, router.machine,
+                    "its certificate expires in " +
+                        format_age(number_at(certificate, "expiresInMs")) + ", and " + issuer +
+                        " has not renewed it",
+                    at("events", router.machine));
+            }
+        } else if (flag_at(certificate, "expired")) {
             add(Severity::error, router.machine,
                 "its certificate has expired, so its links can't reconnect" + remedy,
                 "jetway certs --help");
@@ -415,6 +431,48 @@ private:
                 "its certificate expires in " +
                     (days > 0 ? format_plural(days, "day") : "less than a day") + remedy,
                 "jetway certs --help");
+        }
+    }
+
+    void revocations() {
+        std::uint64_t most = 0;
+        for (const RouterAnswers& router : routers_) {
+            most = std::max(most, number_at(router.status, "revocations"));
+        }
+        for (const RouterAnswers& router : routers_) {
+            const std::uint64_t known = number_at(router.status, "revocations");
+            if (router.status.is_object() && known < most) {
+                add(Severity::error, router.machine,
+                    "it lacks " + format_plural(most - known, "revocation") +
+                        ", so a revoked machine can still link with it. It, or the routers that "
+                        "lead to it, are too old or don't trust the CA",
+                    "jetway members");
+            }
+        }
+    }
+
+    // Machines with other rules than most have.
+    void access_rules() {
+        std::map<std::string, std::vector<std::string>> by_rules;
+        for (const RouterAnswers& router : routers_) {
+            if (router.status.is_object()) {
+                by_rules[text_at(router.status, "access")].push_back(router.machine);
+            }
+        }
+        const auto usual = std::max_element(
+            by_rules.begin(), by_rules.end(),
+            [](const auto& a, const auto& b) { return a.second.size() < b.second.size(); });
+        for (const auto& [rules, machines] : by_rules) {
+            if (rules != usual->first) {
+                add(Severity::warning, machines.front(),
+                    "its `access` or `security.end_to_end` differs from that of " +
+                        usual->second.front() +
+                        (machines.size() > 1
+                             ? ", as at " + format_plural(machines.size() - 1, "other machine")
+                             : "") +
+                        ": a rule protects only where it is in the file",
+                    "jetway explain SERVICE --at " + machines.front());
+            }
         }
     }
 

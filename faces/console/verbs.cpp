@@ -135,8 +135,8 @@ const std::vector<Verb>& own_verbs() {
          .more = "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, or\n"
                  "sticky with uname, source or header:NAME. The options are split, rules,\n"
                  "breaker, retry, timeout and domain; an empty value restores the default.\n"
-                 "What you don't name stays as it is. It holds in the whole mesh until this\n"
-                 "router stops. To keep it, write it into the deployment file.\n",
+                 "What you don't name stays as it is. It holds in the whole mesh until\n"
+                 "`decisions --clear`, or until the service's policy in the file changes.\n",
          .examples = {"policy", "policy web least-conn", "policy gpu-server sticky header:user",
                       "policy web breaker=errors:5,eject:30s", "policy web breaker="},
          .most = 6,
@@ -177,8 +177,7 @@ const std::vector<Verb>& own_verbs() {
                  "says so.\n"
                  "Exit codes: 0 drained, 1 no such service, 5 not in time, 6 not\n"
                  "permitted.\n",
-         .examples = {"drain gpu-server --quiet 5s",
-                      "drain --all --timeout 1m && systemctl restart jetway",
+         .examples = {"drain gpu-server --quiet 5s", "drain --all --timeout 1m",
                       "drain gpu-server --undo"},
          .most = 1,
          .kinds = {Kind::service},
@@ -199,12 +198,27 @@ const std::vector<Verb>& own_verbs() {
          .options = {{"--all", "", "put the whole router back into use"}, json_option},
          .make = make_drain},
         {.name = "register",
-         .more = "It stays registered until `deregister`, or until this router stops. To\n"
-                 "keep it, write `address:` into the deployment file.\n",
+         .more = "It stays registered until `deregister`. It outlives a restart if the\n"
+                 "deployment file has `state`, and there is no --lease.\n",
          .examples = {"register db tcp://127.0.0.1:5432",
                       "register db unix:///run/db.sock --weight 2 --version v2",
                       "register web 9p://10.0.0.2:564/srv/web"}},
         {.name = "deregister", .examples = {"deregister db tcp://127.0.0.1:5432"}},
+        {.name = "decisions",
+         .words = "[SERVICE]",
+         .more = "Policies are listed and cleared for the whole mesh, the rest for one router.\n",
+         .examples = {"decisions", "decisions web --clear", "decisions --clear --all"},
+         .most = 1,
+         .kinds = {Kind::service},
+         .options = {{"--clear", "", "undo them, so that the deployment file applies"},
+                     {"--all", "", "with --clear: those of all services, and of the router"},
+                     json_option},
+         .make = make_decisions},
+        {.name = "members",
+         .summary = "List the machines, their versions, and when their certificates expire",
+         .examples = {"members", "members --json"},
+         .options = {json_option},
+         .make = make_members},
         {.name = "doctor",
          .words = "[MACHINE]",
          .summary = "Diagnose problems in the mesh",
@@ -266,8 +280,8 @@ const std::vector<Verb>& verbs() {
         std::vector<Verb> result;
         const std::vector<Verb>& own = own_verbs();
         for (const RequestKind& kind : router::request_kinds()) {
-            if (kind.name == "subscribe") {
-                continue;  // `jetway watch` does it
+            if (kind.name == "subscribe" || kind.name == "certificates") {
+                continue;  // `jetway watch` does one; `members` and `revoke` do the other
             }
             const auto row = std::find_if(own.begin(), own.end(), [&kind](const Verb& verb) {
                 return verb.name == kind.name;

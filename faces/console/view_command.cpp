@@ -243,6 +243,23 @@ Made make_policy(const Words& words) {
                       .json = words.has("--json")});
 }
 
+Made make_decisions(const Words& words) {
+    Json args = {{"clear", words.has("--clear")}, {"all", words.has("--all")}};
+    if (words.has("--clear") && words.plain.empty() != words.has("--all")) {
+        return usage("--clear needs either a SERVICE or --all");
+    }
+    if (!words.plain.empty()) {
+        if (const Result<void> valid = check_service(words.word(0)); !valid) {
+            return valid.error();
+        }
+        args["service"] = words.word(0);
+    }
+    return make_view({.request = "decisions",
+                      .args = std::move(args),
+                      .text = decisions_text,
+                      .json = words.has("--json")});
+}
+
 // `split web v1=80 v2=20` is short for `policy web split=v1:80,v2:20`.
 Made make_split(const Words& words) {
     std::string split = "split=";

@@ -282,6 +282,13 @@ std::string policies_text(const Json& answer, bool colour) {
                       "no services", colour);
 }
 
+std::string decisions_text(const Json& answer, bool colour) {
+    return table_text(
+        list_at(answer, "decisions"),
+        {{"SERVICE", "service"}, {"KIND", "kind"}, {"VALUE", "value"}, {"SET AT", "setAt"}},
+        "no decisions: the deployment file applies", colour);
+}
+
 std::string cut_off_text(const Json& row) {
     const Json& behind = list_at(row, "behind");
     if (behind.empty()) {
@@ -317,7 +324,14 @@ std::string explain_text(const Json& answer, bool colour) {
     for (const Json& row : list_at(answer, "cutOff")) {
         cut_off += printable(joined_at(row, "machines") + " " + cut_off_text(row)) + "\n";
     }
-    return printable(verdict(answer)) + "\n" + cut_off +
+    const std::string rule = text_at(answer, "access");
+    const std::string access =
+        !flag_at(answer, "endToEnd") || text_at(answer, "code") == "forbidden"
+            ? ""
+            : printable("encrypted from end to end, by " +
+                        (rule.empty() ? "security.end_to_end" : "access: " + rule)) +
+                  "\n";
+    return printable(verdict(answer)) + "\n" + access + cut_off +
            table_text(rows,
                       {{"", "arrow"},
                        {"MACHINE", "machineId"},

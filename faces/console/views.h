@@ -21,6 +21,7 @@ std::string refusals_text(const envelope::Json& answer, bool colour);
 // Why machines of the deployment file can't be reached: a row of `cutOff`.
 std::string cut_off_text(const envelope::Json& row);
 std::string explain_text(const envelope::Json& answer, bool colour);
+std::string decisions_text(const envelope::Json& answer, bool colour);
 std::string policies_text(const envelope::Json& answer, bool colour);
 std::string registration_text(const envelope::Json& answer, bool colour);
 // Each change needs a `time`. The oldest comes first, as in a log.

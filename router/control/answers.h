@@ -17,6 +17,7 @@
 #include "router/history.h"
 #include "router/options.h"
 #include "router/process_figures.h"
+#include "router/revocations.h"
 #include "router/stream_list.h"
 #include "services/local_services.h"
 
@@ -31,6 +32,8 @@ class ServiceRequests {
 public:
     virtual ~ServiceRequests() = default;
     virtual base::Result<base::Bytes> respond(const ControlRequest& request) = 0;
+    // Takes a signed revocation, in Base64.
+    virtual base::Result<void> revoke(std::string_view encoded) = 0;
     // Updates the route table, if something has changed since it was built.
     virtual void refresh() = 0;
 };
@@ -50,6 +53,7 @@ struct RouterState {
     const History& history;
     const EventLog& events;
     const Traffic& traffic;
+    const Revocations& revocations;
     ServiceRequests& services;
     std::function<ProcessFigures()> figures;
     base::Instant started{};
@@ -77,6 +81,7 @@ Answer answer_neighbours(const RouterState& router, const ControlRequest& reques
 Answer answer_explain(const RouterState& router, const ControlRequest& request);
 Answer answer_refusals(const RouterState& router, const ControlRequest& request);
 Answer answer_events(const RouterState& router, const ControlRequest& request);
+Answer answer_certificates(const RouterState& router, const ControlRequest& request);
 Answer answer_lookup(const RouterState& router, const ControlRequest& request);
 // A number for what the answer to `lookup` says. It is another one when that changes.
 std::uint64_t lookup_revision(const RouterState& router, std::string_view service);
@@ -87,6 +92,7 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 // `destination`, only those that it names, or that have its service.
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 nlohmann::ordered_json requests_json(const RequestQueue& queue);
+nlohmann::ordered_json certificate_json(const ProcessFigures& figures);
 nlohmann::ordered_json holds_json(const Forwarder& forwarder);
 nlohmann::ordered_json streams_json(const StreamCounters& counters);
 // In microseconds: smoothed, variation, least, last, samples. Null if none was measured yet.

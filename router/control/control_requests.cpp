@@ -162,6 +162,23 @@ const std::vector<RequestKind>& request_kinds() {
                        {"health", Type::text, "up or unhealthy", true}},
          .respond = by_services,
          .changes = true},
+        {.name = "decisions",
+         .summary = "List or clear the policies, registrations and drains set by command",
+         .arguments = {{"service", Type::text, "only this service"},
+                       {.name = "clear",
+                        .type = Type::flag,
+                        .summary = "undo them, so that the deployment file applies",
+                        .changes = true},
+                       {"all", Type::flag, "with clear: those of all services, and of the router"}},
+         .respond = by_services,
+         .list = "decisions"},
+        {.name = "certificates",
+         .summary = "Show this machine's certificate, and the revocations",
+         .arguments = {{.name = "revoke",
+                        .summary = "add a revocation that the CA has signed",
+                        .changes = true}},
+         .respond = answer_certificates,
+         .list = "revocations"},
     };
     return kinds;
 }

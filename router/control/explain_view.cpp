@@ -167,10 +167,17 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         to = router.forwarder.resolve(destination, &asked_for);
     }
     const ServiceEntry* service = to.service;
-    const Decision decision =
+    Decision decision =
         what == Takes::envelopes
             ? router.forwarder.decide(destination, router.now, &asked_for)
             : router.forwarder.decide_stream(destination, what, asked_for, router.now);
+    const Refused denial = why_not_reach(
+        router.options, to, decision.machine != nullptr ? decision.machine->name : std::string());
+    if (denial) {
+        decision = {};
+        decision.refusal = Refusal::forbidden;
+        decision.message = *denial;
+    }
     const bool connected = decision.outcome == Decision::Outcome::connected;
     Json answer = router.begin("jetway.explain/1");
     answer["destination"] = destination;
@@ -190,6 +197,11 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         service != nullptr && service->policy->kind != services::Policy::Kind::nearest;
     const std::string policy = service != nullptr ? service->policy->text() : std::string();
     answer["policy"] = policy;
+    const envelope::AccessRules& access = router.options.access;
+    const envelope::AccessRule* rule = access.find(service != nullptr ? service->name : "");
+    rule = rule != nullptr ? rule : access.find(address.service);
+    answer["access"] = rule != nullptr ? rule->text() : std::string();
+    answer["endToEnd"] = rule != nullptr || access.protects_all;
     const std::uint16_t least = connected ? decision.machine->cost
                                 : service != nullptr && !service->nearest.empty()
                                     ? table.machine_at(service->nearest.front()).cost
@@ -211,6 +223,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         const auto reason_of_machine = [&]() -> std::string {
             if (bound) {
                 return {};
+            }
+            if (denial) {
+                return "forbidden";
             }
             if (has.other) {
                 return what == Takes::envelopes ? "takes no envelopes" : "a 9P server";

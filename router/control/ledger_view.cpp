@@ -70,7 +70,11 @@ Rows service_rows(const RouterState& router) {
 
 Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*/) {
     const Counters& counters = router.forwarder.counters();
-    const Counters::Gone& gone = counters.gone;
+    Counters::Gone gone = counters.gone;
+    for (const LinkId id : router.neighbours.tunnels()) {
+        gone.received += router.neighbours.find(id)->envelopes_in;
+        gone.sent += router.neighbours.find(id)->forwarded;
+    }
     Json answer = router.begin("jetway.ledger/1");
     answer["incarnation"] = router.options.incarnation;
     answer["counters"] = {

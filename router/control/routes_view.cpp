@@ -187,8 +187,19 @@ std::uint64_t revision_of(const Rows& instances) {
 
 }  // namespace
 
+// True if a program must not connect directly to an instance, even on this machine.
+static bool needs_router(const RouterState& router, std::string_view service) {
+    return router.options.access.find(service) != nullptr ||
+           std::any_of(router.options.services.begin(), router.options.services.end(),
+                       [service](const ConfiguredService& listed) {
+                           return listed.name == service &&
+                                  (listed.logs_connections || listed.sends_proxy_header);
+                       });
+}
+
 std::uint64_t lookup_revision(const RouterState& router, std::string_view service) {
-    return revision_of(usable_instances(router, service));
+    return revision_of(usable_instances(router, service)) ^
+           (needs_router(router, service) ? 1U : 0U);
 }
 
 Answer answer_lookup(const RouterState& router, const ControlRequest& request) {
@@ -200,7 +211,8 @@ Answer answer_lookup(const RouterState& router, const ControlRequest& request) {
     const Rows instances = usable_instances(router, service);
     Json answer = router.begin("jetway.lookup/1");
     answer["service"] = service;
-    answer["revision"] = revision_of(instances);
+    answer["revision"] = revision_of(instances) ^ (needs_router(router, service) ? 1U : 0U);
+    answer["viaRouter"] = needs_router(router, service);
     return packed(answer, {{"instances", &instances}});
 }
 

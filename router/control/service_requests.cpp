@@ -173,6 +173,48 @@ Json drain_state(const ServicesNow& here) {
             {"services", std::move(rows)}};
 }
 
+Result<void> clear_decisions(LocalServices& services, const ControlRequest& request,
+                             base::Instant now) {
+    const std::string service = argument(request, "service");
+    if (!request.flag("clear")) {
+        return {};
+    }
+    if (service.empty() != request.flag("all")) {
+        return services::malformed("`clear` needs either `service` or `all`");
+    }
+    return services.clear_decisions(service, now);
+}
+
+base::Bytes decisions(const std::string& service, const ServicesNow& here) {
+    const services::Decisions all = here.services.decisions();
+    Rows rows;
+    const auto add = [&](const std::string& name, const char* kind, const std::string& value,
+                         std::string_view set_at) {
+        if (service.empty() || name == service) {
+            rows.add("service", name, "kind", kind, "value", value, "setAt", set_at);
+        }
+    };
+    for (const envelope::PolicyRecord& record : all.policies) {
+        if (!record.policy.empty()) {
+            add(record.service, "policy", record.policy, record.set_at);
+        }
+    }
+    for (const services::Decisions::Instance& instance : all.instances) {
+        for (const auto& [holds, kind] : {std::pair(instance.is_registered, "registration"),
+                                          std::pair(instance.is_draining, "drain"),
+                                          std::pair(instance.is_unhealthy, "unhealthy")}) {
+            if (holds) {
+                add(instance.service, kind, instance.address, here.machine);
+            }
+        }
+    }
+    if (all.drains_all) {
+        add({}, "drain", "the whole router", here.machine);
+    }
+    return packed(Json{{"schema", "jetway.decisions/1"}, {"machineId", here.machine}},
+                  {{"decisions", &rows}});
+}
+
 }  // namespace
 
 Result<std::optional<Registration>> change_services(LocalServices& services,
@@ -210,7 +252,8 @@ Result<std::optional<Registration>> change_services(LocalServices& services,
     if (undrain && !request.changes_router()) {
         return Error{"bad-envelope", "undrain needs `service` or `all`"};
     }
-    const Result<void> done = request.name == "policy"
+    const Result<void> done = request.name == "decisions" ? clear_decisions(services, request, now)
+                              : request.name == "policy"
                                   ? set_policy(services, request, table)
                                   : drain(services, request, undrain || request.flag("undo"), now);
     if (!done) {
@@ -224,6 +267,9 @@ base::Bytes answer_service_request(const ControlRequest& request,
                                    const ServicesNow& here) {
     if (changed) {
         return packed(registration_state(*changed, request.name != "deregister", here));
+    }
+    if (request.name == "decisions") {
+        return decisions(argument(request, "service"), here);
     }
     return request.name == "policy" ? policies(argument(request, "service"), here)
                                     : packed(drain_state(here));

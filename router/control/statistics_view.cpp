@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "envelope/digest.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
 #include "router/traffic.h"
@@ -150,13 +151,14 @@ Json links_json(const RouterState& router) {
     return rows;
 }
 
-Json certificate_json(const ProcessFigures& figures) {
-    if (!figures.certificate) {
-        return nullptr;
+// Equal for routers with the same rules; empty if there are none.
+std::string access_digest(const envelope::AccessRules& access) {
+    constexpr std::size_t digits = 12;
+    std::string text = access.protects_all ? "all" : "";
+    for (const envelope::AccessRule& rule : access.rules) {
+        text += "\n" + rule.text();
     }
-    return {{"expiresUnixMs", figures.certificate->expires_unix_ms},
-            {"expiresInMs", std::max<std::int64_t>(0, figures.certificate->left_ms)},
-            {"expired", figures.certificate->left_ms < 0}};
+    return text.empty() ? text : envelope::sha256_hex(base::as_bytes(text)).substr(0, digits);
 }
 
 // How often each limit was reached, by its name.
@@ -242,6 +244,8 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["incarnation"] = router.options.incarnation;
     answer["version"] = JETWAY_VERSION;
     answer["insecure"] = router.options.insecure;
+    answer["revocations"] = router.revocations.all().size();
+    answer["access"] = access_digest(router.options.access);
     answer["certificate"] = certificate_json(figures);
     answer["uptimeMs"] = base::to_microseconds(router.now - router.started) / 1000;
     answer["terminals"] = {{"up", up}, {"all", router.connections.size()}};

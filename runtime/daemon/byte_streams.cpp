@@ -5,16 +5,12 @@
 #include <utility>
 
 #include "runtime/daemon/clients.h"
-#include "runtime/daemon/instance_probes.h"
 #include "runtime/transport/data_stream.h"
 
 namespace jetway::daemon {
 
 namespace {
 
-constexpr base::Duration dial_timeout = std::chrono::seconds(5);
-// The code of a stream whose program got nothing, so that another instance may be tried.
-constexpr std::string_view not_reached = "no-instance";
 constexpr int most_local_rounds = 4;  // in one turn, because messages to this machine cause others
 
 base::Random random_of_streams() {
@@ -28,13 +24,12 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options)
     : carriers_(carriers),
       most_(options.most),
       timer_(carriers.loop(), [] {}),  // the turn that follows does the work
-      streams_(
-          options, carriers.router().options().machine, *this,
-          [this](StreamId stream, std::string_view machine, base::ByteView request) {
-              asked_.push_back(
-                  {stream, std::string(machine), base::Bytes(request.begin(), request.end())});
-          },
-          random_of_streams()) {
+      streams_(options, carriers.router().options().machine, *this, queue_asked(false),
+               random_of_streams()),
+      protected_(options, carriers.router().options().machine, tunnel_carrier_, queue_asked(true),
+                 random_of_streams()),
+      mesh_sockets_(carriers.loop(), streams_, [this] { wake(); }) {
+    watch_tunnels();
     carriers_.before_effects([this] { turn(); });
     carriers_.on_connect(
         [this](const router::Router::Connect& asked, std::unique_ptr<io::Stream> client) {
@@ -46,6 +41,7 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options)
                                base::Instant now) { streams_.on_message(body, owner, now); });
     messages.on_way_changed([this](std::string_view machine, base::Instant now) {
         streams_.on_way_changed(machine, now);
+        protected_.on_way_changed(machine, now);
     });
 }
 
@@ -53,6 +49,7 @@ ByteStreams::~ByteStreams() {
     carriers_.router().set_stream_list({});
     carriers_.before_effects({});
     carriers_.on_connect({});
+    carriers_.router().tunnels(carriers_.loop().now()).watch_streams({});
     carriers_.router().streams().on_message({});
     carriers_.router().streams().on_way_changed({});
 }
@@ -60,6 +57,12 @@ ByteStreams::~ByteStreams() {
 void ByteStreams::set_options(const streams::Options& options) {
     most_ = options.most;
     streams_.set_options(options);
+    protected_.set_options(options);
+}
+
+streams::Streams& ByteStreams::streams_of(StreamId stream) {
+    const auto program = programs_.find(stream);
+    return streams_for(program != programs_.end() && program->second.is_protected);
 }
 
 // --- Programs of this machine
@@ -70,7 +73,8 @@ void ByteStreams::connect(const router::Router::Connect& asked,
     transport::DataStream* const to = bytes.get();
     auto program = std::make_unique<StreamSocket>(
         *this, streams_, std::move(bytes), [to, hello = asked.hello] { to->say_hello(hello); });
-    static_cast<void>(join(std::move(program), asked.service, asked.owner));  // reports a refusal
+    const Caller caller{.owner = asked.owner, .peer = program->peer_name()};
+    static_cast<void>(join(std::move(program), asked.service, caller));  // reports a refusal
 }
 
 void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service) {
@@ -86,47 +90,51 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
         program->reset({"forbidden", *why});
         return;
     }
-    static_cast<void>(join(std::move(program), service, router::owner_of(who)));
+    static_cast<void>(join(std::make_unique<StreamSocket>(*this, streams_, std::move(program)),
+                           service,
+                           Caller{.owner = router::owner_of(who), .peer = who.peer_address}));
 }
 
 base::Result<std::string> ByteStreams::join(std::unique_ptr<io::Stream> program,
                                             const std::string& service, const std::string& owner) {
     return join(std::make_unique<StreamSocket>(*this, streams_, std::move(program)), service,
-                owner);
+                Caller{.owner = owner, .is_authorized = true});
 }
 
 base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> program,
-                                            const std::string& service, const std::string& owner) {
-    const base::Result<StreamId> stream = choose(service, owner, *program);
+                                            const std::string& service, const Caller& caller) {
+    const base::Result<StreamId> stream = choose(service, caller, *program);
     if (!stream) {
         program->reset(stream.error());
         ++refused_;
-        report("stream refused", service, owner, stream.error());
+        report("stream refused", service, caller.owner, stream.error());
         return stream.error();
     }
-    program->join(*stream, false);
+    program->join(streams_of(*stream), *stream, false);
     Program& joined = programs_.at(*stream);
     joined.socket = std::move(program);
     return joined.machine;
 }
 
 base::Result<streams::StreamId> ByteStreams::choose(const std::string& service,
-                                                    const std::string& owner,
-                                                    streams::Handler& handler,
+                                                    const Caller& caller, streams::Handler& handler,
                                                     std::vector<std::uint64_t> tried) {
-    auto instance = carriers_.router().choose_instance(service, owner, tried);
+    auto instance = carriers_.router().choose_instance(service, caller.owner, tried);
     if (!instance) {
         return instance.error();
     }
     const base::Result<StreamId> stream =
         open(instance->machine,
-             {.service = instance->service, .address = instance->address.text(), .from = owner},
-             handler);
+             {.service = instance->service,
+              .address = instance->address.text(),
+              .from = caller.owner,
+              .peer = routable_peer(caller.peer, instance->machine)},
+             handler, caller.is_authorized);
     if (stream) {
         tried.push_back(instance->id);
         Program& program = programs_.at(*stream);
         program.to = service;
-        program.machine = instance->machine;
+        program.peer = caller.peer;
         program.tried = std::move(tried);
         program.chosen_at = carriers_.loop().now();
         program.chosen = std::move(instance->stream);
@@ -137,17 +145,35 @@ base::Result<streams::StreamId> ByteStreams::choose(const std::string& service,
 base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
                                                   const envelope::StreamRequest& instance,
                                                   streams::Handler& handler) {
+    const base::Result<StreamId> stream = open(machine, instance, handler, false);
+    if (stream) {
+        programs_.at(*stream).handler = &handler;
+    }
+    return stream;
+}
+
+base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
+                                                  const envelope::StreamRequest& instance,
+                                                  streams::Handler& handler, bool is_authorized) {
+    Program program{.service = instance.service,
+                    .owner = instance.from,
+                    .machine = machine,
+                    .opened_here = true,
+                    .is_protected = carriers_.router().options().access.protects(instance.service),
+                    .is_authorized = is_authorized};
+    if (const router::Refused why = why_forbidden(program)) {
+        return base::Error{"forbidden", *why};
+    }
     if (const std::optional<base::Error> why = why_no_place(instance.from)) {
         return *why;
     }
+    uses_protected_ = uses_protected_ || program.is_protected;
     base::Bytes request;
     envelope::append_stream_request(request, instance);
     const base::Result<StreamId> stream =
-        streams_.open(machine, request, handler, carriers_.loop().now());
+        streams_for(program.is_protected).open(machine, request, handler, carriers_.loop().now());
     if (stream) {
-        programs_.emplace(
-            *stream,
-            Program{.service = instance.service, .owner = instance.from, .opened_here = true});
+        programs_.emplace(*stream, std::move(program));
         ++owners_[instance.from];
         ++opened_;
     }
@@ -170,7 +196,7 @@ std::optional<base::Error> ByteStreams::why_no_place(const std::string& owner) {
 }
 
 void ByteStreams::close(StreamId stream) {
-    streams_.reset(stream, {"closed", "the connection was closed"});
+    streams_of(stream).reset(stream, {"closed", "the connection was closed"});
     remove(stream);
     wake();
 }
@@ -188,56 +214,6 @@ void ByteStreams::report(const std::string& event, const std::string& service,
     }
 }
 
-// --- Streams that other machines open
-
-void ByteStreams::dial(const Asked& asked) {
-    const base::Result<envelope::StreamRequest> request =
-        envelope::read_stream_request(asked.request);
-    if (!request) {
-        streams_.reset(asked.stream, request.error());
-        return;
-    }
-    const services::Registration* instance =
-        carriers_.router().services().registrations().find(request->service, request->address);
-    if (instance == nullptr) {
-        streams_.reset(asked.stream,
-                       {std::string(not_reached),
-                        "`" + request->service + "` is not at " + request->address + " any more"});
-        return;
-    }
-    const io::Endpoint to = endpoint_of(instance->where);
-    Program& program = programs_[asked.stream];
-    program.service = request->service;
-    program.owner = request->from + " at " + asked.machine;
-    program.dialler = std::make_unique<io::Dialler>(
-        carriers_.loop(), to, dial_timeout,
-        [this, asked = asked.stream,
-         instance = services::InstanceKey(request->service, request->address)](auto socket) {
-            on_dialled(asked, instance, std::move(socket));
-        });
-}
-
-void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& instance,
-                             base::Result<std::unique_ptr<io::Stream>> socket) {
-    if (!socket) {
-        const base::Error& why = socket.error();
-        streams_.reset(stream, {std::string(not_reached), instance.first + " at " +
-                                                              carriers_.router().options().machine +
-                                                              ": " + why.detail});
-        carriers_.router().on_probed(instance, outcome_of(why), why.detail, carriers_.loop().now());
-        remove(stream);
-        return;
-    }
-    Program& program = programs_.at(stream);
-    program.dialler = nullptr;
-    program.socket = std::make_unique<StreamSocket>(*this, streams_, std::move(*socket));
-    if (streams_.accept(stream, *program.socket)) {
-        program.socket->join(stream, true);
-    } else {
-        remove(stream);  // the other end has given up
-    }
-}
-
 // --- Messages, and the turn
 
 streams::Carrier::Sent ByteStreams::send(std::string_view machine, base::ByteView head,
@@ -245,21 +221,30 @@ streams::Carrier::Sent ByteStreams::send(std::string_view machine, base::ByteVie
                                          const std::shared_ptr<base::Bytes>* owner) {
     router::Router& router = carriers_.router();
     if (machine == router.options().machine) {
-        const Local& message = local_.emplace_back(std::make_shared<base::Bytes>());
-        message->reserve(head.size() + bytes.size());
-        base::append(*message, head);
-        base::append(*message, bytes);
-        return Sent::yes;
+        return send_to_self(streams_, head, bytes);
     }
     return router.streams().send(machine, head, bytes, owner, carriers_.loop().now());
+}
+
+streams::Carrier::Sent ByteStreams::send_to_self(streams::Streams& to, base::ByteView head,
+                                                 base::ByteView bytes) {
+    const auto message = std::make_shared<base::Bytes>();
+    message->reserve(head.size() + bytes.size());
+    base::append(*message, head);
+    base::append(*message, bytes);
+    local_.push_back({message, &to});
+    return Sent::yes;
 }
 
 void ByteStreams::turn() {
     const base::Instant now = carriers_.loop().now();
     bool more = true;
     for (int round = 0; more && round < most_local_rounds; ++round) {
-        for (const Local& message : std::exchange(local_, {})) {
-            streams_.on_message(*message, &message, now);
+        for (const Local& local : std::exchange(local_, {})) {
+            local.to->on_message(*local.message, &local.message, now);
+        }
+        if (mesh_sockets_.has_news() || mesh_sockets_.next_deadline() <= now) {
+            mesh_sockets_.turn();
         }
         for (const Asked& asked : std::exchange(asked_, {})) {
             dial(asked);
@@ -267,10 +252,15 @@ void ByteStreams::turn() {
         for (StreamSocket* socket : std::exchange(to_flush_, {})) {
             socket->flush();
         }
+        if (uses_protected_) {
+            protected_.turn(now);
+        }
         streams_.turn(now);
-        more = !local_.empty() || !asked_.empty() || !to_flush_.empty();
+        more = !local_.empty() || !asked_.empty() || !to_flush_.empty() || mesh_sockets_.has_news();
     }
-    timer_.set(more ? now : streams_.next_deadline());
+    timer_.set(more ? now
+                    : std::min({streams_.next_deadline(), protected_.next_deadline(),
+                                mesh_sockets_.next_deadline()}));
     if (to_flush_.empty()) {
         ended_.clear();
     }
@@ -292,13 +282,14 @@ bool ByteStreams::on_refused(StreamSocket& socket, const base::Error& why) {
     const Program& refused = found->second;
     carriers_.router().on_connected(refused.service, refused.tried.back(), refused.owner, false,
                                     refused.chosen_at, carriers_.loop().now());
-    const base::Result<StreamId> next = choose(refused.to, refused.owner, socket, refused.tried);
+    const base::Result<StreamId> next = choose(
+        refused.to, {refused.owner, refused.peer, refused.is_authorized}, socket, refused.tried);
     if (!next) {
         return false;
     }
     const StreamId before = socket.stream();
     programs_.at(*next).socket = std::move(programs_.at(before).socket);
-    socket.try_again(*next);
+    socket.try_again(streams_of(*next), *next);
     remove(before);
     return true;
 }
@@ -309,6 +300,9 @@ void ByteStreams::on_gone(StreamSocket& socket, const base::Error* why) {
         const Program& program = programs_.at(socket.stream());
         report(socket.has_reached() ? "stream broken" : "stream refused", program.service,
                program.owner, *why);
+    }
+    if (const auto program = programs_.find(socket.stream()); program != programs_.end()) {
+        log_finished(program->second, why);
     }
     remove(socket.stream());
 }
@@ -332,11 +326,13 @@ void ByteStreams::remove(StreamId stream) {
 
 std::vector<router::StreamRow> ByteStreams::list() const {
     std::vector<router::StreamRow> rows;
-    for (const streams::Streams::View& one : streams_.list()) {
+    std::vector<streams::Streams::View> all = streams_.list();
+    std::ranges::copy(protected_.list(), std::back_inserter(all));
+    for (const streams::Streams::View& one : all) {
         const auto program = programs_.find(one.id);
         const bool known = program != programs_.end();
         rows.push_back({.name = one.name,
-                        .service = known ? program->second.service : std::string(),
+                        .service = known ? program->second.service : std::string("router"),
                         .from = known ? program->second.owner : std::string(),
                         .machine = std::string(one.machine),
                         .opened_here = one.opened_here,
@@ -351,34 +347,63 @@ std::vector<router::StreamRow> ByteStreams::list() const {
 }
 
 router::ProcessFigures::Streams ByteStreams::figures() const {
-    const streams::Counters& counters = streams_.counters();
-    return {.open = streams_.size(),
-            .held_bytes = streams_.held(),
-            .events = {{"opened", counters.opened},
-                       {"asked", counters.asked},
-                       {"finished", counters.finished},
-                       {"broken", counters.broken},
-                       {"refused", counters.refused + refused_}},
-            .sent_bytes = counters.bytes_sent,
-            .received_bytes = counters.bytes_received,
-            .repeated_bytes = counters.bytes_repeated};
+    using streams::Counters;
+    const auto sum = [this](std::uint64_t Counters::*counter) {
+        return streams_.counters().*counter + protected_.counters().*counter;
+    };
+    return {.open = streams_.size() + protected_.size(),
+            .held_bytes = streams_.held() + protected_.held(),
+            .events = {{"opened", sum(&Counters::opened)},
+                       {"asked", sum(&Counters::asked)},
+                       {"finished", sum(&Counters::finished)},
+                       {"broken", sum(&Counters::broken)},
+                       {"refused", sum(&Counters::refused) + refused_}},
+            .sent_bytes = sum(&Counters::bytes_sent),
+            .received_bytes = sum(&Counters::bytes_received),
+            .repeated_bytes = sum(&Counters::bytes_repeated)};
+}
+
+void ByteStreams::reset_if(
+    const std::function<std::optional<base::Error>(const Program&)>& why_reset) {
+    std::vector<std::pair<StreamId, base::Error>> all;
+    for (const auto& [stream, program] : programs_) {
+        if (std::optional<base::Error> why = why_reset(program)) {
+            all.emplace_back(stream, std::move(*why));
+        }
+    }
+    for (const auto& [stream, why] : all) {
+        const auto found = programs_.find(stream);
+        if (found == programs_.end()) {
+            continue;
+        }
+        Program& program = found->second;
+        streams_for(program.is_protected).reset(stream, why);
+        streams::Handler* const handler = program.handler;
+        if (program.socket) {
+            program.socket->reset(why);
+            log_finished(program, &why);
+        }
+        remove(stream);
+        if (handler != nullptr && why.code != "shutdown") {
+            handler->on_broken(why);
+        }
+    }
+    wake();
+}
+
+base::Error ByteStreams::shutting_down() const {
+    return {"shutdown",
+            "the router of " + carriers_.router().options().machine + " is shutting down"};
+}
+
+void ByteStreams::reset_protected() {
+    reset_if([this](const Program& program) {
+        return program.is_protected ? std::optional(shutting_down()) : std::nullopt;
+    });
 }
 
 void ByteStreams::reset_all() {
-    const base::Error why{
-        "shutdown", "the router of " + carriers_.router().options().machine + " is shutting down"};
-    std::vector<StreamId> all;
-    for (const auto& [stream, program] : programs_) {
-        all.push_back(stream);
-    }
-    for (const StreamId stream : all) {
-        streams_.reset(stream, why);
-        Program& program = programs_.at(stream);
-        if (program.socket) {
-            program.socket->reset(why);
-        }
-        remove(stream);
-    }
+    reset_if([this](const Program&) { return shutting_down(); });
 }
 
 }  // namespace jetway::daemon

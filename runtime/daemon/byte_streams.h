@@ -6,6 +6,9 @@
 //
 //     another machine opens a stream ──► its address is dialled ──► joined
 //
+// The streams of protected services have a Streams of their own, whose messages travel only through
+// tunnels. So nothing that a relay sends can reach them.
+//
 // Promises: a program that could not be served, or whose stream has broken, sees a broken
 // connection. Each user and each address gets at most half of the free places.
 #pragma once
@@ -20,6 +23,7 @@
 #include "base/failure_log.h"
 #include "envelope/stream_request.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/mesh_sockets.h"
 #include "runtime/daemon/stream_socket.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/local_peers.h"
@@ -37,25 +41,37 @@ public:
     // Joins a connection of this machine with `service`, which is `service` or `service@machine`.
     void forward(std::unique_ptr<io::Stream> program, const std::string& service);
     // The same for a program that may connect to `service`. Returns the machine of the instance.
-    // `owner` is the one whose stream it is.
+    // `owner` is the one whose stream it is. It serves an envelope, whose sender has passed the
+    // access rules. So this machine itself needs no right to call its own instances.
     base::Result<std::string> join(std::unique_ptr<io::Stream> program, const std::string& service,
                                    const std::string& owner);
     // For a program inside this router: opens a stream to an instance at another machine. Use
-    // streams() for everything else, and call close() at the end, even if the stream is gone. Call
+    // streams_of() for everything else, and call close() at the end, even if the stream is gone. Call
     // wake() after anything that you did outside of a call of `handler`.
     base::Result<streams::StreamId> open(const std::string& machine,
                                          const envelope::StreamRequest& instance,
                                          streams::Handler& handler);
     void close(streams::StreamId stream);
     streams::Streams& streams() { return streams_; }
+    streams::Streams& streams_of(streams::StreamId stream);
+    // For streams between routers themselves: see EndToEnd.
+    MeshSockets& mesh_sockets() { return mesh_sockets_; }
+    using OnRouterStream = std::function<void(streams::StreamId, const std::string& machine,
+                                              const std::string& purpose)>;
+    void on_router_stream(OnRouterStream callback) { on_router_stream_ = std::move(callback); }
     void wake() { timer_.set(carriers_.loop().now()); }
 
     router::ProcessFigures::Streams figures() const;
 
     // Applies to new streams.
     void set_options(const streams::Options& options);
-    // Ends all streams, because the router stops.
+    // End streams, because the router stops.
+    void reset_protected();
     void reset_all();
+    // Ends the streams that the present access rules wouldn't allow.
+    void apply_access_rules();
+    // Ends the streams with a machine.
+    void cut_off(const std::string& machine, const base::Error& why);
 
     // For StreamSocket.
     void flush_later(StreamSocket& socket) override { to_flush_.push_back(&socket); }
@@ -66,27 +82,55 @@ public:
 private:
     using StreamId = streams::StreamId;
 
+    // The code of a stream whose program got nothing, so that another instance may be tried.
+    static constexpr std::string_view not_reached = "no-instance";
+
     // A stream with the socket of its program, or one that is being dialled.
     struct Program {
         std::unique_ptr<StreamSocket> socket{};
         std::unique_ptr<io::Dialler> dialler{};
         std::string service;
         std::string owner;      // who uses the stream
-        std::string machine{};  // of the instance
+        std::string machine{};  // of the other end
         bool opened_here = false;
         std::string to{};  // as the program asked for it
         base::Instant chosen_at{};
         std::vector<std::uint64_t> tried{};    // instances; the last one is in use
         std::shared_ptr<const void> chosen{};  // see router::Router::ChosenInstance
+        bool is_protected = false;
+        bool is_authorized = false;           // see join()
+        std::string address{};                // of the instance, at its own machine
+        streams::Handler* handler = nullptr;  // of a program inside this router
+        std::string peer{};                   // see envelope::StreamRequest
+    };
+    // Who opens a stream.
+    struct Caller {
+        std::string owner;
+        std::string peer{};
+        bool is_authorized = false;
     };
     // A stream that another machine has opened.
     struct Asked {
         StreamId stream = 0;
         std::string machine;
         base::Bytes request;
+        bool is_protected = false;
     };
     // A message from this machine to itself.
-    using Local = std::shared_ptr<base::Bytes>;
+    struct Local {
+        std::shared_ptr<base::Bytes> message;
+        streams::Streams* to = nullptr;
+    };
+    struct TunnelCarrier final : streams::Carrier {
+        explicit TunnelCarrier(ByteStreams& owner) : of(owner) {}
+        Sent send(std::string_view machine, base::ByteView head, base::ByteView bytes,
+                  const std::shared_ptr<base::Bytes>* owner) override;
+        bool has_sound_route(std::string_view machine) const override {
+            return of.has_sound_route(machine);
+        }
+
+        ByteStreams& of;
+    };
 
     Sent send(std::string_view machine, base::ByteView head, base::ByteView bytes,
               const std::shared_ptr<base::Bytes>* owner) override;
@@ -96,9 +140,22 @@ private:
 
     void connect(const router::Router::Connect& asked, std::unique_ptr<io::Stream> client);
     base::Result<std::string> join(std::unique_ptr<StreamSocket> program,
-                                   const std::string& service, const std::string& owner);
-    base::Result<StreamId> choose(const std::string& service, const std::string& owner,
+                                   const std::string& service, const Caller& caller);
+    base::Result<StreamId> choose(const std::string& service, const Caller& caller,
                                   streams::Handler& handler, std::vector<std::uint64_t> tried = {});
+    base::Result<StreamId> open(const std::string& machine, const envelope::StreamRequest& instance,
+                                streams::Handler& handler, bool is_authorized);
+    streams::Streams& streams_for(bool is_protected) {
+        return is_protected ? protected_ : streams_;
+    }
+    streams::Streams::OnOpen queue_asked(bool is_protected);
+    Sent send_to_self(streams::Streams& to, base::ByteView head, base::ByteView bytes);
+    std::string routable_peer(const std::string& peer, const std::string& machine) const;
+    router::Refused why_forbidden(const Program& program) const;
+    void reset_if(const std::function<std::optional<base::Error>(const Program&)>& why_reset);
+    base::Error shutting_down() const;
+    void watch_tunnels();
+    void log_finished(const Program& program, const base::Error* why);
     std::optional<base::Error> why_no_place(const std::string& owner);
     void report(const std::string& event, const std::string& service, const std::string& owner,
                 const base::Error& why);
@@ -122,7 +179,12 @@ private:
     std::deque<Local> local_;
     std::vector<Program> ended_;  // until the end of the turn
     io::Timer timer_;
+    OnRouterStream on_router_stream_;
+    bool uses_protected_ = false;  // until then, `protected_` needs no turns
+    TunnelCarrier tunnel_carrier_{*this};
     streams::Streams streams_;
+    streams::Streams protected_;
+    MeshSockets mesh_sockets_;
 };
 
 }  // namespace jetway::daemon

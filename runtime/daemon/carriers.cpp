@@ -86,7 +86,23 @@ void Carriers::accept(router::Entry by, const std::string& terminal,
                       std::unique_ptr<io::Stream> stream) {
     router::Arrival from = arrival_of(by, *stream);
     from.terminal = terminal;
-    const router::TerminalId id = router_.accepted(std::move(from), loop_.now());
+    carry(router_.accepted(std::move(from), loop_.now()), std::move(stream));
+}
+
+std::string Carriers::own_host_towards(std::string_view machine) const {
+    const gossip::LearnedRoute* route = router_.gossip().selected(machine);
+    const router::Neighbour* next =
+        route != nullptr ? router_.neighbours().find(route->link) : nullptr;
+    const auto carrier = next != nullptr ? carriers_.find(next->terminal) : carriers_.end();
+    if (carrier == carriers_.end()) {
+        return {};
+    }
+    const base::Result<base::Address> own =
+        base::parse_address(carrier->second->stream().local_name());
+    return own ? own->host : std::string();
+}
+
+void Carriers::carry(router::TerminalId id, std::unique_ptr<io::Stream> stream) {
     if (id != 0) {
         const std::string peer = stream->peer_name();
         check_link_rules(id, *stream);
@@ -229,6 +245,11 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
             on_probe_(probe);
         }
     }
+    for (const router::Tunnels::Open& wanted : effects.tunnels) {
+        if (on_tunnel_) {
+            on_tunnel_(wanted);
+        }
+    }
     for (const router::Router::Connect& asked : effects.connects) {
         connect(asked);
     }
@@ -266,7 +287,7 @@ void Carriers::turn() {
         const router::Router::Effects effects = router_.take_effects();
         carry_out(effects);
         more = !effects.dials.empty() || !effects.writes.empty() || !effects.closes.empty() ||
-               !effects.connects.empty();
+               !effects.connects.empty() || !effects.tunnels.empty();
     }
     if (router_.unmeasured() > 0) {
         router_.turn_took(loop_.since_now());

@@ -77,6 +77,10 @@ public:
     // A new connection at a listener. `terminal` is the name of the local terminal in the
     // deployment; empty for the default one.
     void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream);
+    // Connects a terminal that the router has opened to its stream. With the id 0, it closes the stream.
+    void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream);
+    // The IP address of this machine on the link that leads to `machine`; empty if there is none.
+    std::string own_host_towards(std::string_view machine) const;
     // Sets where to dial a neighbour. Without a target we wait for it to dial us.
     void set_target(const std::string& peer, std::optional<transport::Target> target);
 
@@ -105,6 +109,10 @@ public:
     // Called when the router wants to know whether a server with an address works.
     void on_probe(std::function<void(const router::Router::InstanceProbe&)> callback) {
         on_probe_ = std::move(callback);
+    }
+
+    void on_tunnel(std::function<void(const router::Tunnels::Open&)> callback) {
+        on_tunnel_ = std::move(callback);
     }
 
     void attach_in_process(router::TerminalId id, InProcessClient* handler);
@@ -147,6 +155,7 @@ private:
     std::function<void()> after_turn_;
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
+    std::function<void(const router::Tunnels::Open&)> on_tunnel_;
     bool accepts_plain_ = true;
     bool in_turn_ = false;
 };

@@ -35,7 +35,7 @@ io::TlsFiles certificate_files(const config::MachineConfig& machine, const std::
 
 base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
     const config::MachineConfig& machine, const std::string& folder) {
-    if (!config::uses_tls(machine)) {
+    if (!config::needs_certificates(machine)) {
         return std::shared_ptr<const io::TlsContext>();
     }
     const io::TlsFiles files = certificate_files(machine, folder);
@@ -48,7 +48,7 @@ base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
     return context;
 }
 
-base::Report validity(const io::Certificate& certificate, std::int64_t now) {
+base::Report validity(const io::Certificate& certificate, std::int64_t now, bool is_renewed) {
     using Level = base::Report::Level;
     base::Report report{
         Level::info,
@@ -56,14 +56,16 @@ base::Report validity(const io::Certificate& certificate, std::int64_t now) {
         {{"of", certificate.subject()}, {"valid_until", io::date_of(certificate.not_after)}}};
     const auto say = [&](Level level, const std::string& why) {
         report.level = level;
-        report.fields.emplace_back("why", why + "; make a new one with `jetway certs`");
+        report.fields.emplace_back("why",
+                                   why + (is_renewed ? "; see `jetway join --help`"
+                                                     : "; make a new one with `jetway certs`"));
     };
     if (certificate.not_after < now) {
         say(Level::error, "it has expired");
     } else if (certificate.not_before > now) {
         say(Level::error,
             "it is not valid before " + io::date_of(certificate.not_before) + ": check the clock");
-    } else if (certificate.not_after - now < soon) {
+    } else if (certificate.not_after - now < soon && !is_renewed) {
         say(Level::warning,
             "it expires in " + std::to_string((certificate.not_after - now) / day) + " days");
     } else if (!certificate.for_clients) {

@@ -23,6 +23,7 @@ base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
 
 // Reports how long the certificate is valid: as a warning if it expires within 14 days, as an error
 // if it isn't valid at `now` (in seconds since 1970).
-base::Report validity(const io::Certificate& certificate, std::int64_t now);
+base::Report validity(const io::Certificate& certificate, std::int64_t now,
+                      bool is_renewed = false);
 
 }  // namespace jetway::daemon

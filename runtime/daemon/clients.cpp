@@ -2,6 +2,8 @@
 
 #include <map>
 
+#include "runtime/io/certificate.h"
+
 namespace jetway::daemon {
 
 router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
@@ -11,6 +13,10 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     }
     arrival.encrypted = stream.encrypted();
     arrival.certified = stream.certified();
+    if (const io::Certificate* certificate = stream.peer_certificate()) {
+        arrival.certificate_key = certificate->key;
+        arrival.certified_since = certificate->not_before;
+    }
     if (by != router::Entry::local_listener) {
         arrival.round_trip = stream.tcp_statistics().round_trip;
     }

@@ -56,6 +56,17 @@ bool Containers::is_registered(const services::InstanceKey& instance) const {
                           instance.first, address->text()) != nullptr;
 }
 
+bool Containers::has(const services::InstanceKey& instance) const {
+    for (auto one = known_.lower_bound({instance.first, {}});
+         one != known_.end() && one->first.first == instance.first; ++one) {
+        const auto address = envelope::parse_instance_address(one->first.second);
+        if (address && address->text() == instance.second) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void Containers::update(const Json& containers) {
     std::map<services::InstanceKey, Registered> present;
     for (const Json& container : containers) {

@@ -29,6 +29,7 @@ public:
 
     // Follows the engine at this socket. `docker` stands for its usual one; empty: none.
     void follow(const std::string& engine);
+    bool has(const services::InstanceKey& instance) const;
 
 private:
     struct Registered {

@@ -33,6 +33,9 @@ void HttpCall::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream) {
         return finish(stream.error());
     }
     stream_ = std::move(*stream);
+    if (!request_.preface.empty()) {
+        stream_->write({{.own = request_.preface, .shared = {}}});  // a new socket takes it at once
+    }
     if (!request_.tls) {
         return ask();
     }

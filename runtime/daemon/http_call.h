@@ -29,6 +29,7 @@ public:
         // For an answer without an end: only its head must come in time. This is called after the
         // head, and then for each piece of the body. It must not destroy the HttpCall.
         std::function<void(std::string_view piece)> on_body{};
+        base::Bytes preface{};  // goes before TLS and HTTP
     };
 
     // The whole answer must come within `timeout`.

@@ -95,7 +95,7 @@ void HttpServices::on_done(std::uint64_t number, const base::Result<unsigned>& s
     const base::Error& why = status.error();
     if (why.code == "ETIMEDOUT") {
         answer(number, base::Error{"timeout", "the service didn't answer in time"});
-    } else if (why.code == "too-large" || why.code == "no-instance") {
+    } else if (why.code == "too-large" || why.code == "no-instance" || why.code == "forbidden") {
         answer(number, why);
     } else {
         answer(number, base::Error{"link-lost", "no complete answer came: " + why.detail});
@@ -121,7 +121,12 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
                                           .at = machine,
                                           .destination = call.service};
         envelope::EnvelopeFields fields;
-        fields.source = source;
+        // In a tunnel, a router may speak only for its own machine.
+        const router::Options& options = carriers_.router().options();
+        const bool may_take_tunnel =
+            !options.access.empty() && machine != options.machine &&
+            envelope::split_address(call.answer_to).machine != options.machine;
+        fields.source = may_take_tunnel ? std::string_view() : source;
         fields.destination = call.answer_to;
         fields.in_reply_to = call.answer_id;
         fields.headers = headers;

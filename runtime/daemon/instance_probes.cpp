@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "runtime/daemon/http_call.h"
+#include "runtime/daemon/proxy_header.h"
 #include "runtime/io/process.h"
 
 namespace jetway::daemon {
@@ -110,16 +111,21 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     if (check.kind == Kind::command) {
         return std::make_shared<Command>(loop, probe, done);
     }
+    const services::ConfiguredService* listed =
+        carriers_.router().services().configured(probe.service);
+    const base::Bytes preface =
+        listed != nullptr && listed->sends_proxy_header ? local_proxy_header() : base::Bytes();
     if (check.kind != Kind::tcp) {
         const std::string name = address.is_unix_socket() ? "localhost" : address.host;
         const bool is_ipv6 = name.find(':') != std::string::npos;
         const std::string port = address.is_unix_socket() ? "" : ":" + std::to_string(address.port);
         return std::make_shared<HttpCall>(
             loop,
-            HttpCall::Request{.server = endpoint_of(address),
-                              .tls = check.kind == Kind::https,
-                              .message = {.host = (is_ipv6 ? "[" + name + "]" : name) + port,
-                                          .path = check.what}},
+            HttpCall::Request{
+                .server = endpoint_of(address),
+                .tls = check.kind == Kind::https,
+                .message = {.host = (is_ipv6 ? "[" + name + "]" : name) + port, .path = check.what},
+                .preface = preface},
             check.timeout, [done, path = check.what](const base::Result<unsigned>& status) {
                 const bool good = status && *status >= 200 && *status < 400;
                 done(good      ? base::Result<void>()
@@ -136,7 +142,10 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     }
     return std::make_shared<io::Dialler>(
         loop, endpoint_of(address), check.timeout,
-        [done](const base::Result<std::unique_ptr<io::Stream>>& stream) {
+        [done, preface](const base::Result<std::unique_ptr<io::Stream>>& stream) {
+            if (stream && !preface.empty()) {
+                (*stream)->end_with(preface, std::chrono::seconds(1));
+            }
             done(stream ? base::Result<void>() : stream.error());
         });
 }

@@ -36,6 +36,11 @@ public:
     }
 
     std::string address() const { return wanted_.address.text(); }
+    bool bypasses_tunnel() const {
+        return !wanted_.here && mesh_.stream == 0 &&
+               all_.carriers_.router().options().access.protects(wanted_.service);
+    }
+    void end(const base::Error& why) { on_closed(why); }
     void dial() {
         is_dialling_ = true;
         ++all_.dialling_;
@@ -46,7 +51,7 @@ public:
 
     // Writes the output of Mounts for this link, if there is room.
     void flush() {
-        streams::Streams& mesh = all_.streams_.streams();
+        streams::Streams& mesh = all_.streams_.streams_of(mesh_.stream);
         const bool writable = stream_ != nullptr ? !stream_->busy() && stream_->is_open()
                                                  : open_ && mesh.room(mesh_.stream) > 0;
         base::Bytes bytes = writable ? all_.mounts_.take_output(wanted_.link) : base::Bytes();
@@ -69,7 +74,7 @@ private:
         explicit Mesh(Link& owner) : of(owner) {}
         void on_opened() override { of.on_opened(); }
         void on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>*) override {
-            of.all_.streams_.streams().passed_on(stream, bytes.size());
+            of.all_.streams_.streams_of(stream).passed_on(stream, bytes.size());
             of.all_.mounts_.on_bytes(of.wanted_.link, bytes, of.now());
         }
         void on_end() override { of.on_closed({"EOF", "the server closed the connection"}); }
@@ -159,12 +164,33 @@ NinepInstances::~NinepInstances() {
 }
 
 void NinepInstances::update() {
-    mounts_.update(svc::mount_services_of(carriers_.router().table()), carriers_.loop().now());
+    const router::Options& options = carriers_.router().options();
+    std::vector<mounts::MountService> services = svc::mount_services_of(carriers_.router().table());
+    std::erase_if(services, [&options](const mounts::MountService& service) {
+        return !options.access.may_call(service.name, options.machine);
+    });
+    mounts_.update(services, carriers_.loop().now());
+}
+
+void NinepInstances::apply_access_rules() {
+    std::vector<Link*> direct;
+    for (const auto& [id, link] : links_) {
+        if (link != nullptr && link->bypasses_tunnel()) {
+            direct.push_back(link.get());
+        }
+    }
+    for (Link* link : direct) {
+        link->end({"forbidden", "the service is protected now"});
+    }
+    update();
 }
 
 bool NinepInstances::can_dial(const mounts::Mounts::Connect& wanted) {
     if (wanted.here || wanted.address.is_local()) {
         return wanted.here;
+    }
+    if (carriers_.router().options().access.protects(wanted.service)) {
+        return false;
     }
     const auto known = undialable_.find(host_of(wanted.address));
     if (known != undialable_.end() && known->second <= carriers_.loop().now()) {

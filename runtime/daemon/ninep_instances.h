@@ -40,6 +40,8 @@ public:
     mounts::Mounts& mounts() { return mounts_; }
     // Call this when the services of the mesh have changed.
     void update();
+    // Call this when the access rules have changed.
+    void apply_access_rules();
     // Carries out what the Mounts want. Call it at the end of every turn.
     void turn();
 

@@ -38,6 +38,7 @@ public:
     void accept(std::unique_ptr<io::Stream> stream, bool write);
     // Writes the output that is ready. Call it at the end of every turn.
     void turn();
+    void apply_access_rules() { instances_.apply_access_rules(); }
 
     router::ProcessFigures::Clients clients() const;
 

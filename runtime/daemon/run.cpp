@@ -54,7 +54,7 @@ void resolve_token_files(const std::string& file, config::MachineConfig& machine
 }
 
 // Reads the machine's part of the deployment. An error lists all problems, one a line.
-base::Result<config::MachineConfig> load(const RunOptions& options, const std::string& machine,
+base::Result<config::MachineConfig> load(const RunOptions& options, const std::string& name,
                                          std::vector<config::Problem>& warnings) {
     base::Result<std::string> text = io::read_file(options.file, max_file);
     if (!text) {
@@ -73,6 +73,9 @@ base::Result<config::MachineConfig> load(const RunOptions& options, const std::s
             ? config::map_to_loopback(std::move(*checked.deployment), nullptr, options.map_loopback)
             : std::move(*checked.deployment);
     warnings = std::move(deployment.warnings);
+    const std::string machine = !name.empty()                     ? name
+                                : !deployment.own_machine.empty() ? deployment.own_machine
+                                                                  : io::host_name();
     std::optional<config::MachineConfig> found = deployment.machine(machine);
     if (!found) {
         std::string names;
@@ -204,13 +207,13 @@ private:
 }  // namespace
 
 int run(const RunOptions& options) {
-    const std::string machine = options.machine.empty() ? io::host_name() : options.machine;
     std::vector<config::Problem> warnings;
-    base::Result<config::MachineConfig> loaded = load(options, machine, warnings);
+    base::Result<config::MachineConfig> loaded = load(options, options.machine, warnings);
     if (!loaded) {
         std::fprintf(stderr, "%s\n", loaded.error().detail.c_str());
         return invalid_configuration;
     }
+    const std::string machine = loaded->name;
     const base::Result<std::string> socket = socket_path(options, *loaded);
     if (!socket) {
         std::fprintf(stderr, "jetway: %s\n", socket.error().detail.c_str());

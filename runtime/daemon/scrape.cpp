@@ -26,7 +26,7 @@ Scrape::Scrape(Carriers& carriers, ByteStreams& streams, const std::string& mach
         http::request_text({.host = instance.service,
                             .path = path,
                             .fields = {{"User-Agent", "jetway"}, {"Accept", "text/plain"}}});
-    streams_.streams().send(stream_, base::as_bytes(request), nullptr);
+    streams_.streams_of(stream_).send(stream_, base::as_bytes(request), nullptr);
     streams_.wake();
 }
 
@@ -37,7 +37,7 @@ Scrape::~Scrape() {
 }
 
 void Scrape::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* /*owner*/) {
-    streams_.streams().passed_on(stream_, bytes.size());
+    streams_.streams_of(stream_).passed_on(stream_, bytes.size());
     answer_.feed(bytes);
     check_answer();
 }

@@ -18,7 +18,6 @@ namespace jetway::daemon {
 namespace {
 
 constexpr base::Duration shutdown_step = std::chrono::milliseconds(10);
-constexpr base::Duration between_validity = std::chrono::hours(24);
 constexpr base::Duration answers_quiet = std::chrono::milliseconds(100);
 constexpr base::Duration drain_quiet = std::chrono::milliseconds(100);
 constexpr base::Duration goodbye_time = std::chrono::milliseconds(100);
@@ -116,6 +115,13 @@ Server::Server(io::Loop& loop, Options options)
       admin_(carriers_, streams_),
       containers_(carriers_),
       discovery_(carriers_),
+      issuing_(carriers_),
+      end_to_end_(
+          carriers_, streams_,
+          [this](std::unique_ptr<io::Stream> client) { issuing_.accept(std::move(client)); }),
+      renewal_(carriers_, end_to_end_, issuing_, [this] { return reload_certificates(); }),
+      state_(carriers_,
+             [this](const services::InstanceKey& instance) { return containers_.has(instance); }),
       admission_(limits_of(options_.machine.handshakes)),
       listeners_(loop, {admission_,
                         [this](bool certificate_required) {
@@ -124,7 +130,8 @@ Server::Server(io::Loop& loop, Options options)
                                                        .certificate_required = certificate_required,
                                                        .inner_tls = certificate_required
                                                                         ? inner_tls()
-                                                                        : transport::InnerTls::off};
+                                                                        : transport::InnerTls::off,
+                                                       .admits_anonymous = issuing_.is_on()};
                         },
                         [this](const base::Report& what) { report(what); },
                         [this](const WantedListener& at, std::unique_ptr<io::Stream> stream) {
@@ -144,11 +151,13 @@ Server::Server(io::Loop& loop, Options options)
                            loop_.now());
     });
     router_.set_cpu_clock(io::cpu_time);
+    watch_state();
     set_targets(options_.machine);
 }
 
 Server::~Server() {
     loop_.on_no_files({});
+    router_.watch_state({});
 }
 
 base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options options) {
@@ -176,6 +185,7 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
         return tls.error();
     }
     server->use_certificates(std::move(*tls));
+    server->configure_issuer();
     if (const base::Result<void> open = server->listen_as(machine, ListenPhase::start); !open) {
         return open.error();
     }
@@ -184,6 +194,7 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
         !named) {
         return named.error();
     }
+    server->state_.configure(machine, server->options_.folder);
     loop.update();  // opening the listeners can take seconds
     server->containers_.follow(machine.containers);
     server->discovery_.update(machine);
@@ -253,7 +264,10 @@ router::ProcessFigures Server::figures() const {
         const std::int64_t expires = tls_->own()->not_after;
         figures.certificate = {
             .expires_unix_ms = 1'000 * expires,
-            .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms())};
+            .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms()),
+            .issuer = options_.machine.security.issuer,
+            .is_renewal_overdue = renewal_.is_overdue()};
+        figures.issued_until_unix_ms = [this] { return issuing_.issued_until_unix_ms(); };
     }
     const transport::Admission::Counters& handshakes = admission_.counters();
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
@@ -268,21 +282,6 @@ router::ProcessFigures Server::figures() const {
 void Server::report(const base::Report& what) {
     router_.note(what, loop_.now());
     options_.on_report(what);
-}
-
-void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
-    tls_ = std::move(tls);
-    carriers_.set_tls(tls_);
-    discovery_.set_tls(tls_);
-    report_validity();
-}
-
-void Server::report_validity() {
-    validity_timer_.cancel();
-    if (tls_) {
-        report(validity(*tls_->own(), static_cast<std::int64_t>(io::wall_clock_ms() / 1000)));
-        validity_timer_.set(loop_.now() + between_validity);
-    }
 }
 
 base::Result<void> Server::listen_as(const config::MachineConfig& machine, ListenPhase phase) {
@@ -337,6 +336,10 @@ void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream
             admin_.accept(std::move(stream), at.write, at.entrance);
             break;
         default:
+            if (at.serves != Serves::services && stream->encrypted() &&
+                stream->peer_certificate() == nullptr) {
+                return issuing_.accept(std::move(stream));
+            }
             carriers_.accept(at.serves == Serves::services ? router::Entry::local_listener
                                                            : router::Entry::network_listener,
                              at.terminal, std::move(stream));
@@ -400,7 +403,6 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
         static_cast<void>(listen_as(options_.machine, ListenPhase::rollback));
         return named.error();
     }
-    use_certificates(std::move(*tls));
     admission_.set_limits(limits_of(fresh.handshakes));
     debug_.set_client_limit(fresh.debug_sessions);
     streams_.set_options(options_of(fresh.streams));
@@ -416,7 +418,15 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
             router_.redial(link.after.peer, loop_.now());
         }
     }
+    const bool has_new_access = fresh.router.access != options_.machine.router.access;
     options_.machine = std::move(fresh);
+    use_certificates(std::move(*tls));
+    configure_issuer();
+    state_.configure(options_.machine, options_.folder);
+    if (has_new_access) {
+        streams_.apply_access_rules();
+        ninep_.apply_access_rules();
+    }
     carriers_.set_link_rules(accepts_plain_links());
     discovery_.update(options_.machine);
     for (const std::string& line : config::describe(changes)) {
@@ -433,6 +443,7 @@ void Server::shut_down(std::function<void()> done) {
         return;
     }
     on_shut_down_ = std::move(done);
+    state_.freeze_decisions();
     // The HTTP listener stays open, so that /readyz says that this router isn't ready.
     listeners_.close_all_but(Serves::admin);
     const base::Duration grace = options_.machine.shutdown_grace;
@@ -465,6 +476,8 @@ void Server::watch_shutdown() {
             return;
         }
         drain_over_ = base::never;
+        streams_.reset_protected();
+        carriers_.turn();
         router_.begin_shutdown(loop_.now());
     }
     if (!said_goodbye_) {

@@ -18,13 +18,17 @@
 #include "runtime/daemon/containers.h"
 #include "runtime/daemon/debug_server.h"
 #include "runtime/daemon/discovery.h"
+#include "runtime/daemon/end_to_end.h"
 #include "runtime/daemon/heap_trimmer.h"
 #include "runtime/daemon/http_services.h"
 #include "runtime/daemon/in_process.h"
+#include "runtime/daemon/issuing.h"
 #include "runtime/daemon/listeners.h"
 #include "runtime/daemon/name_server.h"
 #include "runtime/daemon/ninep_server.h"
+#include "runtime/daemon/renewal.h"
 #include "runtime/daemon/rights.h"
+#include "runtime/daemon/stored_state.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/state_file.h"
 
@@ -84,6 +88,9 @@ private:
     base::Result<void> apply(config::MachineConfig fresh, const Accounts& accounts);
     router::ProcessFigures figures() const;
     void use_certificates(std::shared_ptr<const io::TlsContext> tls);
+    void configure_issuer();
+    base::Result<void> reload_certificates();
+    void watch_state();
     void report_validity();
     std::string services_file() const;
     void keep_services();
@@ -106,6 +113,10 @@ private:
     AdminServer admin_;
     Containers containers_;
     Discovery discovery_;
+    Issuing issuing_;
+    EndToEnd end_to_end_;
+    Renewal renewal_;
+    StoredState state_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if there is no TLS
     transport::Admission admission_;
     Listeners listeners_;

@@ -17,26 +17,28 @@ constexpr std::size_t most_early = std::size_t{16} << 10U;
 StreamSocket::StreamSocket(Owner& owner, streams::Streams& streams,
                            std::unique_ptr<io::Stream> socket, std::function<void()> on_opened)
     : owner_(owner),
-      streams_(streams),
+      streams_(&streams),
       on_opened_(std::move(on_opened)),
       socket_(std::move(socket)) {
     socket_->set_handler(&program_);
     socket_->reset_unless_ended();
 }
 
-void StreamSocket::join(streams::StreamId stream, bool reached) {
+void StreamSocket::join(streams::Streams& streams, streams::StreamId stream, bool reached) {
+    streams_ = &streams;
     stream_ = stream;
     reached_ = reached;
     socket_->start_reading();
 }
 
-void StreamSocket::try_again(streams::StreamId stream) {
+void StreamSocket::try_again(streams::Streams& streams, streams::StreamId stream) {
+    streams_ = &streams;
     stream_ = stream;
     if (!early_.empty()) {
-        streams_.send(stream, early_, nullptr);
+        streams_->send(stream, early_, nullptr);
     }
     if (has_ended_) {
-        streams_.end(stream);
+        streams_->end(stream);
     }
     read_more();
 }
@@ -60,23 +62,24 @@ void StreamSocket::keep_early(base::ByteView bytes) {
 
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
-    of.streams_.send(of.stream_, bytes, &owner);
+    of.bytes_read_ += bytes.size();
+    of.streams_->send(of.stream_, bytes, &owner);
     if (!of.reached_) {
         of.keep_early(bytes);
     }
-    if (of.streams_.room(of.stream_) == 0) {
+    if (of.streams_->room(of.stream_) == 0) {
         of.socket_->stop_reading();
     }
 }
 
 bool StreamSocket::Program::on_end() {
     of.has_ended_ = true;
-    of.streams_.end(of.stream_);
+    of.streams_->end(of.stream_);
     return true;
 }
 
 void StreamSocket::Program::on_writable() {
-    of.streams_.passed_on(of.stream_, std::exchange(of.unfinished_, 0));
+    of.streams_->passed_on(of.stream_, std::exchange(of.unfinished_, 0));
     of.flush();
 }
 
@@ -86,7 +89,7 @@ void StreamSocket::Program::on_closed(const base::Error& why) {
     }
     of.can_repeat_ = false;
     of.to_write_.clear();
-    of.streams_.reset_after_sent(of.stream_, why);
+    of.streams_->reset_after_sent(of.stream_, why);
 }
 
 // --- From the other end of the stream
@@ -101,6 +104,7 @@ void StreamSocket::on_opened() {
 }
 
 void StreamSocket::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) {
+    bytes_for_program_ += bytes.size();
     list();
     if (owner != nullptr && bytes.size() >= least_shared) {
         to_write_.emplace_back().shared = {bytes, *owner};
@@ -150,7 +154,7 @@ void StreamSocket::write() {
     }
     const std::size_t done = socket_->write(std::move(part));
     unfinished_ = socket_->busy() ? size - done : 0;
-    streams_.passed_on(stream_, size - unfinished_);
+    streams_->passed_on(stream_, size - unfinished_);
 }
 
 void StreamSocket::on_room() {

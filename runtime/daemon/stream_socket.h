@@ -37,9 +37,9 @@ public:
                  std::function<void()> on_opened = {});
 
     // Begins to read. Call it once. `reached`: the program at the other end was reached already.
-    void join(streams::StreamId stream, bool reached);
+    void join(streams::Streams& streams, streams::StreamId stream, bool reached);
     // Goes on with another stream, which gets everything that the program has sent.
-    void try_again(streams::StreamId stream);
+    void try_again(streams::Streams& streams, streams::StreamId stream);
     // Writes everything that has come for the program.
     void flush();
     // Breaks the program's connection. Call it when the stream is gone.
@@ -47,6 +47,9 @@ public:
 
     streams::StreamId stream() const { return stream_; }
     bool has_reached() const { return reached_; }
+    const std::string& peer_name() const { return socket_->peer_name(); }
+    std::uint64_t bytes_read() const { return bytes_read_; }
+    std::uint64_t bytes_for_program() const { return bytes_for_program_; }
 
 private:
     // Receives the events of the program's socket.
@@ -55,7 +58,7 @@ private:
         void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
         void on_writable() override;
         bool on_end() override;
-        bool takes_last_bytes() const override { return of.streams_.has_memory(); }
+        bool takes_last_bytes() const override { return of.streams_->has_memory(); }
         void on_closed(const base::Error& why) override;
 
         StreamSocket& of;
@@ -73,9 +76,11 @@ private:
     void keep_early(base::ByteView bytes);
 
     Owner& owner_;
-    streams::Streams& streams_;
+    streams::Streams* streams_;
     std::function<void()> on_opened_;
     streams::StreamId stream_ = 0;
+    std::uint64_t bytes_read_ = 0;
+    std::uint64_t bytes_for_program_ = 0;
     bool reached_ = false;
     bool can_repeat_ = true;  // `early_` has everything
     base::Bytes early_;       // what the program has sent before the other one was reached

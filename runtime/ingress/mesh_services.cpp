@@ -86,7 +86,7 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
     known->second = revision;
     std::vector<Server> servers;
     for (const Json& instance : console::list_at(answer, "instances")) {
-        servers.push_back(server_of(service, instance));
+        servers.push_back(server_of(service, instance, console::flag_at(answer, "viaRouter")));
     }
     servers_[service] = std::move(servers);
     if (revisions_.contains(service)) {  // after a failure, tend() comes at its usual time
@@ -97,7 +97,7 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
 
 // A socket stays open as long as this program runs: requests may still use it when its instance has
 // been drained.
-Server MeshServices::server_of(const std::string& service, const Json& instance) {
+Server MeshServices::server_of(const std::string& service, const Json& instance, bool via_router) {
     const std::string machine = console::text_at(instance, "machineId");
     const std::string number = std::to_string(console::number_at(instance, "instance"));
     Server server{.name = machine + ":" + number,
@@ -109,7 +109,7 @@ Server MeshServices::server_of(const std::string& service, const Json& instance)
     server.encrypted = address && address->scheme == Scheme::https;
     const bool is_number =
         address && !io::numeric_addresses(io::Endpoint::tcp(address->host, address->port)).empty();
-    if (is_number && machine == router_.machine_id()) {
+    if (is_number && !via_router && machine == router_.machine_id()) {
         // Numbers begin again when the router restarts. So the name has the port, too.
         server.name += ":" + std::to_string(address->port);
         server.address = address->host + ":" + std::to_string(address->port);

@@ -46,7 +46,7 @@ private:
     void tend();
     void ask(const std::string& service);
     void on_answer(const std::string& service, const envelope::Json& answer);
-    Server server_of(const std::string& service, const envelope::Json& instance);
+    Server server_of(const std::string& service, const envelope::Json& instance, bool via_router);
 
     client::Runtime& runtime_;
     const client::RouterAccess& access_;

@@ -7,6 +7,7 @@
 #include <ctime>
 
 #include "base/ensure.h"
+#include "base/hex.h"
 #include "runtime/io/file.h"
 #include "runtime/io/openssl.h"
 #include "runtime/io/x509_file.h"
@@ -61,6 +62,15 @@ OwnedBio bio_of(const std::string& text) {
     return bio;
 }
 
+std::string key_hash(const X509_PUBKEY* key) {
+    unsigned char* der = nullptr;
+    const int size = i2d_X509_PUBKEY(key, &der);
+    std::array<std::uint8_t, SHA256_DIGEST_LENGTH> hash{};
+    SHA256(der, static_cast<std::size_t>(std::max(size, 0)), hash.data());
+    OPENSSL_free(der);
+    return base::to_hex(hash);
+}
+
 int no_password(char*, int, int, void*) {
     return 0;
 }
@@ -101,6 +111,7 @@ Certificate certificate_of(const x509_st& x509) {
     }
     facts.not_before = seconds_of(X509_get0_notBefore(&x509));
     facts.not_after = seconds_of(X509_get0_notAfter(&x509));
+    facts.key = key_hash(X509_get_X509_PUBKEY(&x509));
     return facts;
 }
 
@@ -109,9 +120,14 @@ base::Result<Certificate> read_certificate(const std::string& path) {
     if (!text) {
         return text.error();
     }
-    const auto all = parse_certificates(*text);
+    const base::Result<Certificate> first = parse_certificate(*text);
+    return first ? first : base::Error{"certificate", path + " " + first.error().detail};
+}
+
+base::Result<Certificate> parse_certificate(const std::string& text) {
+    const auto all = parse_certificates(text);
     if (!all) {
-        return base::Error{"certificate", path + " " + all.error().detail};
+        return all.error();
     }
     return certificate_of(*all->front());
 }

@@ -20,6 +20,7 @@ struct Certificate {
     // What its key usage allows in TLS. Known only for our own certificate.
     bool for_clients = true;
     bool for_servers = true;
+    std::string key{};  // SHA-256 of its SubjectPublicKeyInfo, in hexadecimal
 
     // Its first DNS name, or its common name, or "nobody".
     std::string subject() const;
@@ -32,6 +33,9 @@ Certificate certificate_of(const x509_st& x509);
 
 // The first certificate in a file. Errors: errno names, or `certificate`. Blocking.
 base::Result<Certificate> read_certificate(const std::string& path);
+
+// The same for the content of a file.
+base::Result<Certificate> parse_certificate(const std::string& text);
 
 // The date in UTC, such as "2026-01-01".
 std::string date_of(std::int64_t seconds);

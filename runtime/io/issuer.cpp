@@ -27,10 +27,14 @@ std::string pem_of(Write write) {
     return {text, static_cast<std::size_t>(size)};
 }
 
+std::string private_pem_of(EVP_PKEY* key) {
+    return pem_of([&](BIO* bio) {
+        return PEM_write_bio_PrivateKey(bio, key, nullptr, nullptr, 0, nullptr, nullptr);
+    });
+}
+
 Issued pem_of(X509* x509, EVP_PKEY* key) {
-    return {pem_of([&](BIO* bio) { return PEM_write_bio_X509(bio, x509); }), pem_of([&](BIO* bio) {
-                return PEM_write_bio_PrivateKey(bio, key, nullptr, nullptr, 0, nullptr, nullptr);
-            })};
+    return {pem_of([&](BIO* bio) { return PEM_write_bio_X509(bio, x509); }), private_pem_of(key)};
 }
 
 OwnedKey new_key() {
@@ -109,6 +113,26 @@ OwnedX509 begin(const Issuer::Request& request, EVP_PKEY* key, X509* issuer) {
 
 }  // namespace
 
+std::string new_private_key() {
+    return private_pem_of(new_key().get());
+}
+
+base::Result<std::string> signing_request(const std::string& key) {
+    const base::Result<OwnedKey> parsed = parse_private_key(key);
+    const OwnedRequest request(X509_REQ_new());
+    if (!parsed || X509_REQ_set_pubkey(request.get(), parsed->get()) != 1 ||
+        X509_REQ_sign(request.get(), parsed->get(), nullptr) == 0) {
+        return failed("the key can't sign a request");
+    }
+    return pem_of([&](BIO* bio) { return PEM_write_bio_X509_REQ(bio, request.get()); });
+}
+
+base::Bytes random_secret(std::size_t size) {
+    base::Bytes secret(size);
+    ensure(RAND_bytes(secret.data(), static_cast<int>(size)) == 1, "OpenSSL has random numbers");
+    return secret;
+}
+
 struct Issuer::Native {
     OwnedX509 x509;
     OwnedKey key;
@@ -170,8 +194,41 @@ bool Issuer::has_signed(const std::string& certificate) const {
 
 base::Result<Issued> Issuer::issue(const Request& request) const {
     const OwnedKey key = new_key();
+    const base::Result<std::string> certificate = certify(request, *key);
+    if (!certificate) {
+        return certificate.error();
+    }
+    return Issued{*certificate, private_pem_of(key.get())};
+}
+
+base::Result<std::string> Issuer::certify(const Request& request, const std::string& csr) const {
+    constexpr int security_bits_min = 112;  // as for RSA with 2,048 bits
+    const OwnedRequest parsed(
+        PEM_read_bio_X509_REQ(bio_of(csr).get(), nullptr, no_password, nullptr));
+    EVP_PKEY* key = parsed ? X509_REQ_get0_pubkey(parsed.get()) : nullptr;
+    if (key == nullptr || EVP_PKEY_get_security_bits(key) < security_bits_min ||
+        X509_REQ_verify(parsed.get(), key) != 1) {
+        return failed("the signing request is malformed, or its key is too weak");
+    }
+    return certify(request, *key);
+}
+
+base::Result<base::Bytes> Issuer::sign(base::ByteView message) const {
+    const OwnedDigest digest(EVP_MD_CTX_new());
+    base::Bytes signature(static_cast<std::size_t>(EVP_PKEY_get_size(native_->key.get())));
+    std::size_t size = signature.size();
+    if (EVP_DigestSignInit(digest.get(), nullptr, nullptr, nullptr, native_->key.get()) != 1 ||
+        EVP_DigestSign(digest.get(), signature.data(), &size, message.data(), message.size()) !=
+            1) {
+        return failed("OpenSSL can't sign");
+    }
+    signature.resize(size);
+    return signature;
+}
+
+base::Result<std::string> Issuer::certify(const Request& request, EVP_PKEY& key) const {
     X509* issuer = native_->x509.get();
-    const OwnedX509 x509 = begin(request, key.get(), issuer);
+    const OwnedX509 x509 = begin(request, &key, issuer);
     add_extension(x509.get(), issuer, NID_basic_constraints, "critical,CA:FALSE");
     add_extension(x509.get(), issuer, NID_key_usage, "critical,digitalSignature");
     add_extension(x509.get(), issuer, NID_ext_key_usage, "serverAuth,clientAuth");
@@ -186,7 +243,7 @@ base::Result<Issued> Issuer::issue(const Request& request) const {
     if (X509_sign(x509.get(), native_->key.get(), nullptr) == 0) {
         return failed("OpenSSL can't sign");
     }
-    return pem_of(x509.get(), key.get());
+    return pem_of([&](BIO* bio) { return PEM_write_bio_X509(bio, x509.get()); });
 }
 
 }  // namespace jetway::io

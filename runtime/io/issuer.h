@@ -1,4 +1,4 @@
-// Issuer: a certificate authority (CA) for `jetway certs`. It makes its own key and certificate,
+// Issuer: a certificate authority (CA). It makes its own key and certificate,
 // and signs the certificates of machines. All keys are EC P-256.
 #pragma once
 
@@ -7,8 +7,11 @@
 #include <string>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/result.h"
 #include "runtime/io/certificate.h"
+
+struct evp_pkey_st;
 
 namespace jetway::io {
 
@@ -17,6 +20,12 @@ struct Issued {
     std::string certificate;
     std::string key;
 };
+
+// A new private key, as PEM.
+std::string new_private_key();
+// A certificate signing request (PKCS #10) for this key, both as PEM. Error `certificate`.
+base::Result<std::string> signing_request(const std::string& key);
+base::Bytes random_secret(std::size_t size);
 
 class Issuer {
 public:
@@ -41,6 +50,10 @@ public:
     // Makes the certificate of a machine, for connections in both directions. Error `certificate`:
     // an address in `request` is invalid.
     base::Result<Issued> issue(const Request& request) const;
+    // The same for the key of a signing request, of which nothing else is used. The result is PEM.
+    base::Result<std::string> certify(const Request& request, const std::string& csr) const;
+    // See TlsContext::is_signed_by_ca.
+    base::Result<base::Bytes> sign(base::ByteView message) const;
 
     // True if this CA has signed the certificate, which is PEM.
     bool has_signed(const std::string& certificate) const;
@@ -48,6 +61,7 @@ public:
 private:
     struct Native;
     Issuer();
+    base::Result<std::string> certify(const Request& request, evp_pkey_st& key) const;
 
     Issued pem_;
     std::unique_ptr<Native> native_;

@@ -23,10 +23,15 @@ struct FreeWith {
 using OwnedBio = std::unique_ptr<BIO, FreeWith<BIO_free_all>>;
 using OwnedKey = std::unique_ptr<EVP_PKEY, FreeWith<EVP_PKEY_free>>;
 using OwnedX509 = std::unique_ptr<X509, FreeWith<X509_free>>;
+using OwnedDigest = std::unique_ptr<EVP_MD_CTX, FreeWith<EVP_MD_CTX_free>>;
+using OwnedRequest = std::unique_ptr<X509_REQ, FreeWith<X509_REQ_free>>;
 using OwnedNames = std::unique_ptr<GENERAL_NAMES, FreeWith<GENERAL_NAMES_free>>;
 
 // A BIO that reads from `text`, which must outlive it.
 OwnedBio bio_of(const std::string& text);
+
+// See Certificate::key.
+std::string key_hash(const X509_PUBKEY* key);
 
 // A password callback for OpenSSL that gives none. So an encrypted key is an error, instead of a
 // question on the terminal.

@@ -66,6 +66,7 @@ public:
 
 using WriteChunk = base::Chunk;
 class TlsContext;
+struct Certificate;
 
 class Stream {
 public:
@@ -128,6 +129,8 @@ public:
     virtual bool encrypted() const = 0;
     // The DNS names in the peer's certificate, which was verified; empty if it showed none.
     virtual const std::vector<std::string>& certified() const = 0;
+    // That certificate; null if there is none.
+    virtual const Certificate* peer_certificate() const { return nullptr; }
     // False if the peer's certificate doesn't lead to one of these CAs.
     virtual bool is_trusted_by(const TlsContext& /*context*/) const { return true; }
 

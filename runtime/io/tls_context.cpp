@@ -59,6 +59,7 @@ TlsContext::TlsContext() : native_(SSL_CTX_new(TLS_method())) {
 }
 
 TlsContext::~TlsContext() {
+    std::for_each(cas_.begin(), cas_.end(), X509_free);
     SSL_CTX_free(native_);
 }
 
@@ -81,16 +82,54 @@ std::shared_ptr<const TlsContext> TlsContext::without_trust() {
     return context;
 }
 
+base::Result<std::shared_ptr<const TlsContext>> TlsContext::trusting(const std::string& cas) {
+    std::shared_ptr<TlsContext> made(new TlsContext());
+    if (const base::Result<void> trusted = made->trust_text(cas, "the CA's file"); !trusted) {
+        return trusted.error();
+    }
+    return std::shared_ptr<const TlsContext>(std::move(made));
+}
+
+bool TlsContext::is_signed_by_ca(base::ByteView message, base::ByteView signature) const {
+    const bool is_signed = std::any_of(cas_.begin(), cas_.end(), [&](X509* ca) {
+        const OwnedDigest digest(EVP_MD_CTX_new());
+        return EVP_DigestVerifyInit(digest.get(), nullptr, nullptr, nullptr,
+                                    X509_get0_pubkey(ca)) == 1 &&
+               EVP_DigestVerify(digest.get(), signature.data(), signature.size(), message.data(),
+                                message.size()) == 1;
+    });
+    ERR_clear_error();
+    return is_signed;
+}
+
+bool TlsContext::has_issuer_of(const std::string& certificate) const {
+    const auto all = parse_certificates(certificate);
+    const bool has_issuer = all && std::any_of(cas_.begin(), cas_.end(), [&](X509* ca) {
+                                return X509_verify(all->front().get(), X509_get0_pubkey(ca)) == 1;
+                            });
+    ERR_clear_error();
+    return has_issuer;
+}
+
+bool TlsContext::is_from_newest_ca() const {
+    X509* own = SSL_CTX_get0_certificate(native_);
+    const bool is_newest =
+        cas_.size() < 2 || own == nullptr || X509_verify(own, X509_get0_pubkey(cas_.back())) == 1;
+    ERR_clear_error();
+    return is_newest;
+}
+
 base::Result<void> TlsContext::trust(const std::string& path) {
     if (path.empty()) {
         SSL_CTX_set_default_verify_paths(native_);
         return {};
     }
     const base::Result<std::string> text = read(path, "CA's certificate");
-    if (!text) {
-        return text.error();
-    }
-    const auto all = parse_certificates(*text);
+    return text ? trust_text(*text, path) : text.error();
+}
+
+base::Result<void> TlsContext::trust_text(const std::string& text, const std::string& path) {
+    const auto all = parse_certificates(text);
     if (!all) {
         return wrong(path + " " + all.error().detail);
     }
@@ -101,6 +140,8 @@ base::Result<void> TlsContext::trust(const std::string& path) {
             SSL_CTX_add_client_CA(native_, ca.get()) != 1) {
             return wrong(path + " holds a CA's certificate that can't be used");
         }
+        X509_up_ref(ca.get());
+        cas_.push_back(ca.get());
     }
     // Any CA can be a trust anchor (RFC 5280, section 6.1.1). But if the file has the roots, chains
     // must reach them, so that their constraints apply.

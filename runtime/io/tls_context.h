@@ -8,7 +8,9 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "base/bytes.h"
 #include "base/result.h"
 #include "runtime/io/certificate.h"
 
@@ -32,6 +34,8 @@ public:
     static base::Result<std::shared_ptr<const TlsContext>> load(const TlsFiles& files);
     // For clients that accept any certificate, and have none.
     static std::shared_ptr<const TlsContext> without_trust();
+    // For clients that trust these CAs, which are PEM, and have no certificate.
+    static base::Result<std::shared_ptr<const TlsContext>> trusting(const std::string& cas);
     ~TlsContext();
     TlsContext(const TlsContext&) = delete;
     TlsContext& operator=(const TlsContext&) = delete;
@@ -39,16 +43,25 @@ public:
     // Our own certificate, if we have one. It may have expired.
     const std::optional<Certificate>& own() const { return own_; }
 
+    // True if one of the trusted CAs has signed the message, as Issuer::sign() does.
+    bool is_signed_by_ca(base::ByteView message, base::ByteView signature) const;
+    // True if one of them has signed the certificate, which is PEM.
+    bool has_issuer_of(const std::string& certificate) const;
+    // False if it trusts several CAs, and the last one has not signed our own certificate.
+    bool is_from_newest_ca() const;
+
     // Only for io/.
     ssl_ctx_st* native() const { return native_; }
 
 private:
     TlsContext();
     base::Result<void> trust(const std::string& path);
+    base::Result<void> trust_text(const std::string& text, const std::string& path);
     base::Result<void> show(const TlsFiles& files);
 
     ssl_ctx_st* native_;
     std::optional<Certificate> own_;
+    std::vector<x509_st*> cas_;  // in the order of their file, and owned
 };
 
 }  // namespace jetway::io

@@ -190,7 +190,7 @@ void TlsStream::handshake() {
 
 void TlsStream::established() {
     if (const X509* peer = SSL_get0_peer_certificate(ssl_)) {
-        certified_ = certificate_of(*peer).names;
+        peer_ = certificate_of(*peer);
     }
     send_records();
     hold_input();

@@ -70,7 +70,10 @@ public:
     const std::string& peer_name() const override { return below_->peer_name(); }
     const std::string& local_name() const override { return below_->local_name(); }
     bool encrypted() const override { return true; }
-    const std::vector<std::string>& certified() const override { return certified_; }
+    const std::vector<std::string>& certified() const override { return peer_.names; }
+    const Certificate* peer_certificate() const override {
+        return peer_.key.empty() ? nullptr : &peer_;
+    }
     bool is_trusted_by(const TlsContext& context) const override;
 
 private:
@@ -105,7 +108,7 @@ private:
     OnHandshake on_handshake_;  // empty once called
     std::string expected_;
     std::unique_ptr<RefusedCertificate> refused_;
-    std::vector<std::string> certified_;
+    Certificate peer_;
     std::shared_ptr<bool> alive_;
 
     // Reading.

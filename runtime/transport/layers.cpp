@@ -14,9 +14,9 @@ public:
     TlsLayer(const Target& target, Role role, const Security& security) : context_(security.tls) {
         using Side = io::TlsStream::Options::Side;
         options_.side = role == Role::dialler ? Side::client : Side::server;
-        options_.required = security.certificate_required;
+        options_.required = security.certificate_required && !security.admits_anonymous;
         // Browsers that are asked for a certificate give up the WebSocket.
-        options_.asked = target.scheme != Scheme::wss;
+        options_.asked = security.certificate_required || target.scheme != Scheme::wss;
         options_.expected = security.machine.empty() ? target.endpoint.host : security.machine;
         options_.expected_may_be_address = security.machine.empty();
         options_.any_certificate = security.any_certificate;

@@ -39,6 +39,8 @@ struct Security {
     // Listener: the peer must show a certificate.
     bool certificate_required = false;
     InnerTls inner_tls = InnerTls::off;
+    // Listener: a peer without a certificate gets in all the same. It may want to join.
+    bool admits_anonymous = false;
 };
 
 class Layer {

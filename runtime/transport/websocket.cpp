@@ -66,6 +66,7 @@ public:
     const std::string& local_name() const override { return below_->local_name(); }
     bool encrypted() const override { return below_->encrypted(); }
     const std::vector<std::string>& certified() const override { return below_->certified(); }
+    const io::Certificate* peer_certificate() const override { return below_->peer_certificate(); }
     bool is_trusted_by(const io::TlsContext& context) const override {
         return below_->is_trusted_by(context);
     }

@@ -89,6 +89,12 @@ std::map<std::string, std::string> limits() {
         {"the catalog of one machine", size(gossip::max_catalog)},
         {"the number of a catalog", "100years"},
         {"announcements that wait", "64KiB"},
+        {"failed attempts to join", count(enrollment::Throttle::failures_max)},
+        {"connections that join or renew", count(Issuing::sessions_max)},
+        {"their unfinished handshakes",
+         count(router::Tunnels::per_machine_max) + " " + count(EndToEnd::accepted_handshakes_max)},
+        {"policies that were set by command",
+         count(services::PolicySettings::records_max) + " " + count(router::Revocations::size_max)},
         {"messages in flight", size(owner.memory.most)},
         {"requests without an answer", count(owner.conversations.most) + " " +
                                            count(owner.requests.most) + " " +

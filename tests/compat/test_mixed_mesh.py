@@ -122,6 +122,27 @@ class MixedMesh(TestCase):
         self.assertEqual(client.recv(1), b"2")
         self.assert_whole(routers)
 
+    def test_a_tunnel_crosses_an_old_relay_and_an_old_end_gets_nothing(self):
+        routers = self.line()
+        self.file.write_text(self.file.read_text() + "access: {'work-*': {}}\n")
+        for router in routers[1::2]:
+            router.signal(signal.SIGHUP)
+            until(lambda router=router: router.ask("status")["access"])
+        client = routers[1].client()
+        self.assertEqual(client.request("work-new-2", "secret").data, "secret")
+        with self.refuses("forbidden") as caught:
+            client.request("work-old-2", "secret")
+        self.assertIn("too old", caught.exception.message)
+
+    def test_policies_cross_both_releases_and_doctor_names_who_lacks_a_revocation(self):
+        routers = self.line()
+        for setter, policy in zip(routers, ("random", "weighted", "least-conn", "fastest"), strict=True):
+            setter.ask("policy", service="work-old-1", policy=policy)
+            until(lambda policy=policy: {router.ask("policy", service="work-old-1")["services"][0]["policy"]
+                                         for router in routers} == {policy})
+        harness.run_jetway("revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket)
+        self.assertIn("new-2: it lacks 1 revocation", harness.run_jetway("doctor", socket=routers[1].socket).stdout)
+
     def test_both_releases_join_through_a_seed_of_either(self):
         machines = "".join(f'  {name}: {{listen: "{at}"}}\n' for name, at in zip(MACHINES, self.addresses, strict=True))
         self.file = self.world.write("deployment.yml", f'seeds: ["{self.addresses[0]}"]\nmachines:\n{machines}')

@@ -3,13 +3,13 @@
 file(GLOB sources CONFIGURE_DEPENDS *.cpp)
 list(FILTER sources EXCLUDE REGEX "/(fuzzer|replay)\\.cpp$")
 add_library(jetway_fuzz_targets STATIC ${sources})
-target_link_libraries(jetway_fuzz_targets PUBLIC jetway_config jetway_ingress jetway::client jetway_svc jetway_faces_http jetway_console jetway_streams jetway_names)
+target_link_libraries(jetway_fuzz_targets PUBLIC jetway_config jetway_ingress jetway::client jetway_svc jetway_faces_http jetway_console jetway_streams jetway_names jetway_enrollment)
 set_target_properties(jetway_fuzz_targets PROPERTIES UNITY_BUILD OFF)  # the files have helpers with the same names
 
 if(JETWAY_FUZZ)
   foreach(target frames cursor hello envelopes announce gossip control json deployment terminal routers
                  websocket upgrade http debug_session ninep_message ninep_session ninep_tree ninep_mount streams names
-                 client_codec routing_file)
+                 client_codec routing_file records enrollment)
     add_executable(fuzz_${target} fuzzer.cpp)
     target_link_libraries(fuzz_${target} PRIVATE jetway_fuzz_targets)
     target_compile_definitions(fuzz_${target} PRIVATE JETWAY_FUZZ_TARGET=${target})

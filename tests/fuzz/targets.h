@@ -33,6 +33,8 @@ void streams(base::ByteView bytes);
 void names(base::ByteView bytes);
 void client_codec(base::ByteView bytes);
 void routing_file(base::ByteView bytes);
+void records(base::ByteView bytes);
+void enrollment(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -63,6 +65,8 @@ inline constexpr std::array targets = {
     Target{"names", names},
     Target{"client_codec", client_codec},
     Target{"routing_file", routing_file},
+    Target{"records", records},
+    Target{"enrollment", enrollment},
 };
 
 }  // namespace jetway::fuzz

@@ -15,7 +15,7 @@ from engine import BINARY, CACHE, PREFIX, ROOT, SANITIZED, Unusable, make_base, 
 from engine import _remove_groups as remove_groups  # noqa: E402
 
 TOOLS = {"dh": "debhelper", "debootstrap": "debootstrap", "lintian": "lintian", "systemd-nspawn": "systemd-container",
-         "hardening-check": "devscripts"}
+         "hardening-check": "devscripts", "nft": "nftables"}
 
 # Runs a command in a control group of its own, whose name is $0.
 OWN_GROUP = """
@@ -46,7 +46,8 @@ def jetway_packages(folder):
 class System:
     """A minimal Debian with these packages. If one is `systemd`, it runs there as on a real machine."""
 
-    def __init__(self, *packages):
+    def __init__(self, *packages, name="machine-a"):
+        self.name = name
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix=PREFIX))
         self.root = self.folder / "root"
         self._process = None
@@ -69,7 +70,7 @@ class System:
              "-o", f"Dir::Cache::archives={self.root}/packages", *packages])
         run(["chroot", self.root, "sh", "-c", "dpkg --install --force-depends --force-unsafe-io /packages/*.deb"])
         shutil.rmtree(self.root / "packages")
-        (self.root / "etc" / "hostname").write_text("machine-a\n")
+        (self.root / "etc" / "hostname").write_text(f"{self.name}\n")
 
     def _start(self, systemd):
         command = ["--boot"] if systemd else ["--as-pid2", "sleep", "infinity"]
@@ -79,7 +80,7 @@ class System:
                 ["sh", "-c", OWN_GROUP, self.folder.name, "setpriv", "--pdeathsig", "KILL", "--",
                  "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
                  "systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--kill-signal=SIGKILL",
-                 "--private-network", "--capability=all", "--system-call-filter=bpf", "--hostname=machine-a", "--console=pipe",
+                 "--private-network", "--capability=all", "--system-call-filter=bpf", f"--hostname={self.name}", "--console=pipe",
                  f"--directory={self.root}", *command],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
         until(lambda: self._is_ready(systemd), 60, "a system that has started", every=0.1)
@@ -91,6 +92,7 @@ class System:
             if not children:
                 return False
             first = children[-1]
+        self.pid = first
         self.inside = ["nsenter", "--target", first, "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup",
                        "--"]
         if systemd:

@@ -9,6 +9,7 @@ import tempfile
 import time
 import unittest
 
+from internet import Internet
 from system import PREFIX, ROOT, System, Unusable, check_tools, jetway_packages, run, until
 
 HERE = pathlib.Path(__file__).parent
@@ -45,8 +46,8 @@ class Packages(unittest.TestCase):
         cls.router_package, = (path for path in cls.packages if path.name.startswith("jetway_"))
         cls.libraries = re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", cls.router_package, "Depends"]).stdout)
 
-    def system(self, *packages):
-        system = System(*packages, *self.libraries)
+    def system(self, *packages, **how):
+        system = System(*packages, *self.libraries, **how)
         self.addCleanup(system.close)
         return system
 
@@ -111,6 +112,39 @@ class Packages(unittest.TestCase):
                     print(system.run("journalctl", "--lines", "30", "--unit", "jetway*").stdout)
                     raise
         self.remove(system, before)
+
+    def test_four_machines_become_a_mesh_as_the_readme_says(self):
+        internet = Internet()
+        self.addCleanup(internet.close)
+        systems = {name: self.system("systemd", "sudo", name=name) for name in ("hub", "server", "home", "office")}
+        for number, (name, system) in enumerate(systems.items(), 1):
+            address = internet.connect(system.pid, number, behind_nat=name in ("home", "office"))
+            if name == "hub":
+                hosts = f"{address} hub.example\n"
+            (system.root / "etc/hosts").write_text(f"127.0.0.1 localhost {name}\n{hosts}")  # in place of DNS
+            self.install(system, "jetway")
+        hub, _, home, office = systems.values()
+        init, invite, join = from_readme("jetway init").splitlines()
+        self.assertIn("The router runs.", self.paste(hub, "root", init))
+        for name in ("server", "office", "home"):
+            token = self.paste(hub, "root", invite.replace("laptop", name)).split()[-1]
+            self.assertIn("is connected", self.paste(systems[name], "root", join.replace("TOKEN", token)))
+
+        def members(system):
+            rows = json.loads(system.run("jetway", "members", "--json").stdout)["members"]
+            return {row["machineId"]: row["state"] for row in rows}
+        until(lambda: members(home) == dict.fromkeys(systems, "up"), 30, "four members", every=0.1)
+        self.assertIn('"address":"198.51.100.3:', hub.run("jetway", "terminals", "--json").stdout, "by its NAT")
+        self.assertEqual(home.run("jetway", "request", "echo@office", "hello").stdout.strip(), "hello")
+        self.assertEqual(hub.run("jetway", "doctor").stdout, "nothing is wrong, 4 machines asked\n")
+        self.assertEqual(hub.run("stat", "-c", "%U %a", "/var/lib/jetway/certs/ca.key").stdout, "jetway 600\n")
+
+        self.paste(hub, "root", from_readme("jetway revoke").replace("laptop", "office"))
+        until(lambda: members(home)["office"] == "revoked", 10, "the revocation", every=0.1)
+        for system in systems.values():
+            system.run("systemctl", "restart", "jetway")
+        until(lambda: "is revoked" in office.run("journalctl", "--unit", "jetway", "--lines", "3").stdout, 30, "a refusal")
+        until(lambda: members(home) == {**dict.fromkeys(systems, "up"), "office": "revoked"}, 30, "three members", every=0.1)
 
     def paste(self, system, user, commands):
         """Runs the commands in the user's home. Returns their output, also if one goes on in the background."""

@@ -31,6 +31,7 @@ private:
         asked.push_back(request.name);
         return base::Bytes{0xc3};
     }
+    base::Result<void> revoke(std::string_view) override { return {}; }
     void refresh() override { asked.emplace_back("refresh"); }
 };
 
@@ -55,11 +56,12 @@ struct Desk {
     History history{100, first};
     Traffic traffic;
     EventFeed feed;
+    Revocations revocations;
     Services services;
     ConnectionLimits limits{options, connections, feed.reports(), {}};
     Requests requests{{options, gossip, connections, limits, neighbours, links, attachments,
-                       registrations, drains, forwarder, history, feed.log(), traffic, services,
-                       [] { return ProcessFigures{}; }, first},
+                       registrations, drains, forwarder, history, feed.log(), traffic, revocations,
+                       services, [] { return ProcessFigures{}; }, first},
                       forwarder};
 };
 

@@ -223,7 +223,7 @@ TEST_SUITE("services.local_services") {
         CHECK(services.catalog()[0].policy_revision == 5);
         CHECK(services.set_policy("web", "nearest", {{random, 4}}));  // the mesh still has 4
         CHECK(services.catalog()[0].policy_revision == 6);
-        services.forget_policy("web");
+        CHECK(services.merge_policy({"web", 7, "other", "random"}));
         CHECK(services.catalog().empty());
     }
 
@@ -254,8 +254,7 @@ TEST_SUITE("services.local_services") {
         CHECK(services.take_changed_entries() == Names{"far", "files"});
         services.drain_all(1s, false, begin);
         CHECK(services.take_changed_entries() == Names{"db", "files", "gpu"});
-        services.forget_policy("far");
-        services.forget_policy("db");  // it has none
+        CHECK(services.clear_decisions("far", begin));
         services.detach_all(7);
         CHECK(services.take_changed_entries() == Names{"db", "far", "gpu"});
         services.deploy({}, [](std::string_view) { return 0U; });

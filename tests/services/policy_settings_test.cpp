@@ -21,14 +21,13 @@ TEST_SUITE("services.policy_settings") {
         settings.deploy({web("random")}, [](std::string_view) { return 3U; });
         REQUIRE(settings.find("web") != nullptr);
         CHECK(settings.find("web")->revision == 4);
-        settings.set("web", *services::parse_policy("weighted"), 5);
+        settings.command("web", "weighted", 4);
         CHECK(settings.find("web")->policy.text() == "weighted");
         settings.deploy({web("random")}, [](std::string_view) { return 5U; });  // unchanged
         CHECK(settings.find("web")->policy.text() == "weighted");
         settings.deploy({web("nearest")}, [](std::string_view) { return 5U; });
         CHECK(settings.find("web")->policy.text() == "nearest");
         CHECK(settings.find("web")->revision == 6);
-        settings.forget("web");
         settings.deploy({}, [](std::string_view) { return 6U; });
         CHECK(settings.find("web") == nullptr);
     }

@@ -1,0 +1,105 @@
+// `jetway init`: the first machine of a mesh gets a CA, a certificate and a deployment file.
+#include <CLI/CLI.hpp>
+
+#include "base/units.h"
+#include "cli/machine_setup.h"
+#include "cli/verbs.h"
+#include "enrollment/validity.h"
+#include "runtime/daemon/ca_folder.h"
+#include "runtime/io/process.h"
+
+namespace jetway::cli {
+
+namespace {
+
+struct InitOptions {
+    SetupOptions setup;
+    std::vector<std::string> addresses;
+    std::string lifetime;
+};
+
+base::Result<std::vector<NewMachine::File>> make_first_certificates(const NewMachine& machine) {
+    constexpr base::Duration ca_lifetime = std::chrono::hours(24 * 3650);
+    const std::int64_t now = daemon::unix_seconds();
+    const enrollment::Validity of_ca = enrollment::new_validity(now, ca_lifetime);
+    const base::Result<io::Issuer> ca = io::Issuer::make({.name = "Jetway CA " + io::date_of(now),
+                                                          .names = {},
+                                                          .addresses = {},
+                                                          .from = of_ca.from,
+                                                          .until = of_ca.until});
+    if (!ca) {
+        return ca.error();
+    }
+    const enrollment::Validity validity = enrollment::new_validity(
+        now, machine.lifetime.empty() ? config::Security{}.lifetime
+                                      : *base::parse_duration(machine.lifetime));
+    const base::Result<io::Issued> own = ca->issue({.name = machine.name,
+                                                    .names = {machine.name},
+                                                    .addresses = {},
+                                                    .from = validity.from,
+                                                    .until = validity.until});
+    if (!own) {
+        return own.error();
+    }
+    return std::vector<NewMachine::File>{{"ca.key", ca->pem().key},
+                                         {machine.name + ".key", own->key},
+                                         {machine.name + ".pem", own->certificate},
+                                         {"ca.pem", ca->pem().certificate}};
+}
+
+int init_mesh(const InitOptions& options) {
+    const base::Result<std::vector<base::Address>> seeds =
+        parse_issuer_addresses(options.addresses);
+    if (!seeds) {
+        return fail_setup(seeds.error());
+    }
+    const std::string name =
+        options.setup.machine.empty() ? io::host_name() : options.setup.machine;
+    base::Address listen = seeds->front();
+    listen.host = listen.host.find(':') == std::string::npos ? "0.0.0.0" : "::";
+    const NewMachine machine{
+        .file = options.setup.file,
+        .name = name,
+        .issuer = name,
+        .seeds = *seeds,
+        .listen = options.setup.listen.empty() ? listen.text() : options.setup.listen,
+        .lifetime = options.lifetime};
+    base::Result<void> done = enrollment::check_machine_name(name);
+    done = done ? machine.check() : done;
+    if (done) {
+        const auto files = make_first_certificates(machine);
+        done = files ? machine.write(*files) : files.error();
+    }
+    if (!done) {
+        return fail_setup(done.error());
+    }
+    print("Wrote " + machine.file + ". " + name + " is the first machine, and has the CA.\n" +
+          "Back up " + machine.certificates_folder() + ", and keep it secret.\n");
+    const int exit_code = start_router(options.setup, name, false);
+    print(exit_code == exit_yes ? "To add a machine: jetway invite NAME\n" : "");
+    return exit_code;
+}
+
+}  // namespace
+
+void add_init(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Makes a CA and this machine's certificate, writes the deployment file, and\n"
+        "restarts the packaged router. It never overwrites a file of your own.\n\n"
+        "Examples:\n"
+        "  sudo jetway init --address hub.example:9001\n"
+        "  jetway init --address 10.0.0.1:9001 --machine hub --file ~/mesh/deployment.yml");
+    const auto options = std::make_shared<InitOptions>();
+    verb.add_option("--address", options->addresses,
+                    "where other machines reach this one; may be repeated")
+        ->required()
+        ->type_name("HOST:PORT")
+        ->allow_extra_args(false);
+    verb.add_option("--lifetime", options->lifetime,
+                    "of the machines' certificates; 365d by default")
+        ->type_name("DURATION");
+    add_setup_options(verb, options->setup);
+    verb.callback([options, &context] { context.exit_code = init_mesh(*options); });
+}
+
+}  // namespace jetway::cli

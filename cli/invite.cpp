@@ -1,0 +1,144 @@
+// `jetway invite`: makes a token, and leaves its invitation where the issuer's router finds it.
+#include <CLI/CLI.hpp>
+
+#include "base/hex.h"
+#include "base/in_quotes.h"
+#include "base/units.h"
+#include "cli/deployment_file.h"
+#include "cli/machine_setup.h"
+#include "cli/options.h"
+#include "cli/verbs.h"
+#include "enrollment/token.h"
+#include "envelope/digest.h"
+#include "envelope/pattern.h"
+#include "runtime/daemon/ca_folder.h"
+
+namespace jetway::cli {
+
+namespace {
+
+struct InviteOptions {
+    std::string name;
+    std::string file = packaged_deployment;
+    std::vector<std::string> addresses;
+    std::uint64_t uses = 1;
+    base::Duration expires = std::chrono::hours(1);
+};
+
+base::Result<void> check_invited_name(const InviteOptions& options) {
+    if (options.name.find('*') != std::string::npos) {
+        return envelope::valid_name_pattern(options.name)
+                   ? base::Result<void>()
+                   : base::Error{"usage", base::in_quotes(options.name) +
+                                              ": expected a pattern of names such as `edge-*`"};
+    }
+    if (options.uses > 1) {
+        return base::Error{"usage",
+                           "one name is for one machine: with --uses, give a pattern such "
+                           "as 'edge-*'"};
+    }
+    return enrollment::check_machine_name(options.name);
+}
+
+base::Result<std::vector<base::Address>> token_addresses(const InviteOptions& options,
+                                                         const config::MachineConfig& machine) {
+    std::vector<std::string> texts = options.addresses;
+    for (const base::Address& seed : machine.seeds) {
+        if (options.addresses.empty() && seed.is_encrypted() &&
+            texts.size() < enrollment::Token::addresses_max) {
+            texts.push_back(seed.text());
+        }
+    }
+    if (texts.empty()) {
+        return base::Error{"usage", options.file +
+                                        " has no `seeds` with TLS: say with --address "
+                                        "where other machines reach the issuer"};
+    }
+    return parse_issuer_addresses(texts);
+}
+
+base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
+                                                const config::MachineConfig& machine) {
+    constexpr std::size_t secret_bytes = 16;
+    constexpr std::int64_t kept_after_expiry =
+        std::int64_t{30} * 24 * 3'600;  // to say why it fails
+    const std::string& issuer = machine.security.issuer;
+    if (issuer.empty()) {
+        return base::Error{"usage",
+                           options.file + " has no `security.issuer`: run `jetway init` first"};
+    }
+    const daemon::CaFolder folder(ca_folder_of(machine, options.file));
+    const AsOwnerOf owner(ca_folder_of(machine, options.file));
+    if (const base::Result<io::Issuer> ca = folder.issuer(); !ca) {
+        return ca.error().code == "ENOENT" && machine.name != issuer
+                   ? base::Error{"forbidden", "only " + issuer + " has the CA: invite there"}
+                   : ca.error();
+    }
+    const auto addresses = token_addresses(options, machine);
+    const base::Result<std::string> ca_text = folder.ca_text();
+    const auto revocations = folder.revocations();
+    if (!addresses || !ca_text || !revocations) {
+        return !addresses ? addresses.error() : !ca_text ? ca_text.error() : revocations.error();
+    }
+    if (const auto free = folder.check_name_is_free(options.name, *revocations); !free) {
+        return free.error();
+    }
+    const enrollment::Token token{.addresses = *addresses,
+                                  .issuer = issuer,
+                                  .ca_hash = envelope::sha256_hex(base::as_bytes(*ca_text)),
+                                  .secret = io::random_secret(secret_bytes)};
+    const std::int64_t now = daemon::unix_seconds();
+    folder.remove_invitations_expired_before(now - kept_after_expiry);
+    const base::Result<void> stored = folder.store_invitation(
+        base::to_hex(token.secret),
+        {.name = options.name,
+         .expires = now + std::chrono::ceil<std::chrono::seconds>(options.expires).count(),
+         .uses_left = options.uses});
+    return stored ? base::Result<enrollment::Token>(token) : stored.error();
+}
+
+int invite_machine(const InviteOptions& options) {
+    if (const base::Result<void> valid = check_invited_name(options); !valid) {
+        return fail_setup(valid.error());
+    }
+    int exit_code = exit_yes;
+    const std::optional<config::Deployment> deployment = read_deployment(options.file, exit_code);
+    if (!deployment) {
+        return exit_code;
+    }
+    const base::Result<enrollment::Token> token =
+        make_invitation(options, own_machine_of(*deployment));
+    if (!token) {
+        return fail_setup(token.error());
+    }
+    complain(
+        "run this on " +
+        (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +
+        " within " + base::format_duration(options.expires) + ", and keep it secret:");
+    print("sudo jetway join " + enrollment::token_text(*token) + "\n");
+    return exit_yes;
+}
+
+}  // namespace
+
+void add_invite(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Run it on the machine of `jetway init`. It prints the line for the new machine.\n\n"
+        "Examples:\n"
+        "  sudo jetway invite laptop\n"
+        "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token");
+    const auto options = std::make_shared<InviteOptions>();
+    verb.add_option("NAME", options->name, "the new machine, or a pattern with *")->required();
+    verb.add_option("--uses", options->uses, "how many machines can join with the token")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 1'000'000));
+    add_duration(verb, "--expires", options->expires, "how long the token is valid");
+    verb.add_option("--address", options->addresses,
+                    "where the new machine reaches this one; the seeds by default")
+        ->type_name("HOST:PORT")
+        ->allow_extra_args(false);
+    add_file_option(verb, options->file);
+    verb.callback([options, &context] { context.exit_code = invite_machine(*options); });
+}
+
+}  // namespace jetway::cli

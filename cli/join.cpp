@@ -1,0 +1,139 @@
+// `jetway join`: gets this machine a certificate with a token, and writes its deployment file.
+#include <CLI/CLI.hpp>
+
+#include "base/hex.h"
+#include "cli/join_client.h"
+#include "cli/machine_setup.h"
+#include "cli/verbs.h"
+#include "envelope/digest.h"
+#include "runtime/daemon/ca_folder.h"
+#include "runtime/io/file.h"
+#include "runtime/io/process.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr std::size_t join_file_bytes_max = std::size_t{8} << 20U;
+
+struct JoinOptions {
+    SetupOptions setup;
+    std::string token;
+    std::string token_file;
+};
+
+base::Result<enrollment::Token> read_join_token(const JoinOptions& options) {
+    if (options.token.empty() == options.token_file.empty()) {
+        return base::Error{"usage", "expected a TOKEN, `-` for standard input, or --token-file"};
+    }
+    const std::string path = options.token == "-" ? "/dev/stdin" : options.token_file;
+    const base::Result<std::string> text =
+        path.empty() ? options.token : io::read_file(path, join_file_bytes_max);
+    return text ? enrollment::parse_token(*text) : text.error();
+}
+
+// The machine of a deployment file that belongs to the token's mesh already. It only needs a new
+// certificate, because the old one has expired or is revoked.
+std::optional<config::MachineConfig> former_member(const std::string& file,
+                                                   const enrollment::Token& token) {
+    const base::Result<std::string> text = io::read_regular_file(file, join_file_bytes_max);
+    const config::Checked checked = text ? config::parse_deployment(*text) : config::Checked();
+    if (!checked.deployment) {
+        return std::nullopt;
+    }
+    const config::MachineConfig machine = own_machine_of(*checked.deployment);
+    if (machine.security.issuer != token.issuer || machine.name == token.issuer) {
+        return std::nullopt;
+    }
+    const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
+    const bool is_same_mesh =
+        ca ? envelope::sha256_hex(base::as_bytes(*ca)) == token.ca_hash : true;
+    return is_same_mesh ? std::optional(machine) : std::nullopt;
+}
+
+std::string default_listen(const enrollment::Token& token) {
+    constexpr std::uint16_t usual_port = 9001;
+    const base::Address& first = token.addresses.front();
+    return base::Address{.host = first.host.find(':') == std::string::npos ? "0.0.0.0" : "::",
+                         .port = first.is_websocket() ? usual_port : first.port}
+        .text();
+}
+
+// Returns the name of this machine.
+base::Result<std::string> enroll_machine(const SetupOptions& options,
+                                         const enrollment::Token& token) {
+    const std::optional<config::MachineConfig> former = former_member(options.file, token);
+    const std::string asked = former ? former->name : options.machine;
+    if (former && !options.machine.empty() && options.machine != asked) {
+        return base::Error{"usage", options.file + " says that this machine is " + asked};
+    }
+    NewMachine machine{.file = options.file,
+                       .name = token.issuer,  // any name, until the issuer has given one
+                       .issuer = token.issuer,
+                       .seeds = token.addresses,
+                       .listen = options.listen.empty() ? default_listen(token) : options.listen};
+    const std::string folder =
+        former ? ca_folder_of(*former, options.file) : machine.certificates_folder();
+    base::Result<void> done =
+        asked.empty() ? base::Result<void>() : enrollment::check_machine_name(asked);
+    done = !done ? done : former ? check_writable(folder) : machine.check();
+    const std::string key = io::new_private_key();
+    const base::Result<std::string> csr = done ? io::signing_request(key) : done.error();
+    if (!csr) {
+        return csr;
+    }
+    const base::Result<enrollment::Message> answer =
+        ask_to_join(token, {.request = "join",
+                            .secret = base::to_hex(token.secret),
+                            .machine = asked,
+                            .host = io::host_name(),
+                            .csr = *csr});
+    if (!answer) {
+        return answer.error();
+    }
+    machine.name = answer->machine;
+    const base::Result<io::Certificate> certificate = io::parse_certificate(answer->certificate);
+    if (!enrollment::check_machine_name(machine.name) || !certificate ||
+        !certificate->names_dns(machine.name)) {
+        return base::Error{"certificate",
+                           "the issuer's answer has no certificate for this machine"};
+    }
+    const std::vector<NewMachine::File> files{{machine.name + ".key", key},
+                                              {machine.name + ".pem", answer->certificate},
+                                              {"ca.pem", answer->ca}};
+    done = former ? write_certificates(folder, files) : machine.write(files);
+    if (!done) {
+        return done.error();
+    }
+    print((former ? "Kept " : "Wrote ") + options.file + ". This machine has joined as " +
+          machine.name + ".\n");
+    return machine.name;
+}
+
+int join_mesh(const JoinOptions& options) {
+    const base::Result<enrollment::Token> token = read_join_token(options);
+    const base::Result<std::string> name =
+        token ? enroll_machine(options.setup, *token) : token.error();
+    return name ? start_router(options.setup, *name, true) : fail_setup(name.error());
+}
+
+}  // namespace
+
+void add_join(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Gets a certificate, writes the deployment file, and restarts the packaged router.\n"
+        "The key never leaves this machine. A machine whose certificate has expired or is\n"
+        "revoked joins again with a new token, and keeps its deployment file.\n\n"
+        "Examples:\n"
+        "  sudo jetway join jetway1-kbZ0bHM6…\n"
+        "  sudo jetway join --token-file token --machine edge-17\n"
+        "  ssh hub sudo jetway invite laptop | sudo jetway join -");
+    const auto options = std::make_shared<JoinOptions>();
+    verb.add_option("TOKEN", options->token, "from `jetway invite`; - for standard input");
+    verb.add_option("--token-file", options->token_file, "read the token from this file")
+        ->type_name("FILE");
+    add_setup_options(verb, options->setup);
+    verb.callback([options, &context] { context.exit_code = join_mesh(*options); });
+}
+
+}  // namespace jetway::cli

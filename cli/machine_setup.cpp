@@ -1,0 +1,326 @@
+#include "cli/machine_setup.h"
+
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "base/ensure.h"
+#include "cli/find_router.h"
+#include "cli/output.h"
+#include "enrollment/token.h"
+#include "envelope/digest.h"
+#include "faces/console/fields.h"
+#include "runtime/client/control.h"
+#include "runtime/daemon/certificates.h"
+#include "runtime/io/file.h"
+#include "runtime/io/listener.h"
+#include "runtime/io/process.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr const char* packaged_state = "/var/lib/jetway";
+
+// The SHA-256 of each install/deployment.yml that was ever packaged.
+constexpr std::array packaged_deployment_hashes = {
+    "952910b6fe439d6d19093e304c7e69b553ca2432bfcb959ac1707c3384d0611a",
+    "a661d2f75a8123e8633d13b71b1f24a34400572cbd7282b58568f062c7060653",
+};
+
+bool is_packaged(const std::string& file) {
+    std::error_code ignored;
+    return std::filesystem::absolute(file, ignored).lexically_normal() == packaged_deployment;
+}
+
+// As the deployment file has it.
+std::string state_setting(const std::string& file) {
+    return is_packaged(file) ? packaged_state : "state";
+}
+
+std::string state_folder(const std::string& file) {
+    return (std::filesystem::path(io::folder_of(file)) / state_setting(file)).lexically_normal();
+}
+
+std::string yaml_string(const std::string& text) {
+    return envelope::write_json(text);
+}
+
+std::string deployment_text(const NewMachine& machine) {
+    std::string seeds;
+    for (const base::Address& seed : machine.seeds) {
+        seeds += (seeds.empty() ? "" : ", ") + yaml_string(seed.text());
+    }
+    const std::string state = state_setting(machine.file);
+    return "# Every key is explained in `man deployment.yml`. After a change, reload the router.\n"
+           "machine: " +
+           yaml_string(machine.name) +
+           "\n"
+           "seeds: [" +
+           seeds +
+           "]\n"
+           "state: " +
+           state +
+           "\n"
+           "security:\n"
+           "  network: tls\n"
+           "  certificates: " +
+           state +
+           "/certs\n"
+           "  issuer: " +
+           yaml_string(machine.issuer) + "\n" +
+           (machine.lifetime.empty() ? "" : "  lifetime: " + yaml_string(machine.lifetime) + "\n") +
+           "machines:\n"
+           "  \"*\":\n"
+           "    listen: " +
+           yaml_string(machine.listen) + "\n";
+}
+
+base::Result<void> check_can_listen(const base::Address& address) {
+    io::Loop loop;
+    const auto listener = io::Listener::open(loop, transport::Target(address).endpoint,
+                                             [](std::unique_ptr<io::Stream>) {});
+    if (listener) {
+        return {};
+    }
+    return base::Error{listener.error().code,
+                       listener.error().detail + ": choose another address with --listen"};
+}
+
+base::Result<void> make_state_folder(const std::string& file) {
+    const std::string folder = state_folder(file);
+    const bool is_new = io::is_missing(folder);
+    if (const base::Result<void> made = io::make_folders(folder); !made) {
+        return made;
+    }
+    struct stat found {};
+    const bool is_roots = ::stat(folder.c_str(), &found) == 0 && found.st_uid == 0;
+    const passwd* user = is_packaged(file) && (is_new || is_roots) ? ::getpwnam("jetway") : nullptr;
+    if (user != nullptr && ::chown(folder.c_str(), user->pw_uid, user->pw_gid) != 0) {
+        return base::Error{"EPERM", "can't give " + folder + " to the user jetway"};
+    }
+    return {};
+}
+
+bool run_systemctl(client::Runtime& runtime, std::vector<std::string> arguments) {
+    constexpr base::Duration systemctl_timeout = std::chrono::minutes(2);
+    io::SpawnOptions spawn;
+    spawn.args = std::move(arguments);
+    spawn.args.insert(spawn.args.begin(), "systemctl");
+    spawn.stdio = io::SpawnOptions::Stdio::lines;
+    spawn.on_line = [](std::string_view, auto) {};
+    std::optional<bool> succeeded;
+    const auto process =
+        io::Process::spawn(runtime.loop(), std::move(spawn),
+                           [&](int status, int signal) { succeeded = status == 0 && signal == 0; });
+    return process &&
+           runtime.wait_until([&] { return succeeded.has_value(); },
+                              runtime.now() + systemctl_timeout) &&
+           succeeded.value_or(false);
+}
+
+bool wait_for_link(client::Runtime& runtime, client::Client& router) {
+    constexpr base::Duration link_timeout = std::chrono::seconds(20);
+    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
+    for (const base::Instant until = runtime.now() + link_timeout; runtime.now() < until;) {
+        const auto status = client::control(router, {"status", nullptr, {}}, link_timeout);
+        if (status && console::number_at(*status, "machines") > 1) {
+            return true;
+        }
+        runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
+    }
+    return false;
+}
+
+}  // namespace
+
+AsOwnerOf::AsOwnerOf(const std::string& folder) {
+    struct stat found {};
+    // A link belongs to whoever has made it.
+    if (::geteuid() != 0 || ::lstat(folder.c_str(), &found) != 0 ||
+        (found.st_uid == 0 && ::stat(folder.c_str(), &found) != 0) || found.st_uid == 0) {
+        return;
+    }
+    own_group_ = ::getegid();
+    ensure(::setegid(found.st_gid) == 0 && ::seteuid(found.st_uid) == 0, "root can be any user");
+}
+
+AsOwnerOf::~AsOwnerOf() {
+    if (own_group_) {
+        ensure(::seteuid(0) == 0 && ::setegid(*own_group_) == 0, "root gets its rights back");
+    }
+}
+
+void add_file_option(CLI::App& verb, std::string& file) {
+    verb.add_option("--file", file, "the deployment file")
+        ->capture_default_str()
+        ->type_name("FILE");
+}
+
+void add_setup_options(CLI::App& verb, SetupOptions& options) {
+    verb.add_option("--machine", options.machine,
+                    "the name of this machine; the host name by default")
+        ->type_name("NAME");
+    verb.add_option("--listen", options.listen,
+                    "where other machines connect; by default the mesh's port on all interfaces")
+        ->type_name("HOST:PORT");
+    add_file_option(verb, options.file);
+    verb.add_flag("--no-start", options.no_start, "don't restart the packaged router");
+}
+
+base::Result<std::vector<base::Address>> parse_issuer_addresses(
+    const std::vector<std::string>& texts) {
+    std::vector<base::Address> addresses;
+    for (const std::string& text : texts) {
+        const base::Result<base::Address> address =
+            base::parse_address(text, base::Address::Scheme::tls);
+        if (!address) {
+            return base::Error{"usage", "--address: " + address.error().detail};
+        }
+        if (!address->is_encrypted() || base::is_wildcard_host(address->host)) {
+            return base::Error{"usage", "--address " + text +
+                                            ": expected HOST:PORT or wss://…, "
+                                            "where other machines reach this one"};
+        }
+        addresses.push_back(*address);
+    }
+    if (addresses.size() > enrollment::Token::addresses_max) {
+        return base::Error{"usage", "--address: expected at most " +
+                                        std::to_string(enrollment::Token::addresses_max)};
+    }
+    return addresses;
+}
+
+config::MachineConfig own_machine_of(const config::Deployment& deployment) {
+    const char* variable = std::getenv("JETWAY_MACHINE");
+    const std::optional<config::MachineConfig> own =
+        deployment.machine(variable != nullptr               ? variable
+                           : !deployment.own_machine.empty() ? deployment.own_machine
+                                                             : io::host_name());
+    return own ? *own : deployment.machines.front();
+}
+
+std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file) {
+    return machine.security.complete()
+               ? io::folder_of(daemon::certificate_files(machine, io::folder_of(file)).ca)
+               : std::string();
+}
+
+bool is_replaceable(const std::string& file) {
+    constexpr std::size_t packaged_bytes_max = 4'096;
+    const base::Result<std::string> text = io::read_regular_file(file, packaged_bytes_max);
+    return io::is_missing(file) ||
+           (text && std::ranges::count(packaged_deployment_hashes,
+                                       envelope::sha256_hex(base::as_bytes(*text))) > 0);
+}
+
+base::Result<void> check_writable(const std::string& folder) {
+    std::string existing = folder;
+    while (io::is_missing(existing) && existing != io::folder_of(existing)) {
+        existing = io::folder_of(existing);
+    }
+    std::error_code ignored;
+    if (!std::filesystem::is_directory(existing, ignored) ||
+        ::access(existing.c_str(), W_OK | X_OK) != 0) {
+        return base::Error{"EACCES", "can't write to " + existing};
+    }
+    return {};
+}
+
+std::string NewMachine::certificates_folder() const {
+    return state_folder(file) + "/certs";
+}
+
+base::Result<void> NewMachine::check() const {
+    if (!is_replaceable(file)) {
+        return base::Error{"EEXIST", file +
+                                         " is not the one from the package, so it stays as it is. "
+                                         "Move it away, or name another with --file"};
+    }
+    for (const std::string& folder : {io::folder_of(file), state_folder(file)}) {
+        if (const base::Result<void> writable = check_writable(folder); !writable) {
+            return writable;
+        }
+    }
+    if (!io::is_missing(certificates_folder() + "/ca.pem")) {
+        return base::Error{"EEXIST",
+                           certificates_folder() +
+                               " has the certificates of a mesh. Move it away to leave that mesh"};
+    }
+    const config::Checked checked = config::parse_deployment(deployment_text(*this));
+    if (!checked.deployment) {
+        return base::Error{"usage", checked.problems.front().text};
+    }
+    const config::MachineConfig machine = *checked.deployment->machine(name);
+    if (!config::insecure_listeners(machine).empty()) {
+        return base::Error{"usage", "--listen " + listen + " would not be encrypted"};
+    }
+    return check_can_listen(machine.listen.front());
+}
+
+base::Result<void> write_certificates(const std::string& folder,
+                                      const std::vector<NewMachine::File>& files) {
+    const AsOwnerOf owner(io::is_missing(folder) ? io::folder_of(folder) : folder);
+    if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) {
+        return base::Error{"EACCES", "can't make the folder " + folder};
+    }
+    for (const auto& [name, content] : files) {
+        const unsigned mode = name.ends_with(".key") ? 0600 : 0644;
+        if (base::Result<void> written = io::write_file(folder + "/" + name, content, mode);
+            !written) {
+            return written;
+        }
+    }
+    return {};
+}
+
+base::Result<void> NewMachine::write(const std::vector<File>& files) const {
+    base::Result<void> done = io::make_folders(io::folder_of(file));
+    done = done ? make_state_folder(file) : done;
+    if (done) {
+        const AsOwnerOf owner(state_folder(file));
+        done = write_certificates(certificates_folder(), files);
+    }
+    return done ? io::write_file(file, deployment_text(*this), 0644) : done;
+}
+
+int start_router(const SetupOptions& options, const std::string& machine, bool needs_link) {
+    client::Runtime runtime;
+    if (options.no_start || !is_packaged(options.file) || io::is_missing("/run/systemd/system") ||
+        !run_systemctl(runtime, {"cat", "jetway.service"})) {
+        print("Start the router, or restart it: jetway run " + options.file + "\n");
+        return exit_yes;
+    }
+    const std::string remedy = ": see `journalctl -u jetway`";
+    if (!run_systemctl(runtime, {"restart", "jetway.service"})) {
+        complain("the router didn't start" + remedy);
+        return exit_no_router;
+    }
+    int exit_code = exit_yes;
+    const auto router = reach_router(runtime, {}, exit_code);
+    if (router && router->machine_id() != machine) {
+        complain("the router runs as " + router->machine_id() +
+                 ": remove JETWAY_MACHINE from its unit");
+        return exit_negative;
+    }
+    if (router && needs_link && !wait_for_link(runtime, *router)) {
+        complain("the router runs, but has no link yet" + remedy);
+        return exit_timeout;
+    }
+    print(!router      ? ""
+          : needs_link ? "The router runs, and is connected.\n"
+                       : "The router runs.\n");
+    return exit_code;
+}
+
+int fail_setup(const base::Error& error) {
+    const bool needs_root = (error.code == "EACCES" || error.code == "EPERM") && ::geteuid() != 0;
+    complain(error.detail + (needs_root ? ": run it with sudo" : ""));
+    return exit_code_of(error.code);
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,85 @@
+// What `init`, `invite`, `join` and `revoke` share: a machine's files, their owner, and its router.
+#pragma once
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/address.h"
+#include "cli/cli11_fwd.h"
+#include "config/deployment.h"
+
+namespace jetway::cli {
+
+inline constexpr const char* packaged_deployment = "/etc/jetway/deployment.yml";
+
+// While it exists, root acts as the owner of a folder. So the router can use the files, and a link
+// that the router's user has put there can't make root write elsewhere.
+class AsOwnerOf {
+public:
+    explicit AsOwnerOf(const std::string& folder);
+    ~AsOwnerOf();
+    AsOwnerOf(const AsOwnerOf&) = delete;
+    AsOwnerOf& operator=(const AsOwnerOf&) = delete;
+
+private:
+    std::optional<gid_t> own_group_;  // set if the user was changed
+};
+
+struct SetupOptions {
+    std::string file = packaged_deployment;
+    std::string machine;
+    std::string listen;
+    bool no_start = false;
+};
+void add_file_option(CLI::App& verb, std::string& file);
+void add_setup_options(CLI::App& verb, SetupOptions& options);
+
+// The addresses of an issuer, which need TLS. Errors have the code `usage`.
+base::Result<std::vector<base::Address>> parse_issuer_addresses(
+    const std::vector<std::string>& texts);
+
+// This machine's part of a deployment, or any part if the file doesn't know this machine.
+config::MachineConfig own_machine_of(const config::Deployment& deployment);
+// The folder of its `ca.pem`; empty if it has no certificates.
+std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file);
+
+// True if the file is missing, or is the one from the package.
+bool is_replaceable(const std::string& file);
+// Fails unless this user can write to the folder, or make it.
+base::Result<void> check_writable(const std::string& folder);
+
+// A machine that gets its first deployment file.
+struct NewMachine {
+    std::string file;
+    std::string name{};
+    std::string issuer{};
+    std::vector<base::Address> seeds{};
+    std::string listen{};
+    std::string lifetime{};  // empty: the default
+
+    std::string certificates_folder() const;
+    // Finds all that would keep write() from working, or the router from starting. Changes nothing.
+    base::Result<void> check() const;
+
+    struct File {
+        std::string name;  // in certificates_folder()
+        std::string content;
+    };
+    base::Result<void> write(const std::vector<File>& files) const;
+};
+
+// Keys are only for their owner.
+base::Result<void> write_certificates(const std::string& folder,
+                                      const std::vector<NewMachine::File>& files);
+
+// Restarts the packaged router, or says how to start one. With `needs_link`, it waits until the
+// router has joined the others. Returns the exit code.
+int start_router(const SetupOptions& options, const std::string& machine, bool needs_link);
+
+// Prints the error, and returns its exit code.
+int fail_setup(const base::Error& error);
+
+}  // namespace jetway::cli

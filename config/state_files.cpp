@@ -1,0 +1,126 @@
+#include "config/state_files.h"
+
+#include <nlohmann/json.hpp>
+
+#include "envelope/digest.h"
+#include "envelope/json.h"
+
+namespace jetway::config {
+
+namespace {
+
+using envelope::Json;
+
+constexpr int state_format = 1;
+
+std::string state_text(const Json& state) {
+    return state.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+// `read` gets the file's content, and throws if a field is missing or has another type.
+template <typename T, typename Read>
+base::Result<T> parse_state(std::string_view text, const Read& read) {
+    const base::Result<Json> state = envelope::parse_json(text);
+    if (!state) {
+        return base::Error{"damaged", state.error().detail};
+    }
+    try {
+        if (state->at("format") != state_format) {
+            return base::Error{"damaged", "it has another format than 1"};
+        }
+        return read(*state);
+    } catch (const Json::exception& wrong) {
+        return base::Error{"damaged", wrong.what()};
+    }
+}
+
+const Json::array_t& rows_at(const Json& state, const char* key) {
+    return state.at(key).get_ref<const Json::array_t&>();
+}
+
+base::Result<services::Decisions> decisions_of(const Json& state) {
+    services::Decisions all{.file_policies = state.at("filePolicies"),
+                            .drains_all = state.at("drainsAll")};
+    for (const Json& row : rows_at(state, "policies")) {
+        all.policies.push_back({.service = row.at("service"),
+                                .revision = row.at("revision").get_ref<const std::uint64_t&>(),
+                                .set_at = row.at("setAt"),
+                                .policy = row.at("policy")});
+        if (!all.policies.back().is_well_formed()) {
+            return base::Error{"damaged", "a policy is malformed"};
+        }
+    }
+    for (const Json& row : rows_at(state, "instances")) {
+        all.instances.push_back({.service = row.at("service"),
+                                 .address = row.at("address"),
+                                 .is_registered = row.at("registered"),
+                                 .version = row.at("version"),
+                                 .weight = row.at("weight").get_ref<const std::uint64_t&>(),
+                                 .capabilities = row.at("capabilities"),
+                                 .check = row.at("check"),
+                                 .is_draining = row.at("draining"),
+                                 .is_unhealthy = row.at("unhealthy")});
+    }
+    return all;
+}
+
+base::Result<std::vector<envelope::Revocation>> revocations_of(const Json& state) {
+    std::vector<envelope::Revocation> all;
+    for (const Json& row : rows_at(state, "revocations")) {
+        const auto packed = envelope::from_base64(row.at("record").get<std::string>());
+        auto revocation = envelope::read_revocation(packed.value_or(base::Bytes()));
+        if (!revocation) {
+            return base::Error{"damaged", "a revocation is malformed"};
+        }
+        all.push_back(std::move(*revocation));
+    }
+    return all;
+}
+
+}  // namespace
+
+std::string decisions_text(const services::Decisions& decisions) {
+    Json policies = Json::array();
+    for (const envelope::PolicyRecord& record : decisions.policies) {
+        policies.push_back({{"service", record.service},
+                            {"revision", record.revision},
+                            {"setAt", record.set_at},
+                            {"policy", record.policy}});
+    }
+    Json instances = Json::array();
+    for (const services::Decisions::Instance& instance : decisions.instances) {
+        instances.push_back({{"service", instance.service},
+                             {"address", instance.address},
+                             {"registered", instance.is_registered},
+                             {"version", instance.version},
+                             {"weight", instance.weight},
+                             {"capabilities", instance.capabilities},
+                             {"check", instance.check},
+                             {"draining", instance.is_draining},
+                             {"unhealthy", instance.is_unhealthy}});
+    }
+    return state_text({{"format", state_format},
+                       {"policies", std::move(policies)},
+                       {"filePolicies", decisions.file_policies},
+                       {"instances", std::move(instances)},
+                       {"drainsAll", decisions.drains_all}});
+}
+
+base::Result<services::Decisions> parse_decisions(std::string_view text) {
+    return parse_state<services::Decisions>(text, decisions_of);
+}
+
+std::string revocations_text(const std::vector<envelope::Revocation>& revocations) {
+    Json rows = Json::array();
+    for (const envelope::Revocation& revocation : revocations) {
+        rows.push_back({{"machine", revocation.machine},  // for people
+                        {"record", envelope::base64(envelope::pack_revocation(revocation))}});
+    }
+    return state_text({{"format", state_format}, {"revocations", std::move(rows)}});
+}
+
+base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text) {
+    return parse_state<std::vector<envelope::Revocation>>(text, revocations_of);
+}
+
+}  // namespace jetway::config

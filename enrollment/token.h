@@ -1,0 +1,30 @@
+// Token: what `jetway invite` prints, and `jetway join` takes (docs/protocol.md, "ENROLL").
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/address.h"
+#include "base/bytes.h"
+#include "base/result.h"
+
+namespace jetway::enrollment {
+
+struct Token {
+    static constexpr std::size_t addresses_max = 8;
+
+    std::vector<base::Address> addresses{};  // with TLS; the issuer is at one of them
+    std::string issuer{};                    // its machine
+    std::string ca_hash{};                   // SHA-256 of `ca.pem`, in hexadecimal
+    base::Bytes secret{};
+
+    friend bool operator==(const Token&, const Token&) = default;
+};
+
+// One word that needs no quotes in a shell.
+std::string token_text(const Token& token);
+// White space is ignored, and so is a `jetway join` before the token. Errors have the code `usage`.
+base::Result<Token> parse_token(std::string_view text);
+
+}  // namespace jetway::enrollment

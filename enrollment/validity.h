@@ -1,0 +1,47 @@
+// Validity: when a certificate is valid, and when it is renewed. Times are seconds since 1970.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "base/spelling.h"
+#include "base/time.h"
+#include "envelope/records.h"
+
+namespace jetway::enrollment {
+
+struct Validity {
+    std::int64_t from = 0;
+    std::int64_t until = 0;
+
+    // A machine has two thirds of the lifetime to reach its issuer.
+    std::int64_t renew_at() const { return from + (until - from + 2) / 3; }
+    std::int64_t overdue_at() const { return until - (until - from) / 3; }
+    base::Duration retry_delay() const {
+        constexpr std::int64_t delay_max = 60;
+        return std::chrono::seconds(std::clamp<std::int64_t>((until - from) / 30, 1, delay_max));
+    }
+};
+
+// A new certificate begins a little earlier than now, since clocks differ.
+inline Validity new_validity(std::int64_t now, base::Duration lifetime) {
+    constexpr std::int64_t backdating_max = 3'600;
+    const std::int64_t seconds = std::chrono::duration_cast<std::chrono::seconds>(lifetime).count();
+    return {.from = now - std::clamp<std::int64_t>(seconds / 10, 1, backdating_max),
+            .until = now + seconds};
+}
+
+// The earliest begin of a certificate for this machine that no revocation covers.
+inline std::int64_t after_revocations(const std::vector<envelope::Revocation>& revocations,
+                                      std::string_view machine, std::int64_t from) {
+    for (const envelope::Revocation& revocation : revocations) {
+        if (base::lower_case(revocation.machine) == base::lower_case(machine)) {
+            from = std::max(from, revocation.issued_until + 1);
+        }
+    }
+    return from;
+}
+
+}  // namespace jetway::enrollment

@@ -1,0 +1,43 @@
+// The answer to `certificates`: this machine's own, those that it has issued, and the revocations.
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "router/control/answers.h"
+
+namespace jetway::router {
+
+nlohmann::ordered_json certificate_json(const ProcessFigures& figures) {
+    if (!figures.certificate) {
+        return nullptr;
+    }
+    return {{"expiresUnixMs", figures.certificate->expires_unix_ms},
+            {"expiresInMs", std::max<std::int64_t>(0, figures.certificate->left_ms)},
+            {"expired", figures.certificate->left_ms < 0},
+            {"issuer", figures.certificate->issuer},
+            {"renewalOverdue", figures.certificate->is_renewal_overdue}};
+}
+
+Answer answer_certificates(const RouterState& router, const ControlRequest& request) {
+    if (request.changes_router()) {
+        if (const base::Result<void> done = router.services.revoke(request.text("revoke")); !done) {
+            return done.error();
+        }
+    }
+    const ProcessFigures figures = router.figures();
+    nlohmann::ordered_json answer = router.begin("jetway.certificates/1");
+    answer["certificate"] = certificate_json(figures);
+    Rows revocations;
+    for (const auto& [statement, revocation] : router.revocations.all()) {
+        revocations.add_by(revocation.machine, "machineId", revocation.machine, "issuedUntilUnixMs",
+                           static_cast<std::uint64_t>(revocation.issued_until) * 1'000);
+    }
+    Rows issued;
+    if (figures.issued_until_unix_ms) {
+        for (const auto& [machine, expires] : figures.issued_until_unix_ms()) {
+            issued.add("machineId", machine, "expiresUnixMs", static_cast<std::uint64_t>(expires));
+        }
+    }
+    return packed(answer, {{"revocations", &revocations}, {"issued", &issued}});
+}
+
+}  // namespace jetway::router

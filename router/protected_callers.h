@@ -1,0 +1,39 @@
+// ProtectedCallers: where the answers to protected requests go. Answers to there take a tunnel,
+// whatever their `source` is, and whatever rules this router has.
+#pragma once
+
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "envelope/address.h"
+
+namespace jetway::router {
+
+class ProtectedCallers {
+public:
+    void add(std::string_view answer_to) {
+        if (!contains(answer_to)) {
+            names_.emplace(names_.size() < size_max ? key_of(answer_to) : everybody);
+        }
+    }
+    bool contains(std::string_view destination) const {
+        return names_.contains(key_of(destination)) || names_.contains(everybody);
+    }
+    bool empty() const { return names_.empty(); }
+
+private:
+    static constexpr std::size_t size_max = 4'096;
+    static constexpr std::string_view everybody = "@";
+
+    // The machine, or the service if the address names no machine.
+    static std::string_view key_of(std::string_view text) {
+        const envelope::Address address = envelope::split_address(text);
+        return (address.machine.empty() ? address.service : address.machine)
+            .substr(0, envelope::max_address);
+    }
+
+    std::set<std::string, std::less<>> names_;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,113 @@
+// The part of ByteStreams that connects the streams of other machines to the instances here.
+#include "runtime/daemon/byte_streams.h"
+#include "runtime/daemon/instance_probes.h"
+#include "runtime/daemon/proxy_header.h"
+
+namespace jetway::daemon {
+
+namespace {
+constexpr base::Duration instance_dial_timeout = std::chrono::seconds(5);
+}  // namespace
+
+streams::Streams::OnOpen ByteStreams::queue_asked(bool is_protected) {
+    return [this, is_protected](StreamId stream, std::string_view machine, base::ByteView request) {
+        asked_.push_back({stream, std::string(machine), base::Bytes(request.begin(), request.end()),
+                          is_protected});
+    };
+}
+
+void ByteStreams::dial(const Asked& asked) {
+    streams::Streams& mesh = streams_for(asked.is_protected);
+    router::Router& router = carriers_.router();
+    const base::Result<envelope::StreamRequest> request =
+        envelope::read_stream_request(asked.request);
+    if (!request) {
+        return mesh.reset(asked.stream, request.error());
+    }
+    if (request->service == "router" && !asked.is_protected && on_router_stream_) {
+        return on_router_stream_(asked.stream, asked.machine, request->address);
+    }
+    Program program{.service = request->service,
+                    .owner = request->from + " at " + asked.machine,
+                    .machine = asked.machine,
+                    .chosen_at = carriers_.loop().now(),
+                    .is_protected = asked.is_protected,
+                    .is_authorized = true,  // if it is from here, its other end was checked
+                    .address = request->address,
+                    .peer = request->peer};
+    if (const router::Refused why = why_forbidden(program)) {
+        ++refused_;
+        router.note_forbidden(program.service, program.owner, "streams", *why,
+                              carriers_.loop().now());
+        return mesh.reset(asked.stream, {"forbidden", *why});
+    }
+    const services::Registration* instance =
+        router.services().registrations().find(request->service, request->address);
+    if (instance == nullptr) {
+        return mesh.reset(asked.stream,
+                          {std::string(not_reached), "`" + request->service + "` is not at " +
+                                                         request->address + " any more"});
+    }
+    program.dialler = std::make_unique<io::Dialler>(
+        carriers_.loop(), endpoint_of(instance->where), instance_dial_timeout,
+        [this, stream = asked.stream,
+         key = services::InstanceKey(request->service, request->address)](auto socket) {
+            on_dialled(stream, key, std::move(socket));
+        });
+    programs_.emplace(asked.stream, std::move(program));
+}
+
+void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& instance,
+                             base::Result<std::unique_ptr<io::Stream>> socket) {
+    streams::Streams& mesh = streams_of(stream);
+    router::Router& router = carriers_.router();
+    if (!socket) {
+        const base::Error& why = socket.error();
+        mesh.reset(stream,
+                   {std::string(not_reached),
+                    instance.first + " at " + router.options().machine + ": " + why.detail});
+        router.on_probed(instance, outcome_of(why), why.detail, carriers_.loop().now());
+        remove(stream);
+        return;
+    }
+    Program& program = programs_.at(stream);
+    if (const services::ConfiguredService* listed = router.services().configured(program.service);
+        listed != nullptr && listed->sends_proxy_header) {
+        base::Bytes header = proxy_header({.source = program.peer,
+                                           .destination = (*socket)->peer_name(),
+                                           .machine = program.machine,
+                                           .is_authenticated = program.is_protected});
+        (*socket)->write({{.own = std::move(header), .shared = {}}});  // a new socket takes it all
+    }
+    program.dialler = nullptr;
+    program.socket = std::make_unique<StreamSocket>(*this, mesh, std::move(*socket));
+    if (mesh.accept(stream, *program.socket)) {
+        program.socket->join(mesh, stream, true);
+    } else {
+        remove(stream);  // the other end has given up
+    }
+}
+
+void ByteStreams::log_finished(const Program& program, const base::Error* why) {
+    const services::ConfiguredService* listed =
+        program.opened_here ? nullptr : carriers_.router().services().configured(program.service);
+    if (listed == nullptr || !listed->logs_connections) {
+        return;
+    }
+    const auto duration = std::chrono::duration_cast<std::chrono::milliseconds>(
+        carriers_.loop().now() - program.chosen_at);
+    carriers_.report({base::Report::Level::info,
+                      "connection finished",
+                      {{"service", program.service},
+                       {"address", program.address},
+                       {"caller", program.machine},
+                       {"authenticated", program.is_protected ? "true" : "false"},
+                       {"from", program.owner},
+                       {"peer", program.peer},
+                       {"duration_ms", std::to_string(duration.count())},
+                       {"bytes_in", std::to_string(program.socket->bytes_for_program())},
+                       {"bytes_out", std::to_string(program.socket->bytes_read())},
+                       {"end", why != nullptr ? why->code : "closed"}}});
+}
+
+}  // namespace jetway::daemon

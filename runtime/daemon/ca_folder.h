@@ -1,0 +1,56 @@
+// CaFolder: the folder with a CA's key, and with what the CA has done. Blocking.
+//
+//   ca.pem, ca.key       the CA
+//   MACHINE.pem          the latest certificate of each machine
+//   invitations/HASH     one for each token, by the SHA-256 of its secret
+//   revocations.json     what `jetway revoke` has signed
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "enrollment/invitation.h"
+#include "envelope/records.h"
+#include "runtime/io/issuer.h"
+
+namespace jetway::daemon {
+
+std::int64_t unix_seconds();
+bool is_revoked(const io::Certificate& certificate,
+                const std::vector<envelope::Revocation>& revocations);
+
+class CaFolder {
+public:
+    explicit CaFolder(std::string folder) : folder_(std::move(folder)) {}
+
+    std::string path(const std::string& file) const { return folder_ + "/" + file; }
+    base::Result<std::string> ca_text() const;
+    base::Result<io::Issuer> issuer() const;
+
+    // Letter case doesn't matter, as in certificates.
+    std::optional<io::Certificate> certificate(const std::string& machine) const;
+    std::map<std::string, io::Certificate> certificates() const;
+    base::Result<void> store_certificate(const std::string& machine, const std::string& pem) const;
+    // Fails with `forbidden` if a machine has that name, and its certificate still counts.
+    base::Result<void> check_name_is_free(
+        const std::string& machine, const std::vector<envelope::Revocation>& revocations) const;
+
+    // `secret` is in hexadecimal. Error `forbidden` if there is no such invitation.
+    base::Result<enrollment::Invitation> invitation(const std::string& secret) const;
+    base::Result<void> store_invitation(const std::string& secret,
+                                        const enrollment::Invitation& invitation) const;
+    void remove_invitations_expired_before(std::int64_t time) const;
+
+    base::Result<std::vector<envelope::Revocation>> revocations() const;
+    base::Result<void> store_revocations(const std::vector<envelope::Revocation>& all) const;
+
+private:
+    std::vector<std::string> machines() const;
+    std::string invitation_path(const std::string& secret) const;
+
+    std::string folder_;
+};
+
+}  // namespace jetway::daemon

@@ -1,0 +1,43 @@
+// EnrollChannel: a connection between the issuer and a machine that joins or renews. It carries
+// ENROLL frames, and ends with GOODBYE if something is refused (docs/protocol.md, "ENROLL").
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "enrollment/message.h"
+#include "envelope/frame.h"
+#include "runtime/io/stream.h"
+#include "runtime/io/timer.h"
+
+namespace jetway::daemon {
+
+class EnrollChannel final : private io::StreamHandler {
+public:
+    // Gets each message, or an error, after which nothing follows. It may destroy the channel.
+    using OnMessage = std::function<void(const base::Result<enrollment::Message>&)>;
+
+    // The whole exchange has a timeout.
+    EnrollChannel(io::Loop& loop, std::unique_ptr<io::Stream> stream, OnMessage on_message);
+
+    // The two ends take turns.
+    void send(const enrollment::Message& message);
+    // These close the connection.
+    void finish(const enrollment::Message& last);
+    void refuse(const base::Error& why);
+
+    const io::Stream& stream() const { return *stream_; }
+
+private:
+    void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+    void on_writable() override {}
+    void on_closed(const base::Error& why) override { tell(why); }
+    void tell(const base::Result<enrollment::Message>& result);
+
+    std::unique_ptr<io::Stream> stream_;
+    OnMessage on_message_;
+    envelope::FrameReader reader_;
+    io::Timer deadline_;
+};
+
+}  // namespace jetway::daemon

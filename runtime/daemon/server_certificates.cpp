@@ -1,0 +1,56 @@
+// The part of Server that gives the certificates to all who need them, and acts on revocations.
+#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/server.h"
+
+namespace jetway::daemon {
+
+void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
+    const config::MachineConfig& machine = options_.machine;
+    tls_ = std::move(tls);
+    carriers_.set_tls(tls_);
+    // A machine that has certificates only for tunnels still dials plain seeds.
+    discovery_.set_tls(config::uses_tls(machine) ? tls_ : nullptr);
+    end_to_end_.set_tls(tls_);
+    renewal_.configure(machine.security.issuer, certificate_files(machine, options_.folder), tls_);
+    router_.set_revocation_check([tls = tls_](const envelope::Revocation& revocation) {
+        return tls && tls->is_signed_by_ca(revocation.statement, revocation.signature);
+    });
+    report_validity();
+}
+
+base::Result<void> Server::reload_certificates() {
+    auto tls = load_certificates(options_.machine, options_.folder);
+    if (!tls) {
+        return tls.error();
+    }
+    use_certificates(std::move(*tls));
+    return {};
+}
+
+void Server::configure_issuer() {
+    const config::MachineConfig& machine = options_.machine;
+    std::optional<CaFolder> folder;
+    if (machine.security.issuer == machine.name) {
+        folder.emplace(io::folder_of(certificate_files(machine, options_.folder).ca));
+    }
+    issuing_.configure(std::move(folder), machine.security.lifetime);
+}
+
+void Server::report_validity() {
+    constexpr base::Duration report_interval = std::chrono::hours(24);
+    validity_timer_.cancel();
+    if (tls_) {
+        report(validity(*tls_->own(), unix_seconds(), !options_.machine.security.issuer.empty()));
+        validity_timer_.set(loop_.now() + report_interval);
+    }
+}
+
+void Server::watch_state() {
+    const auto on_revocation = [this](const envelope::Revocation& revocation) {
+        streams_.cut_off(revocation.machine, {"forbidden", revocation.machine + " is revoked"});
+        state_.on_change();
+    };
+    router_.watch_state({[this] { state_.on_change(); }, on_revocation});
+}
+
+}  // namespace jetway::daemon

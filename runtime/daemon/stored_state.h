@@ -1,0 +1,59 @@
+// StoredState: keeps a router's decisions and revocations in files, and gives them to the next one.
+//
+//   STATE/MACHINE.decisions.json      only with `state`
+//   STATE/MACHINE.revocations.json    without `state`, it is beside the machine's certificate
+//
+// A file is made when there is something to keep. One that can't be understood is renamed, never
+// overwritten.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "config/deployment.h"
+#include "runtime/daemon/carriers.h"
+#include "runtime/io/state_file.h"
+
+namespace jetway::daemon {
+
+class StoredState {
+public:
+    // True for instances that come back by themselves, such as containers.
+    using IsTransient = std::function<bool(const services::InstanceKey&)>;
+
+    // `carriers` is borrowed.
+    StoredState(Carriers& carriers, IsTransient is_transient);
+
+    // Follows the deployment. The first call restores the decisions.
+    void configure(const config::MachineConfig& machine, const std::string& folder);
+    // Call it when either may have changed.
+    void on_change();
+    // Saves, and from then on keeps the decisions as they are: a shutdown drains everything.
+    void freeze_decisions();
+
+private:
+    struct File {
+        std::string path{};  // empty: none
+        std::string text{};  // as it was last read or saved
+        std::unique_ptr<io::StateFile> writer{};
+    };
+
+    template <typename T>
+    std::optional<T> load(File& file, base::Result<T> (*parse)(std::string_view));
+    void save();
+    void save(File& file, std::string text, bool is_empty);
+
+    Carriers& carriers_;
+    IsTransient is_transient_;
+    File decisions_;
+    File revocations_;
+    std::size_t revocations_saved_ = 0;
+    bool has_started_ = false;
+    bool is_frozen_ = false;
+    base::Instant next_save_{};
+    io::Timer timer_;
+};
+
+}  // namespace jetway::daemon

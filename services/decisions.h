@@ -1,0 +1,37 @@
+// Decisions: what operators have decided by command, as far as it outlives a restart.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "envelope/records.h"
+
+namespace jetway::services {
+
+struct Decisions {
+    // An instance that was registered without a lease, or one of the file that an operator marked.
+    struct Instance {
+        std::string service{};
+        std::string address{};
+        bool is_registered = false;  // the next four are only for these
+        std::string version{};
+        std::uint64_t weight = 1;
+        std::vector<std::string> capabilities{};
+        std::string check{};
+        bool is_draining = false;
+        bool is_unhealthy = false;
+
+        friend bool operator==(const Instance&, const Instance&) = default;
+    };
+
+    std::vector<envelope::PolicyRecord> policies{};
+    std::map<std::string, std::string> file_policies{};  // to notice a change of the file
+    std::vector<Instance> instances{};
+    bool drains_all = false;
+
+    friend bool operator==(const Decisions&, const Decisions&) = default;
+};
+
+}  // namespace jetway::services

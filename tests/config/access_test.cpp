@@ -1,0 +1,100 @@
+#include <doctest/doctest.h>
+
+#include "config/deployment.h"
+#include "config/state_files.h"
+
+namespace jetway::config {
+
+namespace {
+
+const std::string with_certificates = "security: {certificates: certs}\n";
+const std::string one_machine = "machines: {a: {}}\n";
+
+std::string first_access_problem(const std::string& text) {
+    const Checked checked = parse_deployment(text);
+    return checked.problems.empty() ? std::string() : checked.problems.front().text;
+}
+
+}  // namespace
+
+TEST_SUITE("config.access") {
+    TEST_CASE("the exact name decides, and else the first pattern") {
+        const Checked checked = parse_deployment(with_certificates + one_machine + R"(
+access:
+  "db-*": {call: ["web-*"], offer: []}
+  "*": {call: [admin]}
+  db-public:
+)");
+        REQUIRE(checked.deployment);
+        const envelope::AccessRules& access = checked.deployment->machines[0].router.access;
+        CHECK(access.may_call("db-main", "web-1"));
+        CHECK_FALSE(access.may_call("db-main", "admin"));
+        CHECK_FALSE(access.may_offer("db-main", "web-1"));
+        CHECK(access.may_call("db-public", "anybody"));
+        CHECK(access.protects("db-public"));
+        CHECK_FALSE(access.may_call("other", "web-1"));
+        for (const char* own : {"router", "echo", "client-7", "?sql"}) {
+            CHECK_FALSE(access.protects(own));
+        }
+    }
+
+    TEST_CASE("what could not take effect is refused") {
+        const std::string rule = "access: {db: {offer: [b]}}\n";
+        const std::vector<std::pair<std::string, std::string>> cases{
+            {rule + one_machine, "need certificates"},
+            {"security: {end_to_end: true}\n" + one_machine, "need certificates"},
+            {with_certificates + rule + "names: {answer: endpoints}\n" + one_machine, "endpoints"},
+            {with_certificates + rule + "machines: {a: {services: [db]}}", "a may not offer `db`"},
+            {with_certificates + "access: {db: {cal: [a]}}\n" + one_machine, "`call`"},
+            {with_certificates + "access: {db: {call: }}\n" + one_machine, "list"},
+            {with_certificates + "access: {db: [a]}\n" + one_machine, "a map"},
+            {with_certificates + "access: [db]\n" + one_machine, "a map"},
+            {with_certificates + "access: {router: {}}\n" + one_machine, "expected a service"},
+            {with_certificates + "access: {db@a: {}}\n" + one_machine, "expected a service"},
+            {"security: {issuer: a}\n" + one_machine, "needs the folder"},
+            {"security: {issuer: b, certificates: c}\n" + one_machine, "is no machine"},
+            {"machine: b\n" + one_machine, "is not under `machines`"},
+            {"machines: {a: {services: [{name: f, address: '9p://h:1', proxy_protocol: true}]}}",
+             "9P"}};
+        for (const auto& one : cases) {
+            const std::string problem = first_access_problem(one.first);
+            CAPTURE(one.first);
+            CAPTURE(problem);
+            CHECK(problem.find(one.second) != std::string::npos);
+        }
+    }
+
+    TEST_CASE("format 1 of the stored decisions opens whole") {
+        const auto stored = parse_decisions(R"({"format": 1, "drainsAll": true,
+            "policies": [{"service": "web", "revision": 3, "setAt": "a", "policy": "random"}],
+            "filePolicies": {"web": "weighted"},
+            "instances": [{"service": "db", "address": "tcp://h:1", "registered": true, "version": "v2",
+                           "weight": 4, "capabilities": ["sql"], "check": "http=/", "draining": true,
+                           "unhealthy": false}]})");
+        const services::Decisions expected{
+            .policies = {{"web", 3, "a", "random"}},
+            .file_policies = {{"web", "weighted"}},
+            .instances = {{"db", "tcp://h:1", true, "v2", 4, {"sql"}, "http=/", true, false}},
+            .drains_all = true};
+        REQUIRE(stored);
+        CHECK(*stored == expected);
+        const std::string text = decisions_text(expected);
+        CHECK(*parse_decisions(text) == expected);
+        for (std::size_t size = 0; size + 2 < text.size(); ++size) {
+            CHECK_FALSE(parse_decisions(text.substr(0, size)));
+        }
+    }
+
+    TEST_CASE("format 1 of the stored revocations opens whole") {
+        const auto stored = parse_revocations(
+            R"({"format": 1, "revocations": [{"machine": "x", "record": "ksQZlLNqZXR3YXkucmV2b2NhdGlvbi8xoXhkkMQBcw=="}]})");
+        REQUIRE(stored);
+        REQUIRE(stored->size() == 1);
+        CHECK(stored->front().machine == "x");
+        CHECK(stored->front().issued_until == 100);
+        CHECK(parse_revocations(revocations_text(*stored))->front().statement ==
+              stored->front().statement);
+    }
+}
+
+}  // namespace jetway::config

@@ -1,0 +1,34 @@
+// RECORDS, and the files that keep records: what was read, written and read again is the same.
+#include "envelope/records.h"
+
+#include "config/state_files.h"
+#include "tests/fuzz/input.h"
+#include "tests/fuzz/targets.h"
+
+namespace jetway::fuzz {
+
+void records(base::ByteView bytes) {
+    if (const auto read = envelope::read_records(bytes)) {
+        base::Bytes again;
+        envelope::append_records(again, *read);
+        const auto same = envelope::read_records(again);
+        ensure(same && same->digest == read->digest && same->policies == read->policies &&
+                   same->revocations.size() == read->revocations.size(),
+               "RECORDS comes back as it was");
+        const services::Decisions decisions{.policies = read->policies};
+        const auto stored = config::parse_decisions(config::decisions_text(decisions));
+        ensure(stored && *stored == decisions, "a policy from a neighbour can be stored");
+        ensure(config::parse_revocations(config::revocations_text(read->revocations)).has_value(),
+               "a revocation from a neighbour can be stored");
+    }
+    if (const auto decisions = config::parse_decisions(base::as_text(bytes))) {
+        const auto same = config::parse_decisions(config::decisions_text(*decisions));
+        ensure(same && *same == *decisions, "decisions come back as they were");
+    }
+    if (const auto revocations = config::parse_revocations(base::as_text(bytes))) {
+        const auto same = config::parse_revocations(config::revocations_text(*revocations));
+        ensure(same && same->size() == revocations->size(), "revocations come back as they were");
+    }
+}
+
+}  // namespace jetway::fuzz
