@@ -144,6 +144,8 @@ public:
     void set_own_service(std::string_view name,
                          const std::vector<envelope::CatalogService>& entries,
                          const std::vector<services::Instance>& attached);
+    // Takes over the policy record of a service, before set_own_service(). Null if there is none.
+    void set_commanded(const std::string& service, const envelope::PolicyRecord* record);
     // Computes all services that the calls above concern, and returns those that still exist. The
     // table can't be read between the first of these calls and this one.
     std::vector<const ServiceEntry*> finish();
@@ -217,7 +219,6 @@ private:
     void set_domain(const ServiceEntry& service, const std::string& before);
     void set_capabilities(ServiceEntry& service);
     void adopt_policy(ServiceEntry& service, const Offer& offer);
-    void set_commanded(const std::string& service, const envelope::PolicyRecord* record);
     void sort_candidates(ServiceEntry& service);
     void settle_policy(ServiceEntry& service);
     void add_instances(ServiceEntry& service);

@@ -213,7 +213,7 @@ base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, 
         if (forbidden) {
             error = {"forbidden", *forbidden};
         } else if (const RequestKind* kind = find_request(requests[i].name);
-                   kind == nullptr || !kind->can_change() || kind->name == "certificates") {
+                   kind == nullptr || !kind->can_change_services()) {
             error = {"bad-envelope", requests[i].name + " changes nothing here"};
         } else if (const auto done = change_services(next, requests[i], forwarder_.table(), now);
                    !done) {

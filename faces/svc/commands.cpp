@@ -72,7 +72,7 @@ std::string usage_of(const RequestKind& kind) {
 std::string all_commands() {
     std::vector<std::string_view> names;
     for (const RequestKind& kind : router::request_kinds()) {
-        if (kind.can_change()) {
+        if (kind.can_change_services()) {
             names.push_back(kind.name);
         }
     }
@@ -85,7 +85,7 @@ std::string all_commands() {
 
 base::Result<ControlRequest> read_command(std::string_view line, const Words& words) {
     const RequestKind* kind = router::find_request(words[0]);
-    if (kind == nullptr || !kind->can_change()) {
+    if (kind == nullptr || !kind->can_change_services()) {
         return refused_line(line, "expected " + all_commands());
     }
     const std::string expected = "expected `" + usage_of(*kind) + "`";

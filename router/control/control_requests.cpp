@@ -202,6 +202,10 @@ bool RequestKind::can_change() const {
                                   [](const RequestArgument& one) { return one.changes; });
 }
 
+bool RequestKind::can_change_services() const {
+    return respond == by_services;
+}
+
 bool RequestKind::is_view() const {
     return answer == Answer::direct && !can_change() &&
            (arguments.empty() || !arguments.front().required);

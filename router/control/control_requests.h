@@ -81,6 +81,8 @@ struct RequestKind {
     const RequestArgument* argument(std::string_view argument_name) const;
     // True if the request changes the router with at least some of its arguments.
     bool can_change() const;
+    // The same if the change is one of services. Several of those can be made as one.
+    bool can_change_services() const;
     // True if the request only reads and needs no arguments. /svc has a file for each of these.
     bool is_view() const;
 };

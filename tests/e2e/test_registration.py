@@ -6,7 +6,7 @@ import unittest
 
 from harness import TestCase, ask_json, free_addresses, run_jetway, until
 
-WEB = ["9p://10.0.0.2:564/srv/web", "9p://10.0.0.3:564/srv/web"]
+WEB = ["9p://127.0.0.2:1/srv/web", "9p://127.0.0.3:1/srv/web"]
 
 
 class Registration(TestCase):
@@ -94,7 +94,7 @@ machines:
         self.assertIn("no-route", self.jetway("policy", "nobody", "random", code=1))
         self.assertEqual(self.seen(), {WEB[0]: "listed"})
 
-    def test_a_policy_set_at_one_router_holds_at_both_and_ends_with_its_router(self):
+    def test_a_policy_set_at_one_router_holds_at_both_and_outlives_its_router(self):
         self.assertEqual(self.policy(self.b), "weighted")
         self.assertIn("weighted", self.jetway("policy"))
         done = run_jetway("policy", "web", "sticky", "header:user", socket=self.b.socket)
@@ -102,7 +102,10 @@ machines:
         until(lambda: self.policy(self.a) == "sticky header:user", 10, "the policy at a")
         self.assertEqual(ask_json("policy", "web", socket=self.a.socket)["services"][0]["setAt"], "b")
         self.b.kill()
-        until(lambda: self.policy(self.a) == "weighted", 20, "the deployment's policy again")
+        until(lambda: self.a.ask("status")["machines"] == 1, 20, "the end of b")
+        self.assertEqual(self.policy(self.a), "sticky header:user")
+        self.jetway("9p", "write", "/svc/route/ctl", "decisions web --clear")
+        self.assertEqual(self.policy(self.a), "weighted")
 
     def test_a_reload_changes_instances_and_policies(self):
         text = self.file.replace(f"'{WEB[0]}'", f"['{WEB[1]}']").replace("weighted", "random")

@@ -37,7 +37,7 @@ TEST_SUITE("router.policies") {
         CHECK(ask(mesh, "b", asking("policy", {}))["services"].size() == 2);
     }
 
-    TEST_CASE("what was said before is forgotten, and the default holds when its router dies") {
+    TEST_CASE("the last policy outlives its router, and the default holds when it is cleared") {
         Mesh mesh;
         line(mesh);
         enrol(mesh, "a", web_1);
@@ -46,6 +46,9 @@ TEST_SUITE("router.policies") {
         CHECK(policy_at(mesh, "a", "web") == "weighted");
         mesh.kill("c");
         mesh.wait(seconds(3));
+        CHECK(policy_at(mesh, "a", "web") == "weighted");
+        ask(mesh, "b",
+            {.name = "decisions", .texts = {{"service", "web"}}, .flags = {{"clear", true}}});
         CHECK(policy_at(mesh, "a", "web") == "round-robin");
         CHECK(policy_at(mesh, "b", "web") == "round-robin");
     }
@@ -107,6 +110,7 @@ TEST_SUITE("router.policies") {
         CHECK(policy_at(mesh, "a", "web") == "weighted");
         mesh.kill("c");
         mesh.wait(seconds(3));
+        ask(mesh, "a", {.name = "decisions", .flags = {{"clear", true}, {"all", true}}});
         CHECK(policy_at(mesh, "a", "web") == "least-conn");
     }
 }

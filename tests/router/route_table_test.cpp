@@ -57,15 +57,15 @@ public:
 
     // The router's table, and a new one with the same machines and services.
     std::pair<std::string, std::string> tables() {
-        // Brings the table up to date. The first call may find that another machine has replaced a
-        // policy of ours. Then there is one more change.
-        router_.table();
-        router_.table();
+        router_.table();  // brings it up to date
         RouteTable fresh("us");
         for (const gossip::Gossip::MachineView& view : router_.gossip().machines()) {
             fresh.set_machine(view.machine, view);
         }
         const services::LocalServices& ours = router_.services();
+        for (const auto& [name, record] : ours.policies().records()) {
+            fresh.set_commanded(name, &record);
+        }
         std::set<std::string> names;
         for (const envelope::CatalogService& entry : ours.catalog()) {
             names.insert(entry.service.name);

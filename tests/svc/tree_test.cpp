@@ -169,7 +169,8 @@ TEST_SUITE("svc.tree") {
             TreeClient c(mesh, dialect);
             c.go(1, {"route", "ctl"}, 2);
             const std::string why =
-                "`dereg web`: expected register, deregister, policy, drain, undrain or health";
+                "`dereg web`: expected register, deregister, policy, drain, undrain, health or "
+                "decisions";
             CHECK(c.ask(TreeClient::write(1, 1, 0, "drain web\ndereg web\n")) ==
                   c.refused(1, why, 22));
             CHECK(mesh.commands.empty());
@@ -185,8 +186,8 @@ TEST_SUITE("svc.tree") {
             CHECK(c.ask(TreeClient::write(1, 1, 0, "drain w")) == c.written(1, 7));
             CHECK(c.ask(TreeClient::write(1, 1, 7, "eb\n")) ==
                   c.refused(1,
-                            "`eb`: expected register, deregister, policy, drain, undrain or "
-                            "health",
+                            "`eb`: expected register, deregister, policy, drain, undrain, health "
+                            "or decisions",
                             22));
         }
     }
