@@ -284,7 +284,8 @@ int certs(const CertsOptions& options) {
             deployment->machines.push_back(std::move(*machine));
         }
     }
-    if (deployment->others && options.machines.empty()) {
+    const bool has_issuer = deployment->others && !deployment->others->security.issuer.empty();
+    if (deployment->others && options.machines.empty() && !has_issuer) {
         complain("the machines of `*` get no certificate: name each of them with --machine");
     }
     Certs all(options);
@@ -293,6 +294,9 @@ int certs(const CertsOptions& options) {
     if (!made) {
         complain(made.error().detail);
         return exit_code_of(made.error().code);
+    }
+    if (has_issuer && options.machines.empty()) {
+        return exit_yes;  // the issuer gives the machines their certificates
     }
     print(
         "\nCopy ca.pem, MACHINE.pem and MACHINE.key to each machine. Keep ca.key here, and keep it "

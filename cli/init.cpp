@@ -57,13 +57,21 @@ int init_mesh(const InitOptions& options) {
         options.setup.machine.empty() ? io::host_name() : options.setup.machine;
     base::Address listen = seeds->front();
     listen.host = listen.host.find(':') == std::string::npos ? "0.0.0.0" : "::";
-    const NewMachine machine{
-        .file = options.setup.file,
-        .name = name,
-        .issuer = name,
-        .seeds = *seeds,
-        .listen = options.setup.listen.empty() ? listen.text() : options.setup.listen,
-        .lifetime = options.lifetime};
+    // HOST:PORT alone moves the listener, and keeps the scheme and path of the address.
+    const bool is_place = options.setup.listen.find('/') == std::string::npos;
+    const base::Result<base::Address> place = base::parse_address(options.setup.listen);
+    if (is_place && place) {
+        listen.host = place->host;
+        listen.port = place->port;
+    }
+    const bool is_as_given =
+        !options.setup.listen.empty() && !(is_place && place && listen.is_websocket());
+    const NewMachine machine{.file = options.setup.file,
+                             .name = name,
+                             .issuer = name,
+                             .seeds = *seeds,
+                             .listen = is_as_given ? options.setup.listen : listen.text(),
+                             .lifetime = options.lifetime};
     base::Result<void> done = enrollment::check_machine_name(name);
     done = done ? machine.check() : done;
     if (done) {
@@ -91,7 +99,7 @@ void add_init(CLI::App& verb, Context& context) {
         "  jetway init --address 10.0.0.1:9001 --machine hub --file ~/mesh/deployment.yml");
     const auto options = std::make_shared<InitOptions>();
     verb.add_option("--address", options->addresses,
-                    "where other machines reach this one; may be repeated")
+                    "where other machines reach this one, also wss://…; may be repeated")
         ->required()
         ->type_name("HOST:PORT")
         ->allow_extra_args(false);

@@ -101,6 +101,9 @@ int invite_machine(const InviteOptions& options) {
     if (const base::Result<void> valid = check_invited_name(options); !valid) {
         return fail_setup(valid.error());
     }
+    if (options.expires <= base::Duration::zero()) {
+        return fail_setup({"usage", "--expires: expected a time above 0, such as 1h"});
+    }
     int exit_code = exit_yes;
     const std::optional<config::Deployment> deployment = read_deployment(options.file, exit_code);
     if (!deployment) {

@@ -1,5 +1,6 @@
 // `jetway join`: gets this machine a certificate with a token, and writes its deployment file.
 #include <CLI/CLI.hpp>
+#include <algorithm>
 
 #include "base/hex.h"
 #include "cli/join_client.h"
@@ -33,7 +34,7 @@ base::Result<enrollment::Token> read_join_token(const JoinOptions& options) {
 }
 
 // The machine of a deployment file that belongs to the token's mesh already. It only needs a new
-// certificate, because the old one has expired or is revoked.
+// certificate, because the old one has expired, is revoked, or is of a CA that was replaced.
 std::optional<config::MachineConfig> former_member(const std::string& file,
                                                    const enrollment::Token& token) {
     const base::Result<std::string> text = io::read_regular_file(file, join_file_bytes_max);
@@ -48,7 +49,10 @@ std::optional<config::MachineConfig> former_member(const std::string& file,
     const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
     const bool is_same_mesh =
         ca ? envelope::sha256_hex(base::as_bytes(*ca)) == token.ca_hash : true;
-    return is_same_mesh ? std::optional(machine) : std::nullopt;
+    const bool has_same_seed = std::ranges::any_of(machine.seeds, [&](const base::Address& seed) {
+        return std::ranges::count(token.addresses, seed.text(), &base::Address::text) > 0;
+    });
+    return is_same_mesh || has_same_seed ? std::optional(machine) : std::nullopt;
 }
 
 std::string default_listen(const enrollment::Token& token) {

@@ -236,10 +236,15 @@ std::string NewMachine::certificates_folder() const {
 }
 
 base::Result<void> NewMachine::check() const {
+    if (std::error_code ignored; std::filesystem::is_directory(file, ignored)) {
+        return base::Error{"usage", "--file " + file + " is a folder: expected DIR/deployment.yml"};
+    }
     if (!is_replaceable(file)) {
-        return base::Error{"EEXIST", file +
-                                         " is not the one from the package, so it stays as it is. "
-                                         "Move it away, or name another with --file"};
+        return base::Error{
+            "EEXIST",
+            file +
+                " is your own, or of a mesh that this machine is in, so it stays as it is. "
+                "Move it away, or name another with --file"};
     }
     for (const std::string& folder : {io::folder_of(file), state_folder(file)}) {
         if (const base::Result<void> writable = check_writable(folder); !writable) {

@@ -44,6 +44,9 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
     if (const std::optional<io::Certificate> latest = folder.certificate(options.name)) {
         revocation.issued_until = std::max(revocation.issued_until, latest->not_before);
         revocation.keys.push_back(latest->key);
+        if (base::lower_case(latest->subject()) == base::lower_case(options.name)) {
+            revocation.machine = latest->subject();
+        }
     } else if (!options.force) {
         return base::Error{"no-route",
                            folder_path + " has no certificate of " + options.name +
@@ -125,7 +128,7 @@ int revoke_machine(const RevokeOptions& options) {
         !published) {
         return fail_setup(published.error());
     }
-    print(options.name + " is revoked. `jetway members` shows who has heard of it.\n");
+    print(revocation->machine + " is revoked. `jetway members` shows who has heard of it.\n");
     const base::Result<void> noted = note_revocation(folder, *revocation);
     return noted ? exit_yes : fail_setup(noted.error());
 }

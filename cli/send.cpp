@@ -183,7 +183,9 @@ public:
                     if (!ended) {
                         complain(about + ": " + answer.error().code + ": " + answer.error().detail);
                     }
-                    refusal = answer.error();
+                    if (refusal.code.empty() || answer.error().code != "timeout") {
+                        refusal = answer.error();
+                    }
                 } else {
                     ++answered;
                     missing.erase(std::string(envelope::split_address(answer->source).machine));

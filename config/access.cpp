@@ -30,7 +30,10 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
     std::vector<envelope::AccessRule> rules;
     for (std::size_t i = 0; all.is_map() && i < node->keys.size(); ++i) {
         const YamlNode& service = node->keys[i];
-        if (!envelope::valid_name_pattern(service.text) || envelope::reserved_name(service.text)) {
+        if (envelope::reserved_name(service.text)) {
+            problems.add(service.place, "access: " + in_quotes(service.text) +
+                                            " is reserved, so it can't have a rule");
+        } else if (!envelope::valid_name_pattern(service.text)) {
             problems.add(service.place,
                          "access: expected a service or a pattern such as `db-*`, "
                          "not " +

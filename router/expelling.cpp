@@ -32,6 +32,27 @@ void Peering::expel(Connection& connection, const std::string& why, base::Instan
     }
 }
 
+void Peering::reauthenticate(Connection& connection, const std::string& why, base::Instant now) {
+    constexpr base::Duration handshake_timeout_min = std::chrono::seconds(1);
+    constexpr int handshake_round_trips = 8;
+    const LinkId link = connection.neighbour;
+    if (connection.is_tunnel) {
+        return listener_.close(connection, "shutdown", why);
+    }
+    if (neighbours_.find(link) == nullptr || !connection.terminal.is_router()) {
+        return expel(connection, why, now);
+    }
+    connection.terminal.abandon(why);
+    listener_.close(connection, "forbidden", why);
+    if (Neighbour* neighbour = neighbours_.find(link);
+        neighbour != nullptr && neighbour->suspended()) {
+        neighbour->why_distrusted = why;
+        neighbour->dies = std::min(
+            neighbour->dies,
+            now + std::max(handshake_timeout_min, handshake_round_trips * neighbour->round_trip));
+    }
+}
+
 void Peering::expel_revoked(const envelope::Revocation& revocation, base::Instant now) {
     const std::string why = "the certificate of " + revocation.machine + " is revoked";
     of_.connections.for_each([&](Connection& connection) {

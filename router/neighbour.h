@@ -43,6 +43,7 @@ struct Neighbour {
     terminal::LinkSession session{{}};
     base::Instant since{};             // when its present connection began
     base::Instant dies = base::never;  // when a suspended link is given up
+    std::string why_distrusted;        // while it is suspended until it shows another certificate
     std::uint64_t forwarded = 0;       // envelopes sent in this session
     std::uint64_t resumed = 0;         // how often it was resumed
     std::uint64_t resent = 0;          // frames that were sent again after that

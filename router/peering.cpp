@@ -372,6 +372,7 @@ void Peering::resume(Neighbour& neighbour, Connection& connection, const envelop
     std::erase(suspended_, neighbour.id);
     const std::uint64_t resent = neighbour.session.sent() - hello.received;
     neighbour.dies = base::never;
+    neighbour.why_distrusted.clear();
     ++neighbour.resumed;
     neighbour.resent += resent;
     Traffic::Link& counts = of_.traffic.link(neighbour.machine);
@@ -464,7 +465,9 @@ void Peering::end_link(Neighbour& neighbour, const std::string& code, const std:
 void Peering::end_suspended(base::Instant now) {
     for (const LinkId id : std::vector<LinkId>(suspended_)) {
         Neighbour& neighbour = *neighbours_.find(id);
-        if (neighbour.dies <= now) {
+        if (neighbour.dies <= now && !neighbour.why_distrusted.empty()) {
+            end_link(neighbour, "forbidden", std::string(neighbour.why_distrusted), now);
+        } else if (neighbour.dies <= now) {
             end_link(neighbour, "silent", "the connection broke and was not resumed in time", now);
         }
     }

@@ -128,6 +128,8 @@ public:
     void reconfigure(base::Instant now);
     // Ends a connection that the present rules wouldn't let in, and the link that it belongs to.
     void expel(Connection& connection, const std::string& why, base::Instant now);
+    // Breaks the connection of a link. The link ends unless a new handshake resumes it soon.
+    void reauthenticate(Connection& connection, const std::string& why, base::Instant now);
     // Ends all links and tunnels whose certificate the revocation covers.
     void expel_revoked(const envelope::Revocation& revocation, base::Instant now);
     // Ends the link to a neighbour, so that it is dialled again.

@@ -36,8 +36,12 @@ struct ProcessFigures {
         bool is_renewal_overdue = false;
     };
     std::optional<Certificate> certificate{};
-    // At the issuer: when the certificate of each machine expires. Empty elsewhere.
-    std::function<std::map<std::string, std::int64_t>()> issued_until_unix_ms{};
+    struct Issued {
+        std::int64_t expires_unix_ms = 0;
+        bool is_from_former_ca = false;  // not from the last CA in the issuer's file
+    };
+    // At the issuer: the certificate of each machine. Empty elsewhere.
+    std::function<std::map<std::string, Issued>()> issued{};
     // Connections at listeners, before they carry frames.
     struct Handshakes {
         std::uint64_t accepted = 0;

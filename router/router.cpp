@@ -664,6 +664,14 @@ void Router::expel(TerminalId id, const std::string& why, base::Instant now) {
     }
 }
 
+void Router::reauthenticate(TerminalId id, const std::string& why, base::Instant now) {
+    now_ = now;
+    Connection* connection = connections_.find(id);
+    if (connection != nullptr && connection->terminal.state() != terminal::State::closing) {
+        peering_.reauthenticate(*connection, why, now);
+    }
+}
+
 void Router::redial(const std::string& peer, base::Instant now) {
     now_ = now;
     peering_.redial(peer, now);

@@ -100,6 +100,8 @@ public:
     void reconfigure(Options options, base::Instant now);
     // Ends a connection to another router, which the present certificates or listeners don't allow.
     void expel(TerminalId id, const std::string& why, base::Instant now);
+    // The same, but its link goes on if the other router shows a newer certificate at once.
+    void reauthenticate(TerminalId id, const std::string& why, base::Instant now);
     // Ends a link so that it is dialled again, for example at another address.
     void redial(const std::string& peer, base::Instant now);
 

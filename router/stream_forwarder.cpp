@@ -113,10 +113,19 @@ void StreamForwarder::note_changed(std::string_view machine, base::Instant now) 
     Way way;
     if (const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
         view && view->selected != nullptr) {
-        way = {view->selected->link, view->catalog != nullptr ? view->catalog->incarnation : 0};
+        way = {view->selected->link, view->catalog != nullptr ? view->catalog->incarnation : 0,
+               gossip::is_suspect(view->selected->cost)};
     }
     const auto known = ways_.find(machine);
-    if (way == (known != ways_.end() ? known->second : Way{})) {
+    if (known != ways_.end() && known->second.link == way.link &&
+        known->second.incarnation == way.incarnation) {
+        if (!std::exchange(known->second.is_suspect, way.is_suspect) && way.is_suspect &&
+            on_way_suspect_) {
+            on_way_suspect_(machine, now);
+        }
+        return;
+    }
+    if (way == Way{} && known == ways_.end()) {
         return;
     }
     if (way == Way{}) {

@@ -61,6 +61,8 @@ public:
     // restarted. Frames may be sent from within the call.
     using OnWayChanged = std::function<void(std::string_view machine, base::Instant now)>;
     void on_way_changed(OnWayChanged callback) { on_way_changed_ = std::move(callback); }
+    // Sets who is told when the way stays, but has become suspect.
+    void on_way_suspect(OnWayChanged callback) { on_way_suspect_ = std::move(callback); }
 
     // For Router. A STREAM frame has come from a neighbour.
     void on_frame(const Connection& from, const envelope::Frame& frame, base::Instant now);
@@ -86,6 +88,7 @@ private:
     struct Way {
         LinkId link = 0;
         std::uint64_t incarnation = 0;  // of the machine; 0 if unknown
+        bool is_suspect = false;
         friend bool operator==(const Way&, const Way&) = default;
     };
 
@@ -104,6 +107,7 @@ private:
     Traffic& traffic_;
     Handler handler_;
     OnWayChanged on_way_changed_;
+    OnWayChanged on_way_suspect_;
     std::map<std::string, Way, std::less<>> ways_;  // to all machines with a route
 };
 

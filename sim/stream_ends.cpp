@@ -25,6 +25,10 @@ StreamEnds::StreamEnds(router::Router& router, StreamLoad& load, base::Instant n
         now_ = at;
         streams_.on_way_changed(machine, at);
     });
+    router.streams().on_way_suspect([this](std::string_view machine, base::Instant at) {
+        now_ = at;
+        streams_.on_way_suspect(machine, at);
+    });
 }
 
 void StreamEnds::turn(base::Instant now) {

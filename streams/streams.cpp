@@ -302,6 +302,18 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now) {
     }
 }
 
+void Streams::on_way_suspect(std::string_view machine, base::Instant now) {
+    now_ = now;
+    if (const auto peer = peers_.find(machine); peer != peers_.end()) {
+        for (const StreamId id : peer->second.streams) {
+            if (Stream& stream = *find(id); !stream.end.expects()) {
+                stream.end.ask(now);
+                settle(stream);
+            }
+        }
+    }
+}
+
 void Streams::break_all(std::string_view machine, const base::Error& why) {
     if (const auto peer = peers_.find(machine); peer != peers_.end()) {
         for (const StreamId id : peer->second.streams) {

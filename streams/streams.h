@@ -163,6 +163,8 @@ public:
     // The way to this machine has changed, is lost, or is back; or the machine has restarted. The
     // streams to it find out at once what has arrived there.
     void on_way_changed(std::string_view machine, base::Instant now);
+    // The way may be broken. Idle streams ask whether the machine is there, so their timeout runs.
+    void on_way_suspect(std::string_view machine, base::Instant now);
 
     // Breaks all streams with this machine, without telling it.
     void break_all(std::string_view machine, const base::Error& why);

@@ -206,7 +206,7 @@ private:
     // The machine's own services that are not attached, don't answer, or are draining.
     void services(const RouterAnswers& router) {
         for (const Json& row : list_at(router.services, "services")) {
-            if (text_at(row, "machineId") != router.machine) {
+            if (text_at(row, "machineId") != router.machine || flag_at(row, "onlyPolicy")) {
                 continue;
             }
             const std::string name = text_at(row, "name");

@@ -47,6 +47,7 @@ private:
         bool is_up = false;
         bool is_revoked = false;  // a certificate of it; it may have a newer one
         bool is_issued = false;   // the issuer knows a certificate that isn't revoked
+        bool is_from_former_ca = false;
         std::string version;
         std::uint64_t expires_unix_ms = 0;
         std::uint64_t revocations = 0;
@@ -84,6 +85,7 @@ private:
         for (const envelope::Json& row : list_at(answer, "issued")) {
             Member& member = members_[text_at(row, "machineId")];
             member.is_issued = true;
+            member.is_from_former_ca = flag_at(row, "formerCa");
             member.expires_unix_ms =
                 member.is_up ? member.expires_unix_ms : number_at(row, "expiresUnixMs");
         }
@@ -115,6 +117,7 @@ private:
                             {"state", member.state()},
                             {"version", member.version},
                             {"expiresUnixMs", member.expires_unix_ms},
+                            {"formerCa", member.is_from_former_ca},
                             {"revocations", member.revocations}});
         }
         return {{"schema", "jetway.members/1"}, {"issuer", issuer_}, {"members", std::move(rows)}};
@@ -137,7 +140,8 @@ private:
                        is_behind ? Cell("lacks " + format_plural(revocations_ - member.revocations,
                                                                  "revocation"),
                                         Tone::bad)
-                                 : Cell(name == issuer_ ? "issuer" : "")});
+                       : member.is_from_former_ca ? Cell("certificate of a former CA", Tone::bad)
+                                                  : Cell(name == issuer_ ? "issuer" : "")});
         }
         return table.text(host.colour());
     }

@@ -32,9 +32,11 @@ Answer answer_certificates(const RouterState& router, const ControlRequest& requ
                            static_cast<std::uint64_t>(revocation.issued_until) * 1'000);
     }
     Rows issued;
-    if (figures.issued_until_unix_ms) {
-        for (const auto& [machine, expires] : figures.issued_until_unix_ms()) {
-            issued.add("machineId", machine, "expiresUnixMs", static_cast<std::uint64_t>(expires));
+    if (figures.issued) {
+        for (const auto& [machine, one] : figures.issued()) {
+            issued.add("machineId", machine, "expiresUnixMs",
+                       static_cast<std::uint64_t>(one.expires_unix_ms), "formerCa",
+                       one.is_from_former_ca);
         }
     }
     return packed(answer, {{"revocations", &revocations}, {"issued", &issued}});

@@ -136,7 +136,11 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
                         "instance", entry.instance, "health", health_name(entry.health),
                         "capabilities", capabilities, "version", entry.service.version, "weight",
                         entry.service.weight, "hops", hops, "reachable", hops >= 0, "address",
-                        entry.address, "reason", entry.reason, "ninep", ninep_field(entry.address));
+                        entry.address, "reason", entry.reason, "ninep", ninep_field(entry.address),
+                        "onlyPolicy",
+                        ours && entry.health == envelope::Health::detached &&
+                            std::ranges::count(router.options.services, entry.service.name,
+                                               &services::ConfiguredService::name) == 0);
         }
     }
     Json answer = router.begin("jetway.services/1");

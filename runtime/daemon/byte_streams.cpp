@@ -43,6 +43,10 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options)
         streams_.on_way_changed(machine, now);
         protected_.on_way_changed(machine, now);
     });
+    messages.on_way_suspect([this](std::string_view machine, base::Instant now) {
+        streams_.on_way_suspect(machine, now);
+        protected_.on_way_suspect(machine, now);
+    });
 }
 
 ByteStreams::~ByteStreams() {
@@ -52,6 +56,7 @@ ByteStreams::~ByteStreams() {
     carriers_.router().tunnels(carriers_.loop().now()).watch_streams({});
     carriers_.router().streams().on_message({});
     carriers_.router().streams().on_way_changed({});
+    carriers_.router().streams().on_way_suspect({});
 }
 
 void ByteStreams::set_options(const streams::Options& options) {

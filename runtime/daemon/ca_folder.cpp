@@ -9,6 +9,7 @@
 #include "router/revocations.h"
 #include "runtime/io/file.h"
 #include "runtime/io/loop.h"
+#include "runtime/io/tls_context.h"
 
 namespace jetway::daemon {
 
@@ -95,6 +96,26 @@ std::map<std::string, io::Certificate> CaFolder::certificates() const {
     return all;
 }
 
+std::set<std::string> CaFolder::of_former_ca(const std::vector<std::string>& machines) const {
+    const base::Result<std::string> cas = ca_text();
+    const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
+    std::set<std::string> found;
+    for (const std::string& machine : machines) {
+        const auto pem = io::read_regular_file(path(machine + ".pem"), ca_file_bytes_max);
+        if (trust && pem && !(*trust)->has_newest_issuer_of(*pem)) {
+            found.insert(machine);
+        }
+    }
+    return found;
+}
+
+bool CaFolder::is_of_removed_ca(const std::string& machine) const {
+    const base::Result<std::string> cas = ca_text();
+    const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
+    const auto pem = io::read_regular_file(path(machine + ".pem"), ca_file_bytes_max);
+    return trust && pem && !(*trust)->has_issuer_of(*pem);
+}
+
 base::Result<void> CaFolder::store_certificate(const std::string& machine,
                                                const std::string& pem) const {
     return io::write_file(path(machine + ".pem"), pem, 0644);
@@ -103,7 +124,8 @@ base::Result<void> CaFolder::store_certificate(const std::string& machine,
 base::Result<void> CaFolder::check_name_is_free(
     const std::string& machine, const std::vector<envelope::Revocation>& revocations) const {
     const std::optional<io::Certificate> present = certificate(machine);
-    if (!present || present->not_after < unix_seconds() || is_revoked(*present, revocations)) {
+    if (!present || present->not_after < unix_seconds() || is_revoked(*present, revocations) ||
+        is_of_removed_ca(present->subject())) {
         return {};
     }
     return base::Error{"forbidden", "the mesh has a machine " + present->subject() +

@@ -8,6 +8,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -32,6 +33,9 @@ public:
     // Letter case doesn't matter, as in certificates.
     std::optional<io::Certificate> certificate(const std::string& machine) const;
     std::map<std::string, io::Certificate> certificates() const;
+    std::vector<std::string> machines() const;
+    // Those of `machines` whose certificate is not from the last CA in ca.pem.
+    std::set<std::string> of_former_ca(const std::vector<std::string>& machines) const;
     base::Result<void> store_certificate(const std::string& machine, const std::string& pem) const;
     // Fails with `forbidden` if a machine has that name, and its certificate still counts.
     base::Result<void> check_name_is_free(
@@ -47,7 +51,7 @@ public:
     base::Result<void> store_revocations(const std::vector<envelope::Revocation>& all) const;
 
 private:
-    std::vector<std::string> machines() const;
+    bool is_of_removed_ca(const std::string& machine) const;
     std::string invitation_path(const std::string& secret) const;
 
     std::string folder_;

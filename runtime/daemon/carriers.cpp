@@ -123,8 +123,8 @@ void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream)
         return;
     }
     if (tls_ && !stream.is_trusted_by(*tls_)) {
-        router_.expel(id, "its certificate is from a CA that is no longer trusted here",
-                      loop_.now());
+        router_.reauthenticate(id, "its certificate is from a CA that is no longer trusted here",
+                               loop_.now());
     } else if (!accepts_plain_ && !stream.encrypted() && !connection->terminal.dialled()) {
         router_.expel(id, "links without TLS are no longer accepted here", loop_.now());
     }

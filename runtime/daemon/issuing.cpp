@@ -15,6 +15,7 @@ void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime)
         return;
     }
     issued_ = folder_->certificates();
+    of_former_ca_ = folder_->of_former_ca(folder_->machines());
     if (const base::Result<io::Issuer> issuer = folder_->issuer(); !issuer) {
         carriers_.report({base::Report::Level::error,
                           "can't issue certificates",
@@ -157,6 +158,8 @@ base::Result<void> Issuing::store(const std::string& machine, const std::string&
     base::Result<void> stored = folder_->store_certificate(machine, certificate);
     if (stored) {
         issued_.insert_or_assign(machine, *io::parse_certificate(certificate));
+        of_former_ca_.erase(machine);
+        of_former_ca_.merge(folder_->of_former_ca({machine}));
     }
     return stored;
 }
@@ -169,12 +172,12 @@ std::vector<envelope::Revocation> Issuing::revocations() const {
     return all;
 }
 
-std::map<std::string, std::int64_t> Issuing::issued_until_unix_ms() const {
+std::map<std::string, router::ProcessFigures::Issued> Issuing::issued() const {
     const std::vector<envelope::Revocation> revoked = revocations();
-    std::map<std::string, std::int64_t> all;
+    std::map<std::string, router::ProcessFigures::Issued> all;
     for (const auto& [machine, certificate] : issued_) {
         if (!is_revoked(certificate, revoked)) {
-            all.emplace(machine, 1'000 * certificate.not_after);
+            all[machine] = {1'000 * certificate.not_after, of_former_ca_.contains(machine)};
         }
     }
     return all;

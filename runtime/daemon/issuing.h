@@ -35,8 +35,8 @@ public:
     // A new certificate for the key of `present`, as PEM.
     base::Result<std::string> renew(const io::Certificate& present, const std::string& csr);
 
-    // When the certificate of each machine expires, unless it is revoked.
-    std::map<std::string, std::int64_t> issued_until_unix_ms() const;
+    // The certificate of each machine, unless it is revoked.
+    std::map<std::string, router::ProcessFigures::Issued> issued() const;
 
 private:
     struct Session {
@@ -57,6 +57,7 @@ private:
     std::optional<CaFolder> folder_;
     base::Duration lifetime_{};
     std::map<std::string, io::Certificate> issued_;
+    std::set<std::string> of_former_ca_;  // machines
     enrollment::Throttle throttle_;
     std::list<Session> sessions_;
 };

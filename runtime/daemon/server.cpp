@@ -267,7 +267,7 @@ router::ProcessFigures Server::figures() const {
             .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms()),
             .issuer = options_.machine.security.issuer,
             .is_renewal_overdue = renewal_.is_overdue()};
-        figures.issued_until_unix_ms = [this] { return issuing_.issued_until_unix_ms(); };
+        figures.issued = [this] { return issuing_.issued(); };
     }
     const transport::Admission::Counters& handshakes = admission_.counters();
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};

@@ -111,6 +111,14 @@ bool TlsContext::has_issuer_of(const std::string& certificate) const {
     return has_issuer;
 }
 
+bool TlsContext::has_newest_issuer_of(const std::string& certificate) const {
+    const auto all = parse_certificates(certificate);
+    const bool is_newest =
+        all && !cas_.empty() && X509_verify(all->front().get(), X509_get0_pubkey(cas_.back())) == 1;
+    ERR_clear_error();
+    return is_newest;
+}
+
 bool TlsContext::is_from_newest_ca() const {
     X509* own = SSL_CTX_get0_certificate(native_);
     const bool is_newest =

@@ -47,6 +47,8 @@ public:
     bool is_signed_by_ca(base::ByteView message, base::ByteView signature) const;
     // True if one of them has signed the certificate, which is PEM.
     bool has_issuer_of(const std::string& certificate) const;
+    // True if the last one has.
+    bool has_newest_issuer_of(const std::string& certificate) const;
     // False if it trusts several CAs, and the last one has not signed our own certificate.
     bool is_from_newest_ca() const;
 

@@ -7,7 +7,7 @@
 namespace jetway::io {
 namespace {
 
-constexpr const char* make_one = "make a new one with `jetway certs`";
+constexpr const char* make_one = "make a new one with `jetway certs`, or `jetway join` again";
 
 base::Error certificate_error(std::string detail) {
     return {"certificate", std::move(detail)};
@@ -102,7 +102,7 @@ base::Error tls_failure(unsigned long error, const std::optional<Certificate>& o
                 facts);
         case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
             return certificate_error("our certificate was refused as not made by their CA: " +
-                                     facts);
+                                     facts + "; if the CA was replaced, " + make_one);
         case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
         case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
         case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:

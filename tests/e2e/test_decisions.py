@@ -32,6 +32,7 @@ class Decisions(AccessMesh):
         self.start()
         self.command("x", "split", "web", "v1=100")
         self.has_policy("random split=v1:100", "abc")
+        self.assertNotIn("x: service web", run_jetway("doctor", socket=self.routers["x"].socket).stdout)
         self.stop("x")
         self.stop("c")
         self.start("c")

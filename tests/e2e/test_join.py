@@ -115,6 +115,14 @@ class Joining(JoinedMesh):
         self.fails(run_jetway("join", token, "--file", self.file("laptop"), "--listen", self.hub_address), 1, "--listen")
         self.succeeds(self.join("laptop", token))
 
+    def test_a_place_to_listen_keeps_the_scheme_of_the_address(self):
+        place = self.free_address()
+        self.succeeds(run_jetway("init", "--address", f"wss://{place}/mesh", "--listen", place, "--machine", "hub",
+                                 "--file", self.file("hub")))
+        self.start("hub")
+        self.fails(run_jetway("invite", "laptop", "--file", self.file("hub"), "--expires", "0s"), 2, "above 0")
+        self.add("laptop")
+
     def test_nobody_links_without_a_certificate_at_the_issuer(self):
         hub = self.init()
         tls = ssl.create_default_context(cafile=self.certs("hub") / "ca.pem")
@@ -190,27 +198,51 @@ class Renewal(JoinedMesh):
 
     def test_the_ca_is_replaced_as_the_manual_says(self):
         self.init()
-        self.add("one")
+        self.add("one", "off")
+        self.stop("off")
         new = self.world.folder / "new-ca"
-        self.succeeds(run_jetway("certs", self.file("hub"), "--out", new))
+        self.assertEqual(run_jetway("certs", self.file("hub"), "--out", new).stderr, "")
 
         def reload_all():
             for router in self.routers.values():
                 before = router.ask("statistics")["configuration"]["loaded"]
                 router.signal(signal.SIGHUP)
                 until(lambda: router.ask("statistics")["configuration"]["loaded"] > before)  # noqa: B023
+
+        def of_former_ca():
+            members = ask_json("members", socket=self.routers["one"].socket)["members"]
+            return {row["machineId"] for row in members if row["formerCa"]}
         for name in self.routers:
+            self.file(name).write_text(self.file(name).read_text() + "access: {vault: {}}\n")
             with open(self.certs(name) / "ca.pem", "a", encoding="ascii") as cas:
                 cas.write((new / "ca.pem").read_text())
         reload_all()
+        self.world.serve(self.routers["hub"], "open", "vault")
+        until(lambda: self.routers["one"].ask("lookup", service="vault")["instances"])
+        client, done, answers = self.routers["one"].client(), threading.Event(), []
+
+        def load():
+            while not done.is_set():
+                answers.append(None)
+                answers[-1] = client.request(("open", "vault")[len(answers) % 2], 1).data
+        loading = self.world.in_background(load)
+        self.assertEqual(of_former_ca(), {"hub", "one", "off"})
         shutil.copy(new / "ca.key", self.certs("hub"))
         reload_all()
+        until(lambda: of_former_ca() == {"off"})
         for name in self.routers:
-            until(lambda name=name: openssl("verify", "-CAfile", new / "ca.pem", self.certs(name) / f"{name}.pem",
-                                            check=False).returncode == 0)
-        for name in self.routers:
+            openssl("verify", "-CAfile", new / "ca.pem", self.certs(name) / f"{name}.pem")
             shutil.copy(new / "ca.pem", self.certs(name))
         reload_all()
+        before = len(answers)
+        until(lambda: len(answers) > before + 100, what="requests after the last step")
+        done.set()
+        loading.join()
+        self.assertEqual(set(answers), {1})
+        self.assertEqual(logged(self.routers["one"], "link resumed")[0]["peer"], "hub")
+        self.assertNotIn("hub", [event["peer"] for event in logged(self.routers["one"], "link down")])
+        self.assertIn("Kept", self.succeeds(self.join("off", self.invite("off"))))
+        self.start("off")
         self.add("two")
 
 

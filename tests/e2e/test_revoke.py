@@ -103,6 +103,7 @@ class InAJoinedMesh(JoinedMesh):
             self.assertNotEqual(done.returncode, 0)
             self.assertIn(words, done.stderr)
         self.assertEqual(hub.ask("status")["revocations"], 0)
+        self.assertIn("laptop is revoked", self.succeeds(self.revoke("LapTop")))
 
 
 class WithTheCaOfJetwayCerts(AccessMesh):

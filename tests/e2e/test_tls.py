@@ -330,7 +330,8 @@ class Reload(Tls):
                 jetway_certs(self.world.folder / "mesh.yml", self.certs)
                 routers[end].signal(signal.SIGHUP)
                 self.says(routers[end], "link down", "forbidden", "no longer trusted")
-                until(lambda: not routers[1].ways("near"), 10, "its service gone")
+                reached = [row["machineId"] for row in routers[end].ask("graph")["machines"] if row["reachable"]]
+                self.assertEqual(reached, [routers[end].name])
                 for router in routers:
                     router.signal(signal.SIGTERM)
                     router.wait()
