@@ -82,7 +82,7 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
         asked.empty() ? base::Result<void>() : enrollment::check_machine_name(asked);
     done = !done ? done : former ? check_writable(folder) : machine.check();
     const std::string key = io::new_private_key();
-    const base::Result<std::string> csr = done ? io::signing_request(key) : done.error();
+    base::Result<std::string> csr = done ? io::signing_request(key) : done.error();
     if (!csr) {
         return csr;
     }

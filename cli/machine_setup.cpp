@@ -94,7 +94,7 @@ base::Result<void> check_can_listen(const base::Address& address) {
 base::Result<void> make_state_folder(const std::string& file) {
     const std::string folder = state_folder(file);
     const bool is_new = io::is_missing(folder);
-    if (const base::Result<void> made = io::make_folders(folder); !made) {
+    if (base::Result<void> made = io::make_folders(folder); !made) {
         return made;
     }
     struct stat found {};
@@ -247,7 +247,7 @@ base::Result<void> NewMachine::check() const {
                 "Move it away, or name another with --file"};
     }
     for (const std::string& folder : {io::folder_of(file), state_folder(file)}) {
-        if (const base::Result<void> writable = check_writable(folder); !writable) {
+        if (base::Result<void> writable = check_writable(folder); !writable) {
             return writable;
         }
     }
@@ -275,7 +275,8 @@ base::Result<void> write_certificates(const std::string& folder,
     }
     for (const auto& [name, content] : files) {
         const unsigned mode = name.ends_with(".key") ? 0600 : 0644;
-        if (base::Result<void> written = io::write_file(folder + "/" + name, content, mode);
+        if (base::Result<void> written =
+                io::write_file(std::filesystem::path(folder) / name, content, mode);
             !written) {
             return written;
         }

@@ -130,7 +130,7 @@ base::Result<std::string> Issuing::renew(const io::Certificate& present, const s
         latest && latest->key != present.key && latest->not_before >= present.not_before) {
         return base::Error{"forbidden", machine + " has got a newer certificate with another key"};
     }
-    const base::Result<std::string> certificate =
+    base::Result<std::string> certificate =
         certify({.name = machine, .names = present.names, .addresses = present.addresses}, csr);
     if (!certificate) {
         return certificate;

@@ -140,7 +140,9 @@ class MixedMesh(TestCase):
             setter.ask("policy", service="work-old-1", policy=policy)
             until(lambda policy=policy: {router.ask("policy", service="work-old-1")["services"][0]["policy"]
                                          for router in routers} == {policy})
-        harness.run_jetway("revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket)
+        harness.run_jetway(
+            "revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket
+        )
         self.assertIn("new-2: it lacks 1 revocation", harness.run_jetway("doctor", socket=routers[1].socket).stdout)
 
     def test_both_releases_join_through_a_seed_of_either(self):

@@ -43,8 +43,10 @@ class AccessMesh(TestCase):
         for relay in relays:
             lines += [f"  {relay}: {{listen: '{'tcp://' if tapped else ''}{self.address(relay)}'}}"]
         for end in "acx":
-            links = ", ".join(f"{{name: to-{relay}, type: network, address: '{self.address('tap' if tapped else relay)}'}}"
-                              for relay in relays)
+            links = ", ".join(
+                f"{{name: to-{relay}, type: network, address: '{self.address('tap' if tapped else relay)}'}}"
+                for relay in relays
+            )
             lines += [f"  {end}: {{terminals: [{links}], forwards: [{{listen: '{self.address(end)}', to: db}}], "
                       f"{own.get(end, '')}}}"]
         self.file = self.world.write("deployment.yml", "\n".join(lines) + "\n")

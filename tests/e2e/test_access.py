@@ -252,7 +252,9 @@ frontend db
         def status():
             request = urllib.request.Request(f"http://{host}:{port}/", headers={"X-Routing-Key": "k"})
             try:
-                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=9 * SLOW) as got:
+                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+                    request, timeout=9 * SLOW
+                ) as got:
                     return got.status
             except urllib.error.HTTPError as error:
                 return error.code

@@ -96,8 +96,16 @@ class BehindAHostileRelay(AccessMesh):
         for destination in ("db", "db@c", "?sql", "db@*"):
             self.relay.forge("c", forged("c", source="client-1@a", destination=destination, id=1, data="forged"))
         # machine `a` would bind this one anew, and send it through its own tunnel
-        self.relay.forge("a", frame(ENVELOPE, msgpack.packb({"source": "client-1@a", "destination": "db", "data": "forged"}),
-                                    flags=1, hops=30, pin=b"gone"))
+        self.relay.forge(
+            "a",
+            frame(
+                ENVELOPE,
+                msgpack.packb({"source": "client-1@a", "destination": "db", "data": "forged"}),
+                flags=1,
+                hops=30,
+                pin=b"gone",
+            ),
+        )
         until(lambda: (c.refused("forbidden"), a.refused("forbidden")) == (4, 1))
         a.client().send("db", "real")
         self.assertEqual(db.receive().data, "real")
@@ -118,8 +126,17 @@ class BehindAHostileRelay(AccessMesh):
         request = db.receive()
         for source in ("db@c", "client-9@c", "other@b", "router@c"):
             self.relay.forge("a", forged("a", source=source, destination=client.address, inReplyTo=7, data="lie"))
-        self.relay.forge("a", frame(ENVELOPE, msgpack.packb({"source": "other@b", "destination": client.address, "inReplyTo": 7})
-                                    .replace(b"inReplyTo\x07", b"inReplyTo\xcd\0\x07"), hops=30, pin=b"a"))
+        self.relay.forge(
+            "a",
+            frame(
+                ENVELOPE,
+                msgpack.packb({"source": "other@b", "destination": client.address, "inReplyTo": 7}).replace(
+                    b"inReplyTo\x07", b"inReplyTo\xcd\0\x07"
+                ),
+                hops=30,
+                pin=b"a",
+            ),
+        )
         for machine in "ac":
             self.relay.forge(machine, forged(machine, source="other@b", destination=f"echo@{machine}",
                                              replyTo=client.address, id=7, data="lie"))

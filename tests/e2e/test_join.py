@@ -42,8 +42,12 @@ class Joining(JoinedMesh):
         self.assertRegex(run_jetway("members", socket=laptop.socket).stdout,
                          r"hub +up +\S+ +in 36\d d.*issuer\nlaptop +up")
         self.stop("laptop")
-        until(lambda: [(row["state"], row["expiresUnixMs"] > 0) for row in ask_json("members", socket=hub.socket)["members"]]
-              == [("up", True), ("unreachable", True)])
+        until(
+            lambda: (
+                [(row["state"], row["expiresUnixMs"] > 0) for row in ask_json("members", socket=hub.socket)["members"]]
+                == [("up", True), ("unreachable", True)]
+            )
+        )
 
     def test_a_token_from_a_file_or_standard_input_for_a_fleet(self):
         self.init()
@@ -82,8 +86,19 @@ class Joining(JoinedMesh):
     def test_the_secret_goes_only_to_the_issuer(self):
         self.init()
         self.succeeds(self.join("member", self.invite("member")))
-        self.succeeds(run_jetway("init", "--address", "a.example:1", "--listen", self.free_address(), "--machine", "hub",
-                                 "--file", self.file("other")))
+        self.succeeds(
+            run_jetway(
+                "init",
+                "--address",
+                "a.example:1",
+                "--listen",
+                self.free_address(),
+                "--machine",
+                "hub",
+                "--file",
+                self.file("other"),
+            )
+        )
         real_ca = (self.certs("hub") / "ca.pem").read_text()
         for folder, name, ca in (("member", "member", real_ca), ("other", "hub", real_ca),
                                  ("other", "hub", (self.certs("other") / "ca.pem").read_text())):
@@ -112,7 +127,9 @@ class Joining(JoinedMesh):
         self.fails(run_jetway("init", "--address", "a.example:1", "--file", self.file("laptop")), 1, "stays as it is")
         self.assertEqual(self.file("laptop").read_text(), own)
         shutil.copy(ROOT / "install/deployment.yml", self.file("laptop"))
-        self.fails(run_jetway("join", token, "--file", self.file("laptop"), "--listen", self.hub_address), 1, "--listen")
+        self.fails(
+            run_jetway("join", token, "--file", self.file("laptop"), "--listen", self.hub_address), 1, "--listen"
+        )
         self.succeeds(self.join("laptop", token))
 
     def test_a_place_to_listen_keeps_the_scheme_of_the_address(self):
@@ -167,9 +184,16 @@ class Renewal(JoinedMesh):
                 answers[-1] = client.request(("open", "vault")[len(answers) % 2], 1).data
         loading = self.world.in_background(load)
         first = self.routers["one"].ask("status")["certificate"]["expiresUnixMs"]
-        until(lambda: all(len(logged(router, "certificate renewed")) >= 3 for router in self.routers.values())
-              and (now := self.routers["one"].ask("status")["certificate"])["expiresUnixMs"] - now["expiresInMs"] > first + 1000,
-              40, "three renewals, and the end of the first certificate", every=0.1)
+        until(
+            lambda: (
+                all(len(logged(router, "certificate renewed")) >= 3 for router in self.routers.values())
+                and (now := self.routers["one"].ask("status")["certificate"])["expiresUnixMs"] - now["expiresInMs"]
+                > first + 1000
+            ),
+            40,
+            "three renewals, and the end of the first certificate",
+            every=0.1,
+        )
         done.set()
         loading.join()
         self.assertEqual(set(answers), {1})
@@ -181,7 +205,9 @@ class Renewal(JoinedMesh):
     def test_without_the_issuer_the_mesh_works_and_doctor_warns_and_an_expired_machine_joins_again(self):
         self.init("--lifetime", "5s")
         one, two = self.add("one", "two")
-        until(lambda: "two" in [row["machineId"] for row in one.ask("neighbours")["neighbours"] if row["state"] == "up"])
+        until(
+            lambda: "two" in [row["machineId"] for row in one.ask("neighbours")["neighbours"] if row["state"] == "up"]
+        )
         self.stop("hub")
         until(lambda: "hub has not renewed it" in run_jetway("doctor", socket=one.socket).stdout, every=0.1)
         until(lambda: "has expired" in run_jetway("doctor", "one", socket=one.socket).stdout, every=0.1)

@@ -25,7 +25,11 @@ def der_parts(content):
 
 
 def der(tag, content):
-    return bytes([tag]) + (bytes([len(content)]) if len(content) < 128 else b"\x82" + len(content).to_bytes(2, "big")) + content
+    return (
+        bytes([tag])
+        + (bytes([len(content)]) if len(content) < 128 else b"\x82" + len(content).to_bytes(2, "big"))
+        + content
+    )
 
 
 def with_other_signature(pem):
@@ -40,7 +44,10 @@ def with_other_signature(pem):
 
 
 def was_refused(router):
-    return any("revoked" in json.dumps(line) for line in logged(router, "goodbye received") + logged(router, "seed doesn't answer"))
+    return any(
+        "revoked" in json.dumps(line)
+        for line in logged(router, "goodbye received") + logged(router, "seed doesn't answer")
+    )
 
 
 class InAJoinedMesh(JoinedMesh):
@@ -94,8 +101,19 @@ class InAJoinedMesh(JoinedMesh):
     def test_mistakes_are_refused(self):
         hub = self.init()
         self.add("laptop")
-        self.succeeds(run_jetway("init", "--address", "a.example:1", "--listen", self.free_address(), "--machine", "hub",
-                                 "--file", self.file("other")))
+        self.succeeds(
+            run_jetway(
+                "init",
+                "--address",
+                "a.example:1",
+                "--listen",
+                self.free_address(),
+                "--machine",
+                "hub",
+                "--file",
+                self.file("other"),
+            )
+        )
         for done, words in ((self.revoke("laptpo"), "has no certificate of laptpo"),
                             (self.revoke("hub"), "replace the CA"),
                             (self.revoke("laptop", "--certs", self.certs("laptop")), "the machine that has the CA"),
