@@ -9,6 +9,7 @@
 #include "faces/console/text.h"
 #include "ingress/routing.h"
 #include "runtime/daemon/certificates.h"
+#include "runtime/haproxy/control.h"
 #include "runtime/io/file.h"
 
 namespace jetway::cli {
@@ -149,11 +150,43 @@ int check_routing(const CheckOptions& options, std::string_view text) {
         const std::vector<config::Problem> warnings = problems.take_warnings();
         print_problems(warnings, options.file, "warning: ");
         print_valid(options.file,
-                    console::format_plural(routing->keys.size(), "routing key") + ", " +
+                    (routing->routes.empty()
+                         ? ""
+                         : console::format_plural(routing->routes.size(), "route") + ", ") +
+                        console::format_plural(routing->keys.size(), "routing key") + ", " +
                         console::format_plural(routing->placements.size(), "placement"),
                     warnings.size());
     }
     return exit_yes;
+}
+
+std::vector<config::Problem> with_haproxy_warning(const config::Deployment& deployment) {
+    std::vector<config::Problem> warnings = deployment.warnings;
+    std::vector<config::MachineConfig> others;
+    if (deployment.others) {
+        others.push_back(*deployment.others);
+    }
+    const auto is_http = [](const envelope::InstanceAddress& address) {
+        return address.scheme == envelope::InstanceAddress::Scheme::http;
+    };
+    for (const auto* machines : {&deployment.machines, &std::as_const(others)}) {
+        for (const config::MachineConfig& machine : *machines) {
+            for (const router::ConfiguredService& service : machine.router.services) {
+                if (!service.policy || !service.policy->has_http_rules() ||
+                    std::ranges::none_of(service.addresses, is_http)) {
+                    continue;
+                }
+                if (!haproxy::is_installed()) {
+                    warnings.push_back({machine.place.line, machine.place.column,
+                                        "the HTTP rules of " + service.name +
+                                            " need HAProxy at each machine that calls it. Here, " +
+                                            std::string(haproxy::not_installed)});
+                }
+                return warnings;
+            }
+        }
+    }
+    return warnings;
 }
 
 int check_deployment(const CheckOptions& options, const config::Deployment& deployment) {
@@ -169,9 +202,10 @@ int check_deployment(const CheckOptions& options, const config::Deployment& depl
         check.look_at(*deployment.others);
     }
     const bool valid = check.valid();
+    const std::vector<config::Problem> warnings = with_haproxy_warning(deployment);
     if (!valid || !options.quiet) {
         print_problems(check.problems(), options.file, "");
-        print_problems(deployment.warnings, options.file, "warning: ");
+        print_problems(warnings, options.file, "warning: ");
     }
     if (!valid) {
         return exit_invalid;
@@ -181,7 +215,7 @@ int check_deployment(const CheckOptions& options, const config::Deployment& depl
                     console::format_plural(deployment.machines.size(), "machine") + ", " +
                         console::format_plural(services, "service") + ", " +
                         console::format_plural(links, "network terminal"),
-                    deployment.warnings.size());
+                    warnings.size());
         print(check.unseen());
     }
     return exit_yes;

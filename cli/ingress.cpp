@@ -15,7 +15,8 @@
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
-#include "runtime/ingress/haproxy_command.h"
+#include "ingress/quoting.h"
+#include "runtime/haproxy/command.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
@@ -67,6 +68,10 @@ int run_ingress(const IngressOptions& options) {
             return exit_usage;
         }
         site.listen.push_back(*address);
+    }
+    if (const base::Result<void> usable = ingress::check_socket_folder(site.folder); !usable) {
+        complain("--folder: " + usable.error().detail);
+        return exit_usage;
     }
     if (const base::Result<void> made = io::make_own_folder(site.folder); !made) {
         return fail("the folder for HAProxy", made.error());
@@ -129,8 +134,8 @@ int stop_haproxy(const IngressOptions& options) {
 
 void add_ingress(CLI::App& verb, Context& context) {
     verb.footer(
-        "Puts several web applications behind one address. The header X-Routing-Key says which\n"
-        "one gets a request, and FILE lists the keys. Changes are used\n"
+        "Puts several web applications behind one address. FILE says which one gets a request:\n"
+        "by its host and path, or by a routing key. Changes are used\n"
         "within a second. HAProxy proxies the requests. It is a separate process, and continues\n"
         "when this command ends.\n\n"
         "Examples:\n"

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "base/units.h"
 #include "cli/ingress_options.h"
 #include "cli/output.h"
 #include "cli/usage.h"
@@ -28,7 +29,8 @@ std::optional<ingress::Routing> read_routing(const std::string& file) {
         return std::nullopt;
     }
     config::Problems problems;
-    std::optional<ingress::Routing> routing = ingress::parse_routing(*text, problems);
+    std::optional<ingress::Routing> routing =
+        ingress::parse_routing(*text, problems, ingress::DeadRules::warn);
     for (const config::Problem& problem : problems.take()) {
         complain(config::format(problem, file));
     }
@@ -140,11 +142,15 @@ int explain_http(const std::string& folder, const std::string& request,
     if (!routing) {
         return exit_invalid;
     }
-    print_sentences(ingress::explain(*routing, {.path = console::text_at(*answer, "path"),
-                                                .key = console::text_at(*answer, "key"),
-                                                .user = console::text_at(*answer, "user"),
-                                                .rule = console::text_at(*answer, "rule"),
-                                                .to = console::text_at(*answer, "routedTo")}));
+    const base::Result<std::uint64_t> route = base::parse_count(console::text_at(*answer, "route"));
+    print_sentences(
+        ingress::explain(*routing, {.path = console::text_at(*answer, "path"),
+                                    .key = console::text_at(*answer, "key"),
+                                    .user = console::text_at(*answer, "user"),
+                                    .rule = console::text_at(*answer, "rule"),
+                                    .to = console::text_at(*answer, "routedTo"),
+                                    .route = route ? *route : 0,
+                                    .service_rule = console::text_at(*answer, "serviceRule")}));
     return exit_yes;
 }
 

@@ -484,6 +484,10 @@ std::string ninep_socket(const std::string& socket) {
     return socket_beside(socket, ".9p", "svc");
 }
 
+std::string proxy_folder(const std::string& socket) {
+    return socket.starts_with('/') ? socket_beside(socket, ".d", "http") : std::string();
+}
+
 std::string debug_socket(const std::string& socket) {
     return socket_beside(socket, ".d", "debug");
 }

@@ -245,6 +245,8 @@ bool needs_certificates(const MachineConfig& machine);
 // The default sockets of a router whose own socket is `socket`: `/run/jetway/a.sock` has its /svc
 // tree at `/run/jetway/a/svc`, and its debug terminal at `/run/jetway/a/debug`.
 std::string ninep_socket(const std::string& socket);
+// The folder of the router's own HAProxy; empty unless the path of `socket` is absolute.
+std::string proxy_folder(const std::string& socket);
 std::string debug_socket(const std::string& socket);
 
 // The ranges of addresses for map_to_loopback: 127.77.0.0/16 to 127.191.0.0/16. Those after them can

@@ -88,22 +88,26 @@ const std::vector<KeyTable>& tables() {
           {"split", "map of versions to weights, such as `{v1: 80, v2: 20}`", "none",
            "Splits traffic between the versions of the service: see [versions](#versions)."},
           {"rules", "list such as `[\"x-beta=yes:version=v2\"]`", "none",
-           "Requests with a header go to a version, a capability or another service: see "
+           "Requests with a header or path go to a version, a capability or another service: see "
            "[rules](#rules)."},
           {"timeout", "duration, 10ms to 1h", "none",
-           "A message to the service that isn't answered in this time is answered with the error "
-           "`timeout`."},
+           "A message that isn't answered in this time gets the error `timeout`, and an [HTTP "
+           "request](http-rules.md#timeouts) the status 504."},
           {"domain", "a domain such as `web.example`", "none",
            "The service has this [name](names.md) in DNS, besides `NAME.mesh.internal`."},
           {"breaker", "a [breaker](#breakers)", "none",
            "Circuit breaker: routers eject a failing instance for a while."},
-          {"retry", "`{attempts: 1 to 10, budget: 0% to 100%}`", "`{attempts: 3, budget: 20%}`",
+          {"retry", "a map with `attempts` (1 to 10), `budget`, `on` and `timeout`",
+           "`{attempts: 3, budget: 20%}`",
            "If an instance refuses a connection, the router tries another one. `attempts` is the "
            "highest number of instances that it tries. `budget` is the highest share of "
-           "connections that it retries."},
+           "connections that it retries. `on` and `timeout` are for "
+           "[HTTP](http-rules.md#retries)."},
           {"address", "an [address](#addresses-of-services), or a list of them",
            "a program attaches the service",
            "Where an unmodified server listens, such as a database."},
+          {"ports", "list of ports", "none",
+           "[Further ports](names.md#several-ports) at the host of each `address`."},
           {"check", "a [check](#checks)", "the one of the machine",
            "The health check of the server."},
           {"log_connections", "`false` or `true`", "`false`",
@@ -134,8 +138,8 @@ const std::vector<KeyTable>& tables() {
            "first failure, the router checks every second."}}},
         {"breaker",
          {{"errors", "1 to 1000", "`5`",
-           "This number of failures in a row opens the breaker. At least two callers must see "
-           "them."},
+           "This number of failures in a row opens the breaker. If the instance has served another "
+           "caller within `interval`, two callers must see them."},
           {"interval", "duration", "`10s`",
            "If more time passes between two failures, the count begins again."},
           {"eject", "duration", "`30s`",

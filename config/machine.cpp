@@ -90,7 +90,8 @@ private:
             return;
         }
         auto to = section.read_text("to", "`service` or `service@machine`", envelope::max_address);
-        if (to && (!envelope::valid_address(*to) || envelope::split_address(*to).everywhere())) {
+        if (to && (!envelope::valid_address(envelope::split_port(*to).address) ||
+                   envelope::split_address(envelope::split_port(*to).address).everywhere())) {
             problems_.add(section.find("to")->place, in_quotes(*to) +
                                                          " is no service: expected `service` or "
                                                          "`service@machine`");

@@ -82,6 +82,14 @@ std::string option_text(const PolicyOption& option, const YamlNode& node, Proble
     const std::string expected = start + "expected " + std::string(option.expected);
     std::string text = node.text;
     for (std::size_t i = 0; i < node.items.size(); ++i) {
+        const bool is_retry_on =
+            option.name == "retry" && !node.keys.empty() && node.keys[i].text == "on";
+        if (is_retry_on && node.items[i].kind == YamlNode::Kind::sequence) {
+            for (const YamlNode& condition : node.items[i].items) {
+                text += (text.empty() ? "on:" : ",on:") + condition.text;
+            }
+            continue;
+        }
         if (node.items[i].kind != YamlNode::Kind::scalar) {
             problems.add(node.items[i].place, expected + ", without nested or empty values");
             return "";
@@ -147,6 +155,57 @@ void read_capabilities(const Section& section, router::ConfiguredService& servic
     }
 }
 
+// The mesh learns of them as capabilities.
+void read_ports(const Section& section, router::ConfiguredService& service) {
+    const YamlNode* list = section.find("ports");
+    if (list == nullptr) {
+        return;
+    }
+    Problems& problems = section.problems();
+    const auto has_port = [](const auto& address) {
+        return address.port != 0 && !address.speaks_ninep();
+    };
+    if (service.addresses.empty() || !std::ranges::all_of(service.addresses, has_port)) {
+        problems.add(list->place,
+                     "`ports` are further ports at the host of `address`: expected an address such "
+                     "as `tcp://127.0.0.1:25`");
+    }
+    for (const YamlNode& item : list_of(*list, "a list of ports", problems)) {
+        const base::Result<std::uint64_t> port = base::parse_count(item.text);
+        if (!port || *port == 0 || *port > UINT16_MAX) {
+            problems.add(item.place, "ports: " + expected_not("a port from 1 to 65535", item));
+            continue;
+        }
+        const std::string capability = envelope::port_capability(static_cast<std::uint16_t>(*port));
+        const auto is_main = [&port](const auto& address) { return address.port == *port; };
+        if (!std::ranges::all_of(service.addresses, is_main) &&
+            std::ranges::count(service.capabilities, capability) == 0) {
+            service.capabilities.push_back(capability);
+        }
+    }
+}
+
+void warn_of_http_rules(const Section& section, const router::ConfiguredService& service) {
+    const auto is_http = [](const auto& address) {
+        return address.scheme == envelope::InstanceAddress::Scheme::http;
+    };
+    if (!service.policy) {
+        return;
+    }
+    const bool has_only_http =
+        !service.addresses.empty() && std::ranges::all_of(service.addresses, is_http);
+    services::Policy policy = *service.policy;
+    if (service.addresses.empty()) {
+        policy.rules = {};  // they work for messages
+    }
+    if (policy.needs_http() && !has_only_http) {
+        section.problems().warn(section.node().place,
+                                std::string(service.addresses.empty() ? "" : "`rules`, ") +
+                                    "`retry.on`, `retry.timeout` and `sticky cookie` hold for "
+                                    "callers only with an http:// address");
+    }
+}
+
 void read_connection_options(const Section& section, router::ConfiguredService& service) {
     service.logs_connections = section.read_bool("log_connections").value_or(false);
     service.sends_proxy_header = section.read_bool("proxy_protocol").value_or(false);
@@ -185,7 +244,9 @@ std::optional<router::ConfiguredService> read_service(const YamlNode& item,
         service.check = read_check(section, "check", check).value_or(check);
         read_policy(section, service);
         read_capabilities(section, service);
+        read_ports(section, service);
         read_connection_options(section, service);
+        warn_of_http_rules(section, service);
     } else {
         service.name = text_of(item, expected, problems).value_or("");
     }

@@ -1,6 +1,7 @@
 #include "envelope/address.h"
 
 #include <algorithm>
+#include <charconv>
 
 namespace jetway::envelope {
 
@@ -40,6 +41,22 @@ bool valid_address(std::string_view text) {
     }
     return address.service.size() == text.size() || address.everywhere() ||
            valid_name(address.machine);
+}
+
+AddressAndPort split_port(std::string_view text) {
+    const std::size_t colon = text.find(':');
+    if (colon == std::string_view::npos || text.starts_with('?')) {
+        return {text};
+    }
+    std::uint16_t port = 0;
+    const char* const end = text.data() + text.size();
+    const bool is_port =
+        std::from_chars(text.data() + colon + 1, end, port).ptr == end && port != 0;
+    return is_port ? AddressAndPort{text.substr(0, colon), port} : AddressAndPort{text};
+}
+
+std::string port_capability(std::uint16_t port) {
+    return "mesh-port=" + std::to_string(port);
 }
 
 bool reserved_name(std::string_view name) {

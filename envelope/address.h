@@ -2,6 +2,7 @@
 // "Addresses").
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -22,6 +23,15 @@ struct Address {
 // Splits at the first '@'. The machine is empty for `name`, and also for `name@`, which
 // valid_address refuses.
 Address split_address(std::string_view text);
+
+// A connection can go to `mail:143` or `mail@machine:143`.
+struct AddressAndPort {
+    std::string_view address;  // the whole text if it doesn't end in a port
+    std::uint16_t port = 0;
+};
+AddressAndPort split_port(std::string_view text);
+// An instance with this capability takes connections at that port of its host, too.
+std::string port_capability(std::uint16_t port);
 
 // 1 to 128 characters of A-Z a-z 0-9 . _ -, the first a letter or digit.
 bool valid_name(std::string_view name);

@@ -8,7 +8,7 @@ namespace jetway::envelope {
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     Packer(to)
-        .map(request.peer.empty() ? 3 : 4)
+        .map(3U + (request.peer.empty() ? 0U : 1U) + (request.port == 0 ? 0U : 1U))
         .text("service")
         .text(request.service)
         .text("address")
@@ -17,6 +17,9 @@ void append_stream_request(base::Bytes& to, const StreamRequest& request) {
         .text(request.from);
     if (!request.peer.empty()) {
         Packer(to).text("peer").text(request.peer);
+    }
+    if (request.port != 0) {
+        Packer(to).text("port").number(request.port);
     }
 }
 
@@ -28,6 +31,12 @@ base::Result<StreamRequest> read_stream_request(base::ByteView body) {
     for (std::uint32_t i = 0; whole && i < keys; ++i) {
         std::string_view key;
         whole = cursor.read_text(key);
+        if (whole && key == "port") {
+            std::uint64_t port = 0;
+            whole = cursor.read_unsigned(port) && port <= UINT16_MAX;
+            request.port = static_cast<std::uint16_t>(port);
+            continue;
+        }
         std::string* const field = key == "service"   ? &request.service
                                    : key == "address" ? &request.address
                                    : key == "from"    ? &request.from

@@ -21,6 +21,7 @@ struct StreamRequest {
     std::string address{};  // of the instance, as it is registered there
     std::string from{};     // who asks, for people: `user 1000`
     std::string peer{};     // its IP address and port, for the PROXY protocol; may be empty
+    std::uint16_t port = 0;  // a further port of the instance; 0: that of `address`
 };
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request);

@@ -1,15 +1,46 @@
 #include "ingress/changes.h"
 
+#include <algorithm>
 #include <map>
 #include <utility>
+
+#include "ingress/conditions.h"
 
 namespace jetway::ingress {
 
 namespace {
 
+std::string default_of(const Routing& routing) {
+    return routing.otherwise.empty() ? "status 404" : routing.otherwise;
+}
+
 std::string placement_of(const Routing& routing, const std::string& key) {
     const auto found = routing.keys.find(key);
-    return found != routing.keys.end() ? found->second : routing.otherwise;
+    return found != routing.keys.end() ? found->second : default_of(routing);
+}
+
+std::vector<std::string> route_changes(const Routing& before, const Routing& after) {
+    std::vector<std::string> lines;
+    const auto add_missing = [&lines](const Routing& one, const Routing& other, const char* what) {
+        for (const Rule& route : one.routes) {
+            if (std::ranges::count(other.routes, route) == 0) {
+                lines.push_back(what + conditions_of(route) + ", to " + route.to);
+            }
+        }
+    };
+    add_missing(before, after, "route is gone: ");
+    add_missing(after, before, "new route: ");
+    if (lines.empty() && before.routes != after.routes) {
+        lines.emplace_back("the routes have another order");
+    }
+    if (before.key_sources != after.key_sources) {
+        lines.emplace_back("the key comes from elsewhere");
+    }
+    if (before.needs_key() != after.needs_key()) {
+        lines.push_back("requests without a route and a key get " +
+                        (after.needs_key() ? "status 400" : default_of(after)));
+    }
+    return lines;
 }
 
 // "a", "a and b", "a, b, c and 97 more"
@@ -49,13 +80,14 @@ std::vector<std::string> changes(const Routing& before, const Routing& after) {
             moved[way].push_back(key);
         }
     }
-    std::vector<std::string> lines;
+    std::vector<std::string> lines = route_changes(before, after);
     for (const auto& [way, names] : moved) {
         lines.push_back(some_of(names) + (names.size() == 1 ? " moves" : " move") + " from " +
                         way.first + " to " + way.second);
     }
     if (before.otherwise != after.otherwise) {
-        lines.push_back("all other keys move from " + before.otherwise + " to " + after.otherwise);
+        lines.push_back("all other keys move from " + default_of(before) + " to " +
+                        default_of(after));
     }
     for (const auto& [name, placement] : after.placements) {
         const auto old = before.placements.find(name);

@@ -1,25 +1,13 @@
 #include "ingress/explain.h"
 
+#include "ingress/conditions.h"
+
 namespace jetway::ingress {
 
 namespace {
 
 void add_to_list(std::string& list, const std::string& item) {
     list += (list.empty() ? "" : ", ") + item;
-}
-
-std::string conditions_of(const Rule& rule) {
-    std::string all;
-    if (!rule.host.empty()) {
-        add_to_list(all, "host " + rule.host);
-    }
-    if (!rule.path.empty()) {
-        add_to_list(all, "path " + rule.path);
-    }
-    if (!rule.header.empty()) {
-        add_to_list(all, "header " + rule.header + "=" + rule.value);
-    }
-    return all;
 }
 
 std::string endpoint_list(const Placement& placement) {
@@ -45,13 +33,27 @@ std::vector<std::string> explain(const Routing& routing, const Decision& decisio
     }
     const auto to = routing.placements.find(decision.to);
     const auto key = routing.keys.find(decision.key);
-    const std::string& first = key != routing.keys.end() ? key->second : routing.otherwise;
+    const bool is_routed = decision.route >= 1 && decision.route <= routing.routes.size();
+    const std::string& first = is_routed                   ? routing.routes[decision.route - 1].to
+                               : key != routing.keys.end() ? key->second
+                                                           : routing.otherwise;
     std::vector<std::string> lines{
         decision.path + " goes to " + decision.to +
-            (to != routing.placements.end() ? ": " + endpoint_list(to->second) : ""),
-        "  the key " + decision.key +
+        (to != routing.placements.end() ? ": " + endpoint_list(to->second) : "")};
+    if (is_routed) {
+        lines.push_back("  route " + std::to_string(decision.route) + " (" +
+                        conditions_of(routing.routes[decision.route - 1]) + ") leads to " + first);
+    } else if (decision.key.empty()) {
+        lines.push_back("  no route matches, there is no key, and the default is " + first);
+    } else {
+        lines.push_back(
+            "  the key " + decision.key +
             (key != routing.keys.end() ? " leads to " : " is not listed, and the default is ") +
-            first};
+            first);
+    }
+    if (!routing.placements.contains(first)) {
+        return lines;  // HAProxy has newer rules
+    }
     const Placement& placement = routing.placements.at(first);
     bool is_decided = false;
     const auto tell = [&](const std::string& what, const std::string& name) {
@@ -71,6 +73,10 @@ std::vector<std::string> explain(const Routing& routing, const Decision& decisio
     if (placement.canary) {
         tell("the canary (user " + decision.user + ", to " + placement.canary->to + ")",
              "canary-" + first);
+    }
+    if (!decision.service_rule.empty()) {
+        lines.push_back("  rule " + decision.service_rule +
+                        " of the service's policy matches: see `jetway policy`");
     }
     return lines;
 }

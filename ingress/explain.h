@@ -16,6 +16,8 @@ struct Decision {
     std::string user;
     std::string rule;  // `rule-PLACEMENT-NUMBER`, `canary-PLACEMENT`, or something else for none
     std::string to;    // the placement
+    std::size_t route = 0;       // its number; 0 if none matches
+    std::string service_rule{};  // its number; may be empty
 };
 
 std::vector<std::string> explain(const Routing& routing, const Decision& decision);

@@ -5,62 +5,38 @@
 
 #include "base/units.h"
 #include "envelope/json.h"
+#include "ingress/conditions.h"
+#include "ingress/placements.h"
+#include "ingress/quoting.h"
 
 namespace jetway::ingress {
 
 namespace {
 
-constexpr std::string_view name_mark = "{NAME}";
 constexpr std::string_view state_key = "@state";
-// The answer of /debug/config lists the keys only if there are few. HAProxy's buffer has 16 KiB.
+// The answer of /debug/config lists the keys only if there are few.
 constexpr std::size_t longest_state = 8'000;
 
-// `{MAP}`, `{ADMIN}` and so on stand for parts that differ. No string of a routing file has braces.
-constexpr std::string_view global =
-    R"(# Jetway writes this file, and replaces it when the rules change.
-global
-    expose-experimental-directives
-    fd-hard-limit 50000
+constexpr std::string_view global = R"(    expose-experimental-directives
     hard-stop-after 1h
     localpeer this
-    stats socket {ADMIN} mode 600 level admin
-    set-var proc.rules str({NAME})
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
     ssl-default-bind-ciphers ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305
+)";
 
-# After a reload, the new process gets the state of limits and breakers from the old one.
-peers processes
-    bind unix@{PEERS}
-    server this
-
-# If a name can't be looked up any more, its last address stays in use.
-resolvers names
-    parse-resolv-conf
-    hold nx 20d
-    hold refused 20d
-    hold timeout 20d
-    hold other 20d
-
+constexpr std::string_view ingress_defaults = R"(
 defaults usual
     mode http
     option idle-close-on-response
     timeout http-request 10s
     timeout http-keep-alive 60s
-    timeout client 60s
+    timeout client 24h
     timeout connect 1s
     timeout queue 2s
     timeout tunnel 1h
+)";
 
-defaults placement from usual
-    balance hash var(txn.user)
-    hash-type consistent
-    option redispatch 1
-    retry-on conn-failure empty-response 502 503
-    default-server check inter 2s fastinter 500ms downinter 1s fall 2 rise 1 resolvers names init-addr last,libc,none
-    http-error status 502 content-type text/plain string "the endpoint broke off\n" hdr X-Error bad-response
-    http-error status 503 content-type text/plain string "no endpoint is up\n" hdr X-Error no-endpoint hdr Retry-After 1
-    http-error status 504 content-type text/plain string "the endpoint took too long\n" hdr X-Error timeout
-
+constexpr std::string_view frontend_start = R"(
 # How many connections each client has.
 backend clients from usual
     stick-table type ipv6 size 100k expire 1h store conn_cur
@@ -87,7 +63,10 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
 
     # One spelling for each path, so that no rule can be avoided.
     http-request normalize-uri path-merge-slashes
+    http-request set-var(txn.query) query if { query -m sub % }
+    http-request set-query - if { var(txn.query) -m found }
     http-request normalize-uri percent-decode-unreserved strict
+    http-request set-query %[var(txn.query)] if { var(txn.query) -m found }
     http-request normalize-uri path-strip-dot
     http-request normalize-uri path-strip-dotdot full
     http-request del-header upgrade if { req.hdr(upgrade) -m sub -i h2c }
@@ -107,66 +86,54 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
     http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
     http-request set-header X-Forwarded-Host %[req.fhdr(host)]
 
-    # Messages to services need no key.
-    acl message {MESSAGES}
-
     # What Jetway itself answers.
-    http-request return status 200 content-type application/json lf-string "%[str(@state),map({MAP})]" if { path /debug/config } { var(txn.near) -m found }
+    http-request return status 200 content-type application/json lf-string "%[str(@state),map(routes.map)]" if { path /debug/config } { var(txn.near) -m found }
     http-request use-service prometheus-exporter if { path /debug/metrics } { var(txn.near) -m found }
     http-request return status 200 content-type text/plain string "ready\n" if { path /readyz }
 
-    # The placement of the key. One look-up gives everything, so no answer mixes two tables.
-    http-request set-var(txn.key) req.fhdr(x-routing-key) if { req.fhdr_cnt(x-routing-key) 1 } { req.fhdr(x-routing-key) -m reg ^[A-Za-z0-9._-]{1,128}$ }
-    http-request return status 400 hdr X-Error no-routing-key content-type text/plain string "the header X-Routing-Key is missing: expected one value of letters, digits and . _ -\n" unless { var(txn.key) -m found } or message
-    http-request set-var(txn.row) var(txn.key),map({MAP})
-    http-request set-var(txn.row) str(*),map({MAP}) unless { var(txn.row) -m found }
-    http-request set-var(txn.to) var(txn.row),field(1,|)
-    http-request set-var(txn.why) var(txn.row),field(2,|)
-    http-request set-var(txn.version) var(txn.row),field(3,|)
+    http-request set-var(txn.host) req.fhdr(host),host_only,lower,rtrim(.)
     http-request set-var(txn.user) src
     http-request set-var(txn.user) req.fhdr(x-user-id) if { req.fhdr(x-user-id) -m found }
+    acl placed var(txn.to) -m found
+    acl keyed var(txn.key) -m found
+)";
+
+constexpr std::string_view without_key =
+    R"(    http-request return status 400 hdr X-Error no-routing-key content-type text/plain string "the header X-Routing-Key is missing: expected one value of letters, digits and . _ -\n" unless keyed or message
+)";
+
+constexpr std::string_view by_key = R"(
+    # The placement of the key. One look-up gives everything, so no answer mixes two tables.
+    http-request set-var(txn.row) var(txn.key),map(routes.map)
+    http-request set-var(txn.row) str(*),map(routes.map) unless { var(txn.row) -m found }
+    http-request set-var(txn.why) var(txn.row),field(2,|) unless placed
+    http-request set-var(txn.to) var(txn.row),field(1,|) unless placed or { var(txn.row) -m beg | }
+    http-request set-var(txn.version) var(txn.row),field(3,|)
+    http-request return status 404 hdr X-Error no-route content-type text/plain string "no route is for this host and path\n" unless placed or message
 )";
 
 constexpr std::string_view after_rules = R"(
-    # HAProxy sends a failed request to another endpoint only if doing it twice is harmless.
-    acl repeatable method GET HEAD OPTIONS
-    acl repeatable req.hdr(idempotency-key) -m found
-    http-request return status 200 content-type application/json lf-string '{"path":"%[path,json(utf8s)]","key":"%[var(txn.key),json(utf8s)]","routedTo":"%[var(txn.to)]","reason":"%[var(txn.why)]","rule":"%[var(txn.moved)]","table":"%[var(txn.version)]","user":"%[var(txn.user),json(utf8s)]"}' if { var(txn.explain) -m found }
-    http-request disable-l7-retry unless repeatable
+    http-request return status 200 content-type application/json lf-string '{"path":"%[path,json(utf8s)]","key":"%[var(txn.key),json(utf8s)]","routedTo":"%[var(txn.to)]","reason":"%[var(txn.why)]","route":"%[var(txn.route)]","rule":"%[var(txn.moved)]","serviceRule":"%[var(txn.detour),ltrim(:)]","table":"%[var(txn.version)]","user":"%[var(txn.user),json(utf8s)]"}' if { var(txn.explain) -m found }
     http-request set-var(txn.to) str(services) if message
     http-request set-var(txn.why) str(message) if message
+    acl grpc req.fhdr(content-type) -m beg application/grpc
+    acl grpc-web req.fhdr(content-type) -m beg application/grpc-web
     use_backend services if message
-    use_backend to:%[var(txn.to)]
+    use_backend h2:to:%[var(txn.to)]%[var(txn.detour)] if { fc_http_major 2 } grpc !grpc-web
+    use_backend to:%[var(txn.to)]%[var(txn.detour)]
     http-after-response set-header X-Request-Id %[var(txn.id)]
-    http-after-response set-header X-Routed-To %[var(txn.to)] if { var(txn.to) -m found }
-    http-after-response set-header X-Route-Reason %[var(txn.why)] if { var(txn.why) -m found }
+    http-after-response set-header X-Routed-To %[var(txn.to)] if placed
+    http-after-response set-header X-Route-Reason %[var(txn.why)] if placed
     http-after-response set-header X-Table-Version %[var(txn.version)] if { var(txn.version) -m found }
+
+backend services from usual
+    timeout server 70s
+    # A client can't take all places.
+    stick-table type ipv6 size 100k expire 1h store conn_cur
+    http-request track-sc1 src,ipmask(32,64)
+    http-request return status 429 hdr Retry-After 1 hdr X-Error rate-limit content-type text/plain string "too many requests at once\n" if { sc1_conn_cur gt 100 }
+    http-error status 503 content-type text/plain string "Jetway doesn't run here\n" hdr X-Error no-router hdr Retry-After 1
 )";
-
-std::uint64_t hash_of(std::string_view text) {
-    std::uint64_t hash = 14'695'981'039'346'656'037U;  // FNV-1a
-    for (const char c : text) {
-        hash = (hash ^ static_cast<unsigned char>(c)) * 1'099'511'628'211U;
-    }
-    return hash;
-}
-
-std::string replaced(std::string text, std::string_view mark, std::string_view by) {
-    for (std::size_t at = text.find(mark); at != std::string::npos; at = text.find(mark, at)) {
-        text.replace(at, mark.size(), by);
-        at += by.size();
-    }
-    return text;
-}
-
-std::string place_of(const envelope::InstanceAddress& address) {
-    const bool v6 = address.host.find(':') != std::string::npos;
-    return (v6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
-}
-
-std::string milliseconds(base::Duration duration) {
-    return std::to_string(base::to_microseconds(duration) / 1'000) + "ms";
-}
 
 // If there is a way in by HTTPS, those by HTTP only lead there.
 std::string listeners(const Site& site) {
@@ -175,22 +142,63 @@ std::string listeners(const Site& site) {
     std::string port;
     for (const envelope::InstanceAddress& address : site.listen) {
         const bool encrypted = address.scheme == Scheme::https;
-        text += "    bind " + place_of(address) +
-                (encrypted ? " ssl crt " + site.certificate + " alpn h2,http/1.1" : "") + "\n";
+        text += "    bind " + quote(place_of(address)) +
+                (encrypted ? " ssl crt " + quote(site.certificate) + " alpn h2,http/1.1" : "") +
+                "\n";
         if (encrypted && port.empty()) {
             port = address.port == 443 ? " " : ":" + std::to_string(address.port);
         }
     }
     if (!port.empty()) {
-        text += "    # Certificates: " + site.certificate_state +
+        text += "    # Certificates: " +
+                std::to_string(services::instance_id("", site.certificate_state)) +
                 "\n    http-request redirect location https://%[req.fhdr(host),host_only]" +
                 (port == " " ? "" : port) + "%[pathq] code 308 unless { ssl_fc }\n";
     }
     return text;
 }
 
-// The rules of a placement apply to requests that its key led there. The first one that matches
-// counts, and then the canary doesn't.
+std::string routes_of(const Routing& routing) {
+    std::string text;
+    std::size_t count = 0;
+    for (const Rule& route : routing.routes) {
+        const std::string number = std::to_string(++count);
+        const Acls acls = acls_of(route, "route" + number);
+        const std::string when = " if !placed" + acls.names + "\n";
+        text += acls.lines + "    http-request set-var(txn.route) int(" + number + ")" + when +
+                "    http-request set-var(txn.to) str(" + route.to + ")" + when;
+    }
+    return text.empty() ? text : text + "    http-request set-var(txn.why) str(route) if placed\n";
+}
+
+// The first source that has a well-formed key counts.
+std::string key_of(const Routing& routing) {
+    std::string text;
+    for (const KeySource& source :
+         routing.key_sources.empty()
+             ? std::vector<KeySource>{{KeySource::Kind::header, "x-routing-key"}}
+             : routing.key_sources) {
+        const std::string name = quote(source.name, Syntax::argument);
+        std::string value = "req.cook(" + name + ")";
+        std::string when;
+        if (source.kind == KeySource::Kind::header) {
+            value = "req.fhdr(" + name + ")";
+            when = " { req.fhdr_cnt(" + name + ") 1 }";
+        } else if (source.kind == KeySource::Kind::host && source.name.empty()) {
+            value = "var(txn.host)";
+        } else if (source.kind == KeySource::Kind::host) {
+            const std::string end = ".{" + std::to_string(source.name.size()) + "}$";
+            value = "var(txn.host),regsub(" + quote(end, Syntax::argument) + ",)";
+            when = " { var(txn.host) -m end " + quote(source.name) + " }";
+        }
+        text += "    http-request set-var(txn.key) " + value + " if !keyed" + when + " { " + value +
+                " -m reg ^[A-Za-z0-9._-]{1,128}$ }\n";
+    }
+    return routing.needs_key() ? text + std::string(without_key) : text;
+}
+
+// The rules of a placement apply to requests that a route or a key led there. The first one that
+// matches counts, and then the canary doesn't.
 std::string rules_of(const std::string& name, const Placement& placement) {
     std::string text;
     const std::string here =
@@ -202,18 +210,10 @@ std::string rules_of(const std::string& name, const Placement& placement) {
     };
     std::size_t number = 0;
     for (const Rule& rule : placement.rules) {
-        std::string when;
-        if (!rule.host.empty()) {
-            when += " { req.fhdr(host),host_only -m str -i -- " + rule.host + " }";
-        }
-        if (!rule.path.empty()) {
-            const std::string whole = rule.path.ends_with('/') ? rule.path : rule.path + "/";
-            when += " { path,concat(/) -m beg " + whole + " }";
-        }
-        if (!rule.header.empty()) {
-            when += " { req.fhdr(" + rule.header + ") -m str -- " + rule.value + " }";
-        }
-        move(rule.to, "rule-" + name + "-" + std::to_string(++number), when);
+        const std::string why = "rule-" + name + "-" + std::to_string(++number);
+        const Acls acls = acls_of(rule, why);
+        text += acls.lines;
+        move(rule.to, why, acls.names);
     }
     if (placement.canary && placement.canary->share > 0) {
         text += "    http-request set-var(txn.place) var(txn.user),concat(/" + name +
@@ -224,73 +224,29 @@ std::string rules_of(const std::string& name, const Placement& placement) {
     return text;
 }
 
-// Lets `rate` requests a second through, and `burst` at once. The table keeps the moment at which
-// all places of the burst are free again, in microseconds modulo 2^32 (the algorithm is GCRA).
-std::string limit_of(const Limit& limit) {
-    constexpr std::uint64_t second = 1'000'000;
-    const std::uint64_t each = std::max<std::uint64_t>(second / limit.rate, 1);
-    const std::string text = R"(    http-request set-var(txn.now) date(0,us),and(4294967295)
-    http-request set-var(txn.ahead) sc0_get_gpt0,sub(txn.now),and(4294967295)
-    http-request set-var(txn.ahead) int(0) if { sc0_get_gpt0 0 } or { var(txn.ahead) -m int gt 2147483647 }
-    http-request set-var(txn.wait) var(txn.ahead),sub({BURST}) if { var(txn.ahead) -m int gt {BURST} }
-    http-request return status 429 hdr Retry-After %[var(txn.wait),add(999999),div(1000000)] hdr X-Error rate-limit content-type text/plain string "too many requests\n" if { var(txn.wait) -m found }
-    http-request sc-set-gpt0(0) var(txn.now),add(txn.ahead),add({EACH}),and(4294967295)
-)";
-    return replaced(replaced(text, "{BURST}", std::to_string((limit.burst - 1) * each)), "{EACH}",
-                    std::to_string(each));
-}
-
-// After too many failures, one request a second may try the placement, until the failures are older
-// than the interval.
-std::string breaker_of(const Breaker& breaker) {
-    const std::string open = "{ sc0_http_fail_rate ge " + std::to_string(breaker.errors) + " }";
-    return "    http-request return status 503 hdr Retry-After 1 hdr X-Error circuit-open "
-           "content-type text/plain string \"the endpoints fail too often\\n\" if " +
-           open + " { sc0_gpc0_rate gt 0 }\n    http-request sc-inc-gpc0(0) if " + open + "\n";
-}
-
-// Stands for the servers of a service of the mesh.
-std::string servers_mark(const std::string& service) {
-    return "{SERVERS:" + service + "}";
-}
-
-std::string backend(const std::string& name, const Placement& placement) {
-    std::string text = "\nbackend " + backend_of(name) + " from placement\n";
-    text += "    timeout server " + milliseconds(placement.timeout) + "\n";
-    text += "    retries " + std::to_string(placement.retries) + "\n";
-    if (!placement.check.empty()) {
-        text += "    option httpchk\n    http-check send meth GET uri " + placement.check +
-                " ver HTTP/1.1 hdr Host " +
-                (placement.endpoints.empty() ? "mesh" : placement.endpoints.front().host) +
-                "\n    http-check expect status 200-399\n";
+// The rules of a service choose among the backends of its placement.
+std::string service_rules_of(const std::string& name, const Placement& placement,
+                             const Services& services) {
+    const services::Policy* policy = sole_policy(placement, services);
+    if (policy == nullptr) {
+        return {};
     }
-    const bool limited = placement.limit.rate > 0;
-    const bool breaks = placement.breaker.errors > 0;
-    if (limited || breaks) {
-        text +=
-            "    stick-table type string len 8 size 10 expire 30m peers processes store "
-            "gpt0,gpc0,gpc0_rate(1s),http_fail_rate(" +
-            milliseconds(placement.breaker.interval) + ")\n    http-request track-sc0 str(all)\n";
-        text += limited ? limit_of(placement.limit) : "";
-        text += breaks ? breaker_of(placement.breaker) : "";
-    }
-    std::size_t number = 0;
-    for (const envelope::InstanceAddress& endpoint : placement.endpoints) {
-        text += "    server " + std::to_string(++number) + " " + place_of(endpoint) +
-                (endpoint.scheme == envelope::InstanceAddress::Scheme::https
-                     ? " ssl verify required ca-file @system-ca check-sni " + endpoint.host +
-                           " verifyhost " + endpoint.host + " sni str(" + endpoint.host + ")"
-                     : "") +
-                "\n";
-    }
-    for (const std::string& service : placement.services) {
-        text += servers_mark(service) + "\n";
+    std::string text;
+    std::size_t count = 0;
+    for (const Detour& detour : detours_of(placement.services.front(), *policy)) {
+        const std::string suffix = ":" + std::to_string(++count);
+        const std::string acl = "service-" + name + suffix;
+        text += "    acl " + acl + " " + detour.acl +
+                "\n    http-request set-var(txn.detour) str(" + suffix +
+                ") if { var(txn.to) -m str -- " + name + " } ! { var(txn.detour) -m found } " +
+                acl + "\n";
     }
     return text;
 }
 
 std::string row(const Routing& routing, const std::string& placement, bool known) {
-    const bool dedicated = routing.placements.at(placement).kind == Placement::Kind::dedicated;
+    const bool dedicated =
+        known && routing.placements.at(placement).kind == Placement::Kind::dedicated;
     return placement + "|" +
            (!known      ? "default"
             : dedicated ? "dedicated"
@@ -300,20 +256,17 @@ std::string row(const Routing& routing, const std::string& placement, bool known
 
 }  // namespace
 
-std::string backend_of(const std::string& placement) {
-    return "to:" + placement;
-}
-
-std::string server_line(const Server& server) {
-    // Its place among the others must not depend on who came first.
-    constexpr std::uint64_t greatest_id = 2'000'000'000;
-    return server.name + " " + server.address + " weight " + std::to_string(server.weight) +
-           " id " + std::to_string(1'000 + hash_of(server.name) % greatest_id) +
-           " pool-purge-delay 5s pool-max-conn 100" + (server.encrypted ? " ssl verify none" : "");
-}
-
-HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Servers& servers) {
+HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Services& services,
+                             const ResolvedEndpoints& resolved) {
+    const Folder folder{site.folder};
     std::string text(global);
+    text += "    server-state-file " + quote(folder.server_state()) +
+            "\n\n# After a reload, the new process gets the state of limits and breakers from the "
+            "old one.\npeers processes\n    bind " +
+            quote("unix@" + site.folder + "/peers.sock") + "\n    server this\n";
+    text += ingress_defaults;
+    text += shared_sections();
+    text += frontend_start;
     text += listeners(site);
     if (routing.placements.empty()) {
         text +=
@@ -322,6 +275,10 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
             "text/plain string \"there are no rules yet: the control plane has not sent any\\n\"\n";
     }
     text += access_log;
+    text += routing.services.empty() ? "    acl message always_false\n"
+                                     : "    acl message path_beg /svc/\n";
+    text += routes_of(routing) + key_of(routing);
+    text += by_key;
     bool any = false;
     for (const auto& [name, placement] : routing.placements) {
         const std::string rules = rules_of(name, placement);
@@ -333,39 +290,18 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
             "    http-request set-var(txn.why) str(rule) if { var(txn.moved) -m beg rule- }\n"
             "    http-request set-var(txn.why) str(canary) if { var(txn.moved) -m beg canary- }\n";
     }
-    text += after_rules;
     for (const auto& [name, placement] : routing.placements) {
-        text += backend(name, placement);
+        text += service_rules_of(name, placement, services);
     }
-    text +=
-        "\nbackend services from usual\n    timeout server 70s\n"
-        "    # A client can't take all places.\n"
-        "    stick-table type ipv6 size 100k expire 1h store conn_cur\n"
-        "    http-request track-sc1 src,ipmask(32,64)\n"
-        "    http-request return status 429 hdr Retry-After 1 hdr X-Error rate-limit content-type "
-        "text/plain string \"too many requests at once\\n\" if { sc1_conn_cur gt 100 }\n"
-        "    http-error status 503 content-type text/plain string \"Jetway doesn't run here\\n\" "
-        "hdr "
-        "X-Error no-router hdr Retry-After 1\n    server jetway unix@" +
-        site.messages() + " maxconn 400\n";
-
-    text = replaced(std::move(text), "{MESSAGES}",
-                    routing.services.empty() ? "always_false" : "path_beg /svc/");
-    text = replaced(std::move(text), "{ADMIN}", site.admin());
-    text = replaced(std::move(text), "{PEERS}", site.folder + "/peers.sock");
-    text = replaced(std::move(text), "{MAP}", site.map());
-    const std::string name = "rules-" + std::to_string(hash_of(text));
-    for (const auto& [placement, rules] : routing.placements) {
-        for (const std::string& service : rules.services) {
-            std::string lines;
-            const auto known = servers.find(service);
-            for (std::size_t i = 0; known != servers.end() && i < known->second.size(); ++i) {
-                lines += "    server " + server_line(known->second[i]) + " no-check\n";
-            }
-            text = replaced(std::move(text), servers_mark(service) + "\n", lines);
-        }
+    text += repeatable_rules();
+    text += after_rules;
+    text += "    server jetway " + quote("unix@" + site.messages()) + " maxconn 400\n";
+    ConfigWriter writer(folder);
+    writer.add(text);
+    for (const auto& [name, placement] : routing.placements) {
+        add_placement(writer, name, placement, services, resolved);
     }
-    return {.text = replaced(std::move(text), name_mark, name), .name = name};
+    return std::move(writer).finish();
 }
 
 std::vector<std::string> haproxy_map(const Routing& routing, const std::string& loaded) {
@@ -398,6 +334,7 @@ std::vector<std::string> haproxy_map(const Routing& routing, const std::string& 
     if (routing.placements.empty()) {
         return lines;
     }
+    std::ranges::move(check_hosts(routing), std::back_inserter(lines));
     lines.push_back("* " + row(routing, routing.otherwise, false) + "\n");
     return lines;
 }

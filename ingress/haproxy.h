@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "ingress/routing.h"
+#include "ingress/service_rules.h"
 
 namespace jetway::ingress {
 
@@ -23,36 +24,29 @@ struct Site {
     std::string certificate{};
     std::string certificate_state{};
 
-    std::string config() const { return folder + "/haproxy.cfg"; }
-    std::string map() const { return folder + "/routes.map"; }
-    std::string admin() const { return folder + "/admin.sock"; }        // commands to HAProxy
     std::string messages() const { return folder + "/messages.sock"; }  // for /svc
-    std::string master() const { return folder + "/master.sock"; }      // to reload it
 };
 
-// An instance of a service of the mesh, as a server of HAProxy.
-struct Server {
-    std::string name;
-    std::string address;       // HOST:PORT, or unix@PATH
-    std::uint32_t weight = 1;  // 1 to 256
-    bool encrypted = false;
+// What HAProxy can't find out about an endpoint as other programs do.
+struct Resolved {
+    std::string address{};  // IP:PORT of a name; empty if it has none
+    // For https:// with an IP address: a name of a trusted certificate that is for this address.
+    std::string certified_name{};
 
-    friend bool operator==(const Server&, const Server&) = default;
+    friend bool operator==(const Resolved&, const Resolved&) = default;
 };
-// For each service.
-using Servers = std::map<std::string, std::vector<Server>>;
-// What follows `server BACKEND/` or `server ` to add it.
-std::string server_line(const Server& server);
+using ResolvedEndpoints = std::map<std::string, Resolved>;  // by the endpoint's text
+
+bool has_ip_address(const envelope::InstanceAddress& endpoint);
+// HOST:PORT, with brackets around an IPv6 address.
+std::string place_of(const envelope::InstanceAddress& address);
+
 // The name of the backend of a placement.
 std::string backend_of(const std::string& placement);
 
-struct HaproxyConfig {
-    std::string text;
-    // Another one for each text, apart from the servers of the mesh, which can be changed while
-    // HAProxy runs. It tells this name as `proc.rules`.
-    std::string name;
-};
-HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Servers& servers = {});
+// Without the map.
+HaproxyConfig haproxy_config(const Routing& routing, const Site& site,
+                             const Services& services = {}, const ResolvedEndpoints& resolved = {});
 
 // The lines of the map, each with its newline. `loaded` is a time for people.
 std::vector<std::string> haproxy_map(const Routing& routing, const std::string& loaded);

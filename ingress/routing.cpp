@@ -1,12 +1,16 @@
 #include "ingress/routing.h"
 
 #include <algorithm>
+#include <span>
 
 #include "base/spelling.h"
 #include "base/units.h"
 #include "config/section.h"
 #include "config/yaml_text.h"
 #include "envelope/address.h"
+#include "http/headers.h"
+#include "ingress/conditions.h"
+#include "ingress/config_writer.h"
 
 namespace jetway::ingress {
 
@@ -28,19 +32,28 @@ bool is_name(std::string_view text) {
            });
 }
 
-// Text that can stand in HAProxy's configuration without quotes.
-bool is_plain(std::string_view text) {
-    return !text.empty() && text.size() <= longest_name &&
-           std::all_of(text.begin(), text.end(), [](char c) {
-               return c > ' ' && c <= '~' &&
-                      std::string_view("\"'\\#{}$%").find(c) == std::string_view::npos;
-           });
-}
-
 // The parser of addresses takes any characters in the zone of an IPv6 address (`%eth0`).
 bool has_plain_zone(std::string_view host) {
     const std::size_t percent = host.find('%');
     return percent == std::string_view::npos || is_name(host.substr(percent + 1));
+}
+
+bool add_endpoint(std::string_view text, Placement& placement) {
+    using Scheme = envelope::InstanceAddress::Scheme;
+    constexpr std::string_view mesh = "mesh:";
+    const std::string_view service = text.substr(std::min(mesh.size(), text.size()));
+    if (text.starts_with(mesh) && envelope::valid_name(service) &&
+        !envelope::reserved_name(service)) {
+        placement.services.emplace_back(service);
+        return true;
+    }
+    const auto address = envelope::parse_instance_address(text);
+    if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https) ||
+        !has_plain_zone(address->host)) {
+        return false;
+    }
+    placement.endpoints.push_back(*address);
+    return true;
 }
 
 void read_endpoints(const Section& section, Placement& placement) {
@@ -55,77 +68,80 @@ void read_endpoints(const Section& section, Placement& placement) {
         problems.warn(list->place, "endpoints: expected a list, not a map; its keys are ignored");
     }
     for (const YamlNode& item : list->items) {
-        constexpr std::string_view mesh = "mesh:";
-        const std::string_view service =
-            std::string_view(item.text).substr(std::min(mesh.size(), item.text.size()));
-        if (item.text.starts_with(mesh) && envelope::valid_name(service) &&
-            !envelope::reserved_name(service)) {
-            placement.services.emplace_back(service);
-            continue;
-        }
-        const auto address = envelope::parse_instance_address(item.text);
-        using Scheme = envelope::InstanceAddress::Scheme;
-        if (!address || (address->scheme != Scheme::http && address->scheme != Scheme::https) ||
-            !has_plain_zone(address->host)) {
+        if (!add_endpoint(item.text, placement)) {
             problems.add(item.place,
                          config::expected_not(
                              "an endpoint such as `http://cell:9001` or `mesh:SERVICE`", item));
-        } else {
-            placement.endpoints.push_back(*address);
         }
     }
 }
 
-// A text of the map `section`, for HAProxy's configuration.
-std::string read_plain(const Section& section, std::string_view key) {
-    const std::string text = section.read_text(key, "a text").value_or("");
-    if (!text.empty() && !is_plain(text)) {
-        section.problems().add(section.place_of(key),
-                               std::string(key) +
-                                   ": expected printable characters without blanks, "
-                                   "quotes and any of \\#{}$%");
-        return {};
-    }
-    return text;
-}
-
-std::string read_path(const Section& section, std::string_view key) {
-    std::string path = read_plain(section, key);
-    if (!path.empty() && path.front() != '/') {
-        section.problems().add(section.place_of(key),
-                               std::string(key) + ": a path begins with `/`");
-        return {};
-    }
-    return path;
-}
-
-void read_rules(const Section& section, Placement& placement) {
-    const YamlNode* list = section.find("rules");
+// A route may match every request, and a rule of a placement may not.
+std::vector<Rule> read_rules(const Section& section, std::string_view key, DeadRules dead_rules) {
+    constexpr std::size_t compared_max = 1'000;
+    const YamlNode* list = section.find(key);
+    std::vector<Rule> rules;
     if (list == nullptr) {
-        return;
+        return rules;
     }
     Problems& problems = section.problems();
-    for (const YamlNode& item : config::list_of(*list, "a list of rules", problems)) {
-        const Section one(item, "a rule such as `{path: /api, to: tier2}`", problems);
-        one.check_keys({"host", "path", "header", "to"});
-        Rule rule{.host = read_plain(one, "host"),
-                  .path = read_path(one, "path"),
-                  .header = read_plain(one, "header"),
-                  .value = {},
-                  .to = one.read_text("to", "the name of a placement").value_or("")};
-        const bool header = !rule.header.empty();
-        if (header) {
-            const std::size_t end = std::min(rule.header.find('='), rule.header.size());
-            rule.value = rule.header.substr(std::min(end + 1, rule.header.size()));
-            rule.header = base::lower_case(rule.header.substr(0, end));
-        }
-        if (header ? !is_name(rule.header) || rule.value.empty()
-                   : rule.host.empty() && rule.path.empty()) {
+    const std::string what = key == "routes" ? "route" : "rule";
+    for (const YamlNode& item : config::list_of(*list, "a list of " + what + "s", problems)) {
+        Rule rule =
+            read_rule(Section(item, "a " + what + " such as `{path: /api, to: tier2}`", problems));
+        if (key != "routes" && rule.host.empty() && rule.path.empty() && rule.header.empty()) {
             problems.add(item.place,
                          "a rule needs `host`, `path`, or a `header` such as `x-beta=yes`");
         }
-        placement.rules.push_back(std::move(rule));
+        const auto end = rules.size() <= compared_max ? rules.end() : rules.begin();
+        const auto earlier = std::find_if(rules.begin(), end, [&rule](const Rule& one) {
+            return shadows(one, rule) && why_never_matches(one).empty();
+        });
+        std::string why = why_never_matches(rule);
+        if (why.empty() && earlier != end) {
+            why = what + " " + std::to_string(earlier - rules.begin() + 1) +
+                  " takes all of its requests, so put this one before it";
+        }
+        if (!why.empty() && dead_rules == DeadRules::refuse) {
+            problems.add(item.place, "this " + what + " can never match: " + why);
+        } else if (!why.empty()) {
+            problems.warn(item.place, "this " + what + " can never match: " + why);
+        }
+        rules.push_back(std::move(rule));
     }
+    return rules;
+}
+
+void read_retry_on(const Section& section, Placement& placement) {
+    const auto words = section.read_list(
+        "retry_on",
+        {"`connect-failure`, `gateway-error`, `5xx` or `timeout`", [](std::string_view word) {
+             return word == "timeout" || services::parse_retry_on(word).has_value();
+         }});
+    if (!words) {
+        return;
+    }
+    services::Retry::On on = services::Retry::On::connect_failure;
+    for (const std::string& word : *words) {
+        on = std::max(on, services::parse_retry_on(word).value_or(on));
+        placement.retries_timeouts = placement.retries_timeouts || word == "timeout";
+    }
+    placement.retry_on = on;
+}
+
+std::optional<KeySource> parse_key_source(std::string_view text) {
+    const std::size_t colon = std::min(text.find(':'), text.size());
+    const std::string_view kind = text.substr(0, colon);
+    const std::string name(text.substr(std::min(colon + 1, text.size())));
+    if (kind == "host" && (text == kind || (name.starts_with("*.") && is_name(name.substr(2))))) {
+        return KeySource{KeySource::Kind::host,
+                         base::lower_case(name.substr(name.empty() ? 0 : 1))};
+    }
+    if ((kind == "header" || kind == "cookie") && http::is_token(name)) {
+        return KeySource{kind == "header" ? KeySource::Kind::header : KeySource::Kind::cookie,
+                         name};
+    }
+    return std::nullopt;
 }
 
 void read_canary(const Section& section, Placement& placement) {
@@ -158,17 +174,20 @@ void read_canary(const Section& section, Placement& placement) {
     placement.canary->share = *count;
 }
 
-Placement read_placement(const YamlNode& node, Problems& problems) {
+Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dead_rules) {
     const Section section(node, "a placement, a map with `endpoints`", problems);
     section.check_keys({"kind", "endpoints", "check", "rules", "canary", "limit", "breaker",
-                        "retries", "timeout"});
+                        "retries", "retry_on", "timeout"});
     Placement placement;
     placement.kind = static_cast<Placement::Kind>(
         section.read_choice("kind", {"dedicated", "tier"})
             .value_or(static_cast<std::size_t>(Placement::Kind::tier)));
     read_endpoints(section, placement);
     placement.check = read_path(section, "check");
-    read_rules(section, placement);
+    placement.rules = read_rules(section, "rules", dead_rules);
+    read_retry_on(section, placement);
+    placement.has_retries = section.find("retries") != nullptr;
+    placement.has_timeout = section.find("timeout") != nullptr;
     read_canary(section, placement);
     placement.retries = section.read_count("retries", {0, 10}).value_or(placement.retries);
     placement.timeout =
@@ -199,21 +218,29 @@ Placement read_placement(const YamlNode& node, Problems& problems) {
 // Reads the maps, and checks that every name leads to a placement.
 class Reader {
 public:
-    Reader(const Section& section, Routing& routing) : section_(section), routing_(routing) {}
+    Reader(const Section& section, Routing& routing, DeadRules dead_rules)
+        : section_(section), routing_(routing), dead_rules_(dead_rules) {}
 
     void read() {
-        section_.check_keys({"version", "keys", "default", "placements", "services"});
+        section_.check_keys(
+            {"version", "routes", "key_from", "keys", "default", "placements", "services"});
         routing_.version = section_.read_text("version", "a version").value_or("");
         if (!routing_.version.empty() && !is_name(routing_.version)) {
             problems().add(section_.place_of("version"),
                            "version: expected letters, digits and . _ -");
         }
+        routing_.routes = read_rules(section_, "routes", DeadRules::refuse);
+        read_key_sources();
         read_placements();
-        routing_.otherwise = section_.read_text("default", "the name of a placement").value_or("");
-        if (section_.find("default") == nullptr) {
+        for (Rule& route : routing_.routes) {
+            route.to = target(route.to, section_.place_of("routes"));
+        }
+        if (section_.find("default") != nullptr) {
+            routing_.otherwise =
+                target(section_.read_text("default", "the name of a placement").value_or(""),
+                       section_.place_of("default"));
+        } else if (routing_.needs_key()) {
             problems().add({}, "expected `default`, the placement of unknown keys");
-        } else {
-            check_target(routing_.otherwise, section_.place_of("default"));
         }
         read_keys();
         const auto services = section_.read_list(
@@ -228,14 +255,44 @@ public:
 private:
     Problems& problems() const { return section_.problems(); }
 
-    void check_target(const std::string& name, config::Place at) const {
-        if (!routing_.placements.contains(name)) {
-            problems().add(at, "no placement is named " + in_quotes(name));
+    // The name of a placement. An endpoint gets a placement of its own.
+    std::string target(const std::string& text, config::Place at) {
+        if (Placement placement; add_endpoint(text, placement)) {
+            std::string name =
+                placement.endpoints.empty() ? text : placement.endpoints.front().text();
+            std::erase(name, '/');
+            return routing_.placements.emplace(as_name(name), std::move(placement)).first->first;
+        }
+        if (!routing_.placements.contains(text)) {
+            problems().add(at, "no placement is named " + in_quotes(text));
+        }
+        return text;
+    }
+
+    void read_key_sources() {
+        const YamlNode* node = section_.find("key_from");
+        if (node == nullptr) {
+            return;
+        }
+        const bool is_list = node->kind == YamlNode::Kind::sequence && !node->items.empty();
+        for (const YamlNode& item : is_list ? std::span(node->items) : std::span(node, 1)) {
+            if (const std::optional<KeySource> source = parse_key_source(item.text)) {
+                routing_.key_sources.push_back(*source);
+            } else {
+                problems().add(
+                    item.place,
+                    "key_from: " +
+                        config::expected_not(
+                            "`header:NAME`, `cookie:NAME`, `host` or `host:*.DOMAIN`", item));
+            }
         }
     }
 
     void read_placements() {
         const YamlNode* placements = section_.find("placements");
+        if (placements == nullptr && !routing_.needs_key()) {
+            return;
+        }
         if (placements == nullptr || placements->keys.empty()) {
             problems().add(section_.place_of("placements"),
                            "expected `placements`, a map of names to their endpoints");
@@ -247,16 +304,17 @@ private:
                 problems().add(name.place, in_quotes(name.text) +
                                                ": a placement has letters, digits and . _ -");
             }
-            routing_.placements.emplace(name.text,
-                                        read_placement(placements->items[i], problems()));
+            routing_.placements.emplace(
+                name.text, read_placement(placements->items[i], problems(), dead_rules_));
         }
         for (std::size_t i = 0; i < placements->keys.size(); ++i) {
-            const Placement& placement = routing_.placements.at(placements->keys[i].text);
-            for (const Rule& rule : placement.rules) {
-                check_target(rule.to, placements->items[i].place_of("rules"));
+            Placement& placement = routing_.placements.at(placements->keys[i].text);
+            for (Rule& rule : placement.rules) {
+                rule.to = target(rule.to, placements->items[i].place_of("rules"));
             }
             if (placement.canary) {
-                check_target(placement.canary->to, placements->items[i].place_of("canary"));
+                placement.canary->to =
+                    target(placement.canary->to, placements->items[i].place_of("canary"));
             }
         }
     }
@@ -276,14 +334,22 @@ private:
                                               ". _ -");
             }
             if (config::text_of(keys->items[i], "the name of a placement", problems())) {
-                check_target(keys->items[i].text, keys->items[i].place);
+                routing_.keys.emplace(key.text, target(keys->items[i].text, keys->items[i].place));
             }
-            routing_.keys.emplace(key.text, keys->items[i].text);
+            if (!routing_.key_sources.empty() && key.text != base::lower_case(key.text) &&
+                std::ranges::all_of(routing_.key_sources, [](const KeySource& source) {
+                    return source.kind == KeySource::Kind::host;
+                })) {
+                problems().add(key.place,
+                               in_quotes(key.text) +
+                                   " can never match: a key from the host name is in lower case");
+            }
         }
     }
 
     const Section& section_;
     Routing& routing_;
+    DeadRules dead_rules_;
 };
 
 }  // namespace
@@ -292,18 +358,24 @@ bool has_placements(std::string_view text) {
     config::Problems ignored;
     const std::optional<YamlNode> root = config::parse_yaml(text, ignored);
     const auto has = [&root](std::string_view key) { return root && root->find(key) != nullptr; };
-    return !has("machines") && (has("placements") || has("keys") || has("default"));
+    return !has("machines") &&
+           (has("placements") || has("keys") || has("default") || has("routes"));
 }
 
-std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems) {
+std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems,
+                                     DeadRules dead_rules) {
     std::optional<YamlNode> root = config::parse_yaml(text, problems);
     if (!root) {
         return std::nullopt;
     }
     config::remove_extension_keys(*root);
     Routing routing;
-    const Section section(*root, "a map with `keys`, `default` and `placements`", problems);
-    Reader(section, routing).read();
+    const Section section(*root, "a map with `routes`, or with `keys`, `default` and `placements`",
+                          problems);
+    Reader(section, routing, dead_rules).read();
+    if (routing.placements.empty() && problems.empty()) {
+        problems.add({}, "expected `routes`, `keys` or `default`: no request has a place to go");
+    }
     config::report_lookalikes(text, problems);
     if (!problems.empty()) {
         return std::nullopt;

@@ -1,6 +1,7 @@
-// Routing: the rules for HTTP requests from outside (docs/ingress.md). A request names a routing key.
-// The key leads to a placement, and the placement has endpoints: servers that answer.
+// Routing: the rules for HTTP requests from outside (docs/ingress.md). A route or a routing key leads
+// to a placement, and the placement has endpoints: servers that answer.
 //
+//     Host: blog.example ───► routes ─► placement blog ───► mesh:blog
 //     X-Routing-Key: acme ──► keys ──► placement tier1 ──► http://cell-tier1:9001
 //                              └─ unknown ──► default
 //
@@ -19,10 +20,11 @@
 #include "base/time.h"
 #include "config/problem.h"
 #include "envelope/instance_address.h"
+#include "services/policy.h"
 
 namespace jetway::ingress {
 
-// Sends some requests for a placement to another one. What is empty matches every request.
+// Sends some requests to a placement. What is empty matches every request.
 struct Rule {
     std::string host;
     std::string path;    // `/api` matches `/api` and everything below it
@@ -68,22 +70,45 @@ struct Placement {
     Breaker breaker;
     std::uint64_t retries = 2;
     base::Duration timeout = std::chrono::seconds(30);  // for an answer
+    bool has_retries = false;  // the file says so, and the policy of a service has no say
+    bool has_timeout = false;
+    std::optional<services::Retry::On> retry_on;
+    bool retries_timeouts = false;
 
     friend bool operator==(const Placement&, const Placement&) = default;
 };
 
+// Where a request has its routing key.
+struct KeySource {
+    enum class Kind : std::uint8_t { header, cookie, host };
+
+    Kind kind = Kind::header;
+    std::string name;  // for `host`: the end of the host name that isn't part of the key
+
+    friend bool operator==(const KeySource&, const KeySource&) = default;
+};
+
 struct Routing {
     std::string version;
+    std::vector<Rule> routes;                 // tried before the key
+    std::vector<KeySource> key_sources;       // empty: the header X-Routing-Key
     std::map<std::string, std::string> keys;  // the placement of each routing key
-    std::string otherwise;                    // the placement of all other keys
+    std::string otherwise;                    // the placement of all other keys; may be empty
     std::map<std::string, Placement> placements;
     std::set<std::string> services;  // that can be asked by POST /svc/SERVICE, without a key
+
+    // True if a request without a key is refused.
+    bool needs_key() const { return routes.empty() && key_sources.empty(); }
 };
 
 // True if the text is meant as a routing file, even if it has mistakes.
 bool has_placements(std::string_view text);
 
+// Earlier releases took rules that can never match. A file that is in use may still have some.
+enum class DeadRules : std::uint8_t { refuse, warn };
+
 // The text is JSON or YAML.
-std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems);
+std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems,
+                                     DeadRules dead_rules = DeadRules::refuse);
 
 }  // namespace jetway::ingress

@@ -4,6 +4,7 @@
 // Names are texts in lower case, without the dot at the end: `db.mesh.internal`. The root is empty.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -93,6 +94,7 @@ bool is_subdomain(std::string_view name, std::string_view parent);
 bool is_valid_name(std::string_view name);
 
 // The data of a record. All names must be valid.
+using Ipv6 = std::array<std::uint8_t, 16>;
 base::Bytes address_data(std::uint32_t ipv4);
 base::Bytes name_data(std::string_view name);  // of NS
 base::Bytes srv_data(std::uint16_t weight, std::uint16_t port, std::string_view target);

@@ -141,25 +141,37 @@ bool Responder::has_names_below(std::string_view name) const {
     return false;
 }
 
-std::vector<Record> Responder::addresses(const Subject& subject, const std::string& name) {
-    const auto record = [&](std::uint32_t address) {
-        return Record{
-            .name = name, .type = Type::a, .ttl = options_.ttl, .data = address_data(address)};
+// `type` is A, AAAA, or ANY for both.
+std::vector<Record> Responder::addresses(const Subject& subject, const std::string& name,
+                                         Type type) {
+    std::vector<Record> records;
+    const auto add = [&](const std::optional<std::uint32_t>& ipv4,
+                         const std::optional<Ipv6>& ipv6) {
+        if (ipv4 && type != Type::aaaa) {
+            records.push_back(
+                {.name = name, .type = Type::a, .ttl = options_.ttl, .data = address_data(*ipv4)});
+        }
+        if (ipv6 && type != Type::a) {
+            records.push_back({.name = name,
+                               .type = Type::aaaa,
+                               .ttl = options_.ttl,
+                               .data = {ipv6->begin(), ipv6->end()}});
+        }
     };
     const bool any = std::any_of(subject.instances.begin(), subject.instances.end(),
                                  [](const Instance& one) { return one.healthy && one.port != 0; });
-    std::vector<Record> records;
     if (!any) {
         return records;
     }
     if (!options_.endpoints) {
-        const auto door = directory_->door(subject.service +
-                                           (subject.machine.empty() ? "" : "@" + subject.machine));
-        return door ? std::vector<Record>{record(*door)} : records;
+        const std::string to =
+            subject.service + (subject.machine.empty() ? "" : "@" + subject.machine);
+        add(directory_->door(to), type == Type::a ? std::nullopt : directory_->ipv6_door(to));
+        return records;
     }
     for (const Instance& one : subject.instances) {
-        if (one.healthy && one.ipv4 && records.size() < most_records) {
-            records.push_back(record(*one.ipv4));
+        if (one.healthy && records.size() < most_records) {
+            add(one.ipv4, one.ipv6);
         }
     }
     if (!records.empty()) {
@@ -184,7 +196,8 @@ void Responder::add_srv(const Subject& subject, const Query& query, Answer& answ
                                .machine = std::string(one.machine),
                                .only_srv = false,
                                .instances = {one}};
-        for (Record& record : addresses(instance, target)) {
+        for (Record& record :
+             addresses(instance, target, options_.endpoints ? Type::any : Type::a)) {
             answer.additional.push_back(std::move(record));
         }
     }
@@ -199,8 +212,8 @@ Answer Responder::ask(const Query& query) {
         answer.answers = of_domain(query);
     } else if (const auto subject = subject_of(query.name)) {
         const bool any = query.type == Type::any;
-        if ((query.type == Type::a || any) && !subject->only_srv) {
-            answer.answers = addresses(*subject, query.name);
+        if ((query.type == Type::a || query.type == Type::aaaa || any) && !subject->only_srv) {
+            answer.answers = addresses(*subject, query.name, query.type);
         }
         if (query.type == Type::srv || (any && subject->only_srv)) {
             add_srv(*subject, query, answer);

@@ -1,13 +1,13 @@
 // Responder: answers DNS questions about the services of the mesh.
 //
-//     db.mesh.internal             A           the service, at an instance that the mesh chooses
-//     machine-c.db.mesh.internal   A           the instance at machine-c
+//     db.mesh.internal             A, AAAA     the service, at an instance that the mesh chooses
+//     machine-c.db.mesh.internal   A, AAAA     the instance at machine-c
 //     _db._tcp.mesh.internal       SRV         every healthy instance, with its port
 //     db.mesh.internal             SRV, TXT    the same, and what the instances are
 //     web.example                  the same as web.mesh.internal, if it is the domain of `web`
 //     mesh.internal                SOA, NS     the domain itself; its server is ns.mesh.internal
 //
-// The address in an A record leads into the mesh: it is a door of this machine (address_book.h). With
+// The address in such a record leads into the mesh: it is a door of this machine (address_book.h). With
 // Options::endpoints it is the address of an instance itself.
 //
 // Promises: a service that exists is never called unknown, even if it has no healthy instance.
@@ -32,6 +32,7 @@ struct Instance {
     std::uint32_t weight = 1;             // 1 to 65535
     std::uint16_t port = 0;               // 0 if it has none
     std::optional<std::uint32_t> ipv4{};  // where other machines reach it, if they can
+    std::optional<Ipv6> ipv6{};
 };
 
 // What the Responder asks about the mesh.
@@ -49,6 +50,9 @@ public:
     // The address on this machine that leads to `service` or `service@machine`. Nothing if this
     // machine has no doors.
     virtual std::optional<std::uint32_t> door(const std::string& destination) = 0;
+    virtual std::optional<Ipv6> ipv6_door(const std::string& /*destination*/) {
+        return std::nullopt;
+    }
 };
 
 struct Options {
@@ -81,7 +85,7 @@ private:
     std::optional<Subject> find(std::string_view name) const;
     std::optional<Subject> find_service(std::string_view name) const;
     bool has_names_below(std::string_view name) const;
-    std::vector<Record> addresses(const Subject& subject, const std::string& name);
+    std::vector<Record> addresses(const Subject& subject, const std::string& name, Type type);
     void add_srv(const Subject& subject, const Query& query, Answer& answer);
     std::vector<Record> of_domain(const Query& query) const;
     Record soa(const std::string& zone) const;

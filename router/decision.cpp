@@ -176,7 +176,8 @@ Decision Decider::among_machines(const Destination& to, std::string_view text, b
 }
 
 std::string_view Decider::key_of(const services::Policy& policy) const {
-    if (envelope_ == nullptr || policy.kind != services::Policy::Kind::sticky) {
+    if (envelope_ == nullptr || policy.kind != services::Policy::Kind::sticky ||
+        policy.key == services::Policy::Key::cookie) {
         return {};
     }
     return policy.key == services::Policy::Key::header
@@ -413,8 +414,10 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
     for (services::Candidate& candidate : pick.among) {
         const std::uint64_t open = candidate.load;
         const bool is_full = policy.breaker.connections > 0 && open >= policy.breaker.connections;
-        candidate.usable = (candidate.usable || !any_reachable) && !is_full &&
-                           !breakers.blocks(candidate.id, now_);
+        // Only HAProxy names an instance. It keeps idle connections, and applies both itself.
+        candidate.usable =
+            (candidate.usable || !any_reachable) &&
+            (to.wanted.instance != 0 || (!is_full && !breakers.blocks(candidate.id, now_)));
         if (policy.kind == services::Policy::Kind::fastest) {
             candidate.load = to.service->connecting->speeds.expected(candidate.id, open, now_);
         }

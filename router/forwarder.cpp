@@ -222,11 +222,14 @@ Decision Forwarder::decide(std::string_view destination, base::Instant now,
 // `web@machine-b#2` is the second instance there.
 Decision Forwarder::decide_stream(std::string_view destination, Takes what,
                                   const envelope::EnvelopeView& asker, base::Instant now,
-                                  const std::vector<std::uint64_t>& tried) const {
+                                  const std::vector<std::uint64_t>& tried,
+                                  services::Wanted wanted) const {
     const std::size_t end = std::min(destination.find('#'), destination.size());
     const std::string_view number = destination.substr(std::min(end + 1, destination.size()));
     destination = destination.substr(0, end);
     Destination to = destinations_.look_up(destination, what);
+    to.wanted.version = wanted.version;
+    to.wanted.capability = wanted.capability != 0 ? wanted.capability : to.wanted.capability;
     std::from_chars(number.data(), number.data() + number.size(), to.wanted.instance);
     return decider(asker, now).for_stream(to, destination, what, tried);
 }

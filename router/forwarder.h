@@ -110,7 +110,8 @@ public:
     // and the headers of `asker`. `tried`: see Decider.
     Decision decide_stream(std::string_view destination, Takes what,
                            const envelope::EnvelopeView& asker, base::Instant now,
-                           const std::vector<std::uint64_t>& tried = {}) const;
+                           const std::vector<std::uint64_t>& tried = {},
+                           services::Wanted wanted = {}) const;
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {

@@ -42,6 +42,8 @@ struct ProcessFigures {
     };
     // At the issuer: the certificate of each machine. Empty elsewhere.
     std::function<std::map<std::string, Issued>()> issued{};
+    // Which HTTP rules have no effect here, and why; empty if all have.
+    std::function<std::string()> http_rules_problem{};
     // Connections at listeners, before they carry frames.
     struct Handshakes {
         std::uint64_t accepted = 0;

@@ -18,6 +18,7 @@ void Router::apply_rules(Connection& connection) {
 Refused Router::why_not_connect(const Arrival& who, std::string_view token,
                                 std::string_view destination, const std::string& terminal,
                                 base::Instant now) {
+    destination = envelope::split_port(destination).address;
     const TerminalRules* rules = rules_for(options_.locals, who);
     Refused why = rules != nullptr ? router::why_not_connect(*rules, who, token) : std::nullopt;
     if (!why && rules != nullptr && !may_send(*rules, destination, options_.machine)) {

@@ -79,6 +79,24 @@ std::shared_ptr<const services::Policy> usual_policy(services::Policy::Kind kind
 
 }  // namespace
 
+bool ServiceEntry::has_main_port(std::uint16_t port) const {
+    using Scheme = envelope::InstanceAddress::Scheme;
+    return std::ranges::any_of(offers, [port](const Offer& one) {
+        return one.takes == Takes::streams &&
+               (one.reach->address.port == port ||
+                (port == 80 && one.reach->address.scheme == Scheme::http) ||
+                (port == 443 && one.reach->address.scheme == Scheme::https));
+    });
+}
+
+bool ServiceEntry::has_further_port(std::uint16_t port) const {
+    const services::Wanted wanted{.capability =
+                                      services::capability_number(envelope::port_capability(port))};
+    return std::ranges::any_of(offers, [&wanted](const Offer& one) {
+        return one.takes == Takes::streams && wanted.can(one.capabilities.get());
+    });
+}
+
 RouteTable::RouteTable(std::string self) {
     machine_index_.emplace(self, own_index);
     machines_.push_back(

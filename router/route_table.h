@@ -120,6 +120,10 @@ struct ServiceEntry {
 
     // True if its instances on that machine are left out, because better ones are up.
     bool avoids(const MachineEntry& machine) const { return has_sound && !machine.is_sound(); }
+    // True if an instance has this port in its address, or by its scheme: 80 for http://.
+    bool has_main_port(std::uint16_t port) const;
+    // True if an instance has it among its `ports`.
+    bool has_further_port(std::uint16_t port) const;
     // True if a message to the service becomes an HTTP request.
     bool is_asked_by_http() const { return http && !envelopes; }
     // What to send to the service: envelopes, if any of its instances takes them.

@@ -149,10 +149,11 @@ public:
     // policy allows a further attempt. Errors have the codes of refused envelopes.
     base::Result<ChosenInstance> choose_instance(std::string_view destination,
                                                  std::string_view asker,
-                                                 const std::vector<std::uint64_t>& tried = {});
-    // Call it when it is known whether a chosen instance took the connection.
-    // `since` says when it was chosen.
-    void on_connected(std::string_view service, std::uint64_t id, std::string_view asker, bool good,
+                                                 const std::vector<std::uint64_t>& tried = {},
+                                                 services::Wanted wanted = {});
+    // Call it when it is known whether a chosen instance took the connection, or how an HTTP request
+    // to it has ended. `since` says when that began. Returns true if its breaker opens.
+    bool on_connected(std::string_view service, std::uint64_t id, std::string_view asker, bool good,
                       base::Instant since, base::Instant now);
     // The index of the configured link to a machine, if there is one.
     std::optional<std::size_t> link_to(std::string_view peer) const {

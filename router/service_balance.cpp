@@ -149,7 +149,7 @@ void InFlight::end(Requests::iterator at, bool good, base::Instant now) {
             service.speeds.add(breaker, now - request.began, now);
         }
         if (good) {
-            breakers.succeeded(breaker, now);
+            breakers.succeeded(breaker, now, rules.on() ? request.caller : 0);
         } else if (breakers.failed(breaker, request.caller, rules, known, now)) {
             reports_.push_back(breaker_opened(service.service, where, "its requests fail"));
         }

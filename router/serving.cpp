@@ -240,17 +240,19 @@ void Router::on_probed(const services::InstanceKey& instance, ProbeOutcome outco
 }
 
 base::Result<Router::ChosenInstance> Router::choose_instance(
-    std::string_view destination, std::string_view asker, const std::vector<std::uint64_t>& tried) {
+    std::string_view destination, std::string_view asker, const std::vector<std::uint64_t>& tried,
+    services::Wanted wanted) {
     refresh();
     envelope::EnvelopeView who;
     who.source = asker;
     const Decision decision =
-        forwarder_.decide_stream(destination, Takes::streams, who, now_, tried);
+        forwarder_.decide_stream(destination, Takes::streams, who, now_, tried, wanted);
     if (decision.outcome == Decision::Outcome::refused) {
         return base::Error{std::string(refusal_code(decision.refusal)),
                            std::string(decision.message)};
     }
-    const ServiceEntry& service = *table_.service(envelope::split_address(destination).service);
+    const ServiceEntry& service =
+        *table_.service(envelope::split_address(destination).service, Takes::streams);
     if (!service.connecting->may_try(service.policy->retry, tried.size())) {
         return base::Error{std::string(refusal_code(Refusal::no_instance)),
                            "too many instances were tried: see `retry` in its policy"};
@@ -267,32 +269,40 @@ base::Result<Router::ChosenInstance> Router::choose_instance(
                           .stream = service.connecting->count(offer.reach->id)};
 }
 
-void Router::on_connected(std::string_view service, std::uint64_t id, std::string_view asker,
+bool Router::on_connected(std::string_view service, std::uint64_t id, std::string_view asker,
                           bool good, base::Instant since, base::Instant now) {
     now_ = now;
     const ServiceEntry* known = table_.service(service);
     if (known == nullptr || known->connecting == nullptr) {
-        return;
+        return false;
     }
     services::Breakers& breakers = known->connecting->breakers;
     if (known->policy->kind == services::Policy::Kind::fastest) {
         known->connecting->speeds.add(id, now - since, now);
     }
     std::size_t up = 0;
-    std::string at;
+    const Offer* instance = nullptr;
     for (const Offer& offer : known->offers) {
         up += offer.up() && offer.takes == Takes::streams ? 1U : 0U;
-        if (offer.reach != nullptr && offer.reach->id == id && at.empty()) {
+        if (offer.reach != nullptr && offer.reach->id == id && instance == nullptr) {
             known->connecting->outcomes.add(offer.version, good);
-            at = offer.reach->address.text() + " at " + table_.machine_at(offer.machine).name;
+            instance = &offer;
         }
     }
+    const services::BreakerRules& rules = known->policy->breaker;
+    const std::uint64_t caller = rules.on() ? services::caller_number(asker) : 0;
     if (good) {
-        breakers.succeeded(id, now);
-    } else if (breakers.failed(id, services::caller_number(asker), known->policy->breaker, up,
-                               now)) {
-        feed_.reports().push_back(breaker_opened(known->name, at, "it refuses connections"));
+        breakers.succeeded(id, now, caller);
+        return false;
     }
+    if (instance == nullptr || !breakers.failed(id, caller, rules, up, now)) {
+        return false;
+    }
+    feed_.reports().push_back(breaker_opened(
+        known->name,
+        instance->reach->address.text() + " at " + table_.machine_at(instance->machine).name,
+        known->http ? "its requests fail" : "it refuses connections"));
+    return true;
 }
 
 }  // namespace jetway::router

@@ -87,7 +87,24 @@ void Breakers::took(std::uint64_t instance, base::Instant now) {
     }
 }
 
-void Breakers::succeeded(std::uint64_t instance, base::Instant now) {
+bool Breakers::serves_another(std::uint64_t instance, std::uint64_t caller,
+                              base::Instant since) const {
+    const auto found = served_.find(instance);
+    return found != served_.end() && std::ranges::any_of(found->second, [&](const Served& one) {
+               return one.caller != 0 && one.caller != caller && one.at >= since;
+           });
+}
+
+void Breakers::succeeded(std::uint64_t instance, base::Instant now, std::uint64_t caller) {
+    constexpr std::size_t served_max = 4'096;
+    if (caller != 0) {
+        if (served_.size() >= served_max && !served_.contains(instance)) {
+            served_.clear();  // instances come and go
+        }
+        auto& [latest, before] = served_[instance];
+        before = latest.caller != caller ? latest : before;
+        latest = {caller, now};
+    }
     if (!empty() && state(instance, now) != State::open) {
         instances_.erase(instance);
     }
@@ -113,7 +130,9 @@ bool Breakers::failed(std::uint64_t instance, std::uint64_t caller, const Breake
     one.errors = std::min(one.errors + 1, rules.errors);
     one.by_two = one.by_two || one.caller != caller;
     const bool trial_failed = was == State::half_open;
-    if (was == State::open || (!trial_failed && (one.errors < rules.errors || !one.by_two))) {
+    const bool is_proved = one.errors >= rules.errors &&
+                           (one.by_two || !serves_another(instance, caller, now - rules.interval));
+    if (was == State::open || (!trial_failed && !is_proved)) {
         return false;
     }
     const auto open = static_cast<std::size_t>(std::count_if(
@@ -125,6 +144,7 @@ bool Breakers::failed(std::uint64_t instance, std::uint64_t caller, const Breake
     one.times = std::min(one.times + 1, most_times);
     one.until = now + one.times * rules.eject;
     one.trial_until = {};
+    ++openings_;
     return true;
 }
 

@@ -7,10 +7,11 @@
 //
 // With each further failure the breaker stays open for longer: 2 × `eject`, 3 × `eject`, up to 10 ×.
 //
-// The failures must come from at least two callers, so that nobody can take a service away from
-// others. At most `max_ejected` of the instances are open, and never the last one.
+// While an instance serves another caller well, the failures must come from two callers, so that
+// nobody can take it away from others. At most `max_ejected` of the instances are open, and never the last one.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -53,12 +54,18 @@ public:
 
     bool empty() const { return instances_.empty(); }
     State state(std::uint64_t instance, base::Instant now) const;
+    bool is_open(std::uint64_t instance, base::Instant now) const {
+        return state(instance, now) == State::open;
+    }
+    // How often one has opened.
+    std::uint64_t openings() const { return openings_; }
     // True if no request may go there now.
     bool blocks(std::uint64_t instance, base::Instant now) const;
 
     // A request goes to the instance.
     void took(std::uint64_t instance, base::Instant now);
-    void succeeded(std::uint64_t instance, base::Instant now);
+    // Give `caller` only if the policy has a breaker.
+    void succeeded(std::uint64_t instance, base::Instant now, std::uint64_t caller = 0);
     // Returns true if the breaker opens. `caller` is from caller_number(). `known` is the number of instances that are up.
     bool failed(std::uint64_t instance, std::uint64_t caller, const BreakerRules& rules,
                 std::size_t known, base::Instant now);
@@ -74,7 +81,16 @@ private:
         base::Instant trial_until{};
     };
 
+    struct Served {
+        std::uint64_t caller = 0;
+        base::Instant at{};
+    };
+
+    bool serves_another(std::uint64_t instance, std::uint64_t caller, base::Instant since) const;
+
     std::map<std::uint64_t, Instance> instances_;  // those that have failed lately
+    std::map<std::uint64_t, std::array<Served, 2>> served_;  // the last two callers of each
+    std::uint64_t openings_ = 0;
 };
 
 }  // namespace jetway::services

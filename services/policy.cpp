@@ -17,6 +17,9 @@ using base::Result;
 constexpr std::array<std::string_view, 7> names = {
     "round-robin", "least-conn", "random", "weighted", "nearest", "sticky", "fastest"};
 constexpr std::string_view header_prefix = "header:";
+constexpr std::string_view cookie_prefix = "cookie:";
+constexpr std::array<std::string_view, 3> retry_conditions = {"connect-failure", "gateway-error",
+                                                              "5xx"};
 constexpr std::size_t max_header = 128;
 constexpr base::Duration least_timeout = std::chrono::milliseconds(10);
 constexpr base::Duration greatest_timeout = std::chrono::hours(1);
@@ -25,7 +28,8 @@ base::Error bad(std::string_view text) {
     return {"EINVAL",
             "a policy is round-robin, least-conn, random, weighted, nearest, fastest, or sticky "
             "with uname, "
-            "source or header:NAME, then split=…, rules=…, breaker=…, retry=…, timeout=… or "
+            "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
+            "timeout=… or "
             "domain=…, not " +
                 base::in_quotes(text)};
 }
@@ -49,14 +53,24 @@ Result<Retry> parse_retry(std::string_view text) {
         const bool percent = name == "budget" && value.ends_with('%');
         value.remove_suffix(percent ? 1 : 0);
         const Result<std::uint64_t> number = base::parse_count(value);
-        if (percent && number && *number <= 100) {
+        const Result<base::Duration> time = base::parse_duration(value);
+        // `on:5xx,connect-failure` has a part without a name.
+        const auto on = parse_retry_on(name == "on" ? value : part);
+        if (on) {
+            retry.on = std::max(retry.on, *on);
+        } else if (name == "timeout" && time && *time >= least_timeout &&
+                   *time <= greatest_timeout) {
+            retry.try_timeout = *time;
+        } else if (percent && number && *number <= 100) {
             retry.budget = static_cast<std::uint32_t>(*number);
         } else if (name == "attempts" && number && *number >= 1 && *number <= 10) {
             retry.attempts = static_cast<std::uint32_t>(*number);
         } else {
-            return base::Error{"EINVAL",
-                               "retry is `attempts:3,budget:20%`, with 1 to 10 attempts, not " +
-                                   base::in_quotes(text)};
+            return base::Error{
+                "EINVAL",
+                "retry is `attempts:3,budget:20%,on:5xx,timeout:1s` or a part of it, with 1 to 10 "
+                "attempts, on connect-failure, gateway-error or 5xx, not " +
+                    base::in_quotes(text)};
         }
     }
     return retry;
@@ -72,15 +86,23 @@ bool read_key(std::string_view word, Policy& policy) {
         policy.key = key == "uname" ? Policy::Key::uname : Policy::Key::source;
         return true;
     }
-    if (!key.starts_with(header_prefix)) {
+    if (!key.starts_with(header_prefix) && !key.starts_with(cookie_prefix)) {
         return false;
     }
-    policy.key = Policy::Key::header;
-    policy.header = word.substr(header_prefix.size());
+    policy.key = key.starts_with(header_prefix) ? Policy::Key::header : Policy::Key::cookie;
+    policy.header = word.substr(word.find(':') + 1);
     return !policy.header.empty() && policy.header.size() <= max_header && printable(policy.header);
 }
 
 }  // namespace
+
+std::optional<Retry::On> parse_retry_on(std::string_view word) {
+    const auto* const found = std::find(retry_conditions.begin(), retry_conditions.end(), word);
+    if (found == retry_conditions.end()) {
+        return std::nullopt;
+    }
+    return static_cast<Retry::On>(found - retry_conditions.begin());
+}
 
 std::string Policy::text() const {
     std::string text(names[static_cast<std::size_t>(kind)]);
@@ -94,8 +116,9 @@ std::string Policy::text() const {
             text += " source";
             break;
         case Key::header:
+        case Key::cookie:
             text += " ";
-            text += header_prefix;
+            text += key == Key::header ? header_prefix : cookie_prefix;
             text += header;
             break;
     }
@@ -107,6 +130,12 @@ std::string Policy::text() const {
     if (!(retry == Retry())) {
         text += " retry=attempts:" + std::to_string(retry.attempts) +
                 ",budget:" + std::to_string(retry.budget) + "%";
+        if (retry.on != Retry::On::connect_failure) {
+            text += ",on:" + std::string(retry_conditions[static_cast<std::size_t>(retry.on)]);
+        }
+        if (retry.try_timeout > base::Duration{}) {
+            text += ",timeout:" + base::format_duration(retry.try_timeout);
+        }
     }
     return text;
 }

@@ -11,7 +11,8 @@
 //   sticky KEY       always the same one for the same key. If it leaves, only its own keys move.
 //
 // KEY says where a request's key comes from: `uname`, the user of a 9P client; `source`, the
-// sender's address; `header:NAME`, a header of the envelope. Requests without a key take turns.
+// sender's address; `header:NAME`, a header of the envelope; `cookie:NAME`, for HTTP. Requests without a
+// key take turns.
 //
 // Options follow:
 //
@@ -22,9 +23,11 @@
 //   timeout=5s           a request that isn't answered in time ends with the error `timeout`
 //   domain=web.example   the service has this name in DNS, too
 //   retry=attempts:3,budget:20%    a refused connection goes to another instance
+//   retry=on:5xx,timeout:1s        so does an HTTP request that fails, or takes longer
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -35,13 +38,26 @@
 
 namespace jetway::services {
 
-// How connections are tried again that an instance has refused. No instance got anything of them.
+// How connections are tried again that an instance has refused, and HTTP requests that have failed.
 struct Retry {
+    // Each one includes those before it.
+    enum class On : std::uint8_t { connect_failure, gateway_error, server_error };
+
     std::uint32_t attempts = 3;  // instances to try, 1 to 10
     std::uint32_t budget = 20;   // retries are at most so many percent of all connections
+    On on = On::connect_failure;
+    base::Duration try_timeout{};  // zero: none
+
+    // True if a request that an instance has got may go to another one.
+    bool repeats_requests() const {
+        return on != On::connect_failure || try_timeout > base::Duration{};
+    }
 
     friend bool operator==(const Retry&, const Retry&) = default;
 };
+
+// `connect-failure`, `gateway-error` or `5xx`.
+std::optional<Retry::On> parse_retry_on(std::string_view word);
 
 struct Policy {
     enum class Kind : std::uint8_t {
@@ -53,11 +69,11 @@ struct Policy {
         sticky,
         fastest
     };
-    enum class Key : std::uint8_t { none, uname, source, header };
+    enum class Key : std::uint8_t { none, uname, source, header, cookie };
 
     Kind kind = Kind::nearest;
     Key key = Key::none;   // for `sticky`
-    std::string header{};  // for Key::header: its name
+    std::string header{};  // for Key::header and Key::cookie: its name
     Split split{};
     Rules rules{};
     BreakerRules breaker{};
@@ -74,6 +90,16 @@ struct Policy {
     bool counts_requests() const {
         return kind == Kind::least_conn || kind == Kind::fastest || !split.empty() ||
                breaker.on() || timeout > base::Duration{};
+    }
+
+    // True if a part of it can't work on a connection whose bytes nobody reads.
+    bool needs_http() const {
+        return !rules.empty() || retry.repeats_requests() || key == Key::cookie;
+    }
+    // True if it needs a look at each request to a service at an http:// address.
+    bool has_http_rules() const {
+        return needs_http() || !split.empty() || breaker.on() || timeout > base::Duration{} ||
+               key == Key::header;
     }
 
     // The text that deployments and announcements use, at most envelope::max_policy bytes.

@@ -4,6 +4,7 @@
 //     x-beta=yes:version=v2          requests whose header `x-beta` is `yes` go to version v2
 //     x-size=large:capability=gpu=yes
 //     x-team=blue:service=web-blue
+//     path=/api/v2:service=api-v2    for HTTP
 //
 // The first rule that matches counts.
 #pragma once
@@ -25,6 +26,9 @@ struct Rule {
     Chooses chooses = Chooses::version;
     std::string what;
 
+    // For HTTP, `path=/api` stands for that path and all below it.
+    bool is_for_path() const { return header == "path" && value.starts_with('/'); }
+
     friend bool operator==(const Rule&, const Rule&) = default;
 };
 
@@ -34,6 +38,7 @@ public:
     static constexpr std::size_t longest_text = 1'000;
 
     bool empty() const { return rules_.empty(); }
+    const std::vector<Rule>& all() const { return rules_; }
     std::string text() const;
     // `headers` are those of an envelope. Returns nullptr if no rule matches.
     const Rule* find(base::ByteView headers) const;

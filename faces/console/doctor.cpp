@@ -395,6 +395,10 @@ private:
     }
 
     void settings(const RouterAnswers& router) {
+        if (const std::string problem = text_at(router.status, "httpRulesProblem");
+            !problem.empty()) {
+            add(Severity::warning, router.machine, problem, at("policy", router.machine));
+        }
         if (flag_at(router.status, "insecure")) {
             add(Severity::note, router.machine,
                 "listens beyond loopback without encryption or authentication (insecure: true)",

@@ -33,6 +33,7 @@ struct RolloutOptions {
     std::vector<std::uint64_t> steps{1, 10, 50, whole};  // percent
     base::Duration every = std::chrono::minutes(5);
     std::uint64_t abort_errors = 2;  // percent
+    std::uint64_t min_requests = 1;  // before everybody gets the version, and before it ends well
 };
 
 struct Counts {
@@ -240,6 +241,10 @@ private:
         }
     }
 
+    bool is_before_promotion() const {
+        return step_ + 1 == options_.steps.size() || options_.steps[step_ + 1] == whole;
+    }
+
     void judge(Host& host) {
         if (began_ == base::never) {
             began_ = host.now();
@@ -262,6 +267,11 @@ private:
             go_back(host);
         } else if (!over) {
             next_ = std::min(host.now() + interval(), began_ + options_.every);
+        } else if (seen_ += now_.requests; seen_ < options_.min_requests && is_before_promotion()) {
+            why_back_ = "the routers have seen " + format_plural(seen_, "request") + " to " +
+                        options_.version + ", and --min-requests is " +
+                        std::to_string(options_.min_requests);
+            go_back(host);
         } else if (++step_ < options_.steps.size()) {
             begin_step(host);
         } else {
@@ -285,6 +295,7 @@ private:
     std::map<std::string, Counts> counts_;        // of each machine's router
     std::map<std::string, Counts> base_;          // when the step began
     Counts now_;                                  // since then
+    std::uint64_t seen_ = 0;                      // requests to the version in all finished steps
 };
 
 base::Result<std::vector<std::uint64_t>> read_steps(const std::string& text) {
@@ -329,6 +340,11 @@ Made make_rollout(const Words& words) {
         share.pop_back();
     }
     if (const auto read = read_number(share, "--abort-errors", 0, whole, options.abort_errors);
+        !read) {
+        return read.error();
+    }
+    if (const auto read = read_number(words.value("--min-requests"), "--min-requests", 0,
+                                      UINT32_MAX, options.min_requests);
         !read) {
         return read.error();
     }

@@ -159,8 +159,8 @@ const std::vector<Verb>& own_verbs() {
          .words = "SERVICE VERSION",
          .summary = "Shift a service's traffic to a new version, step by step",
          .more = "Changes the service's split at each step. It rolls back to the old split if\n"
-                 "too many requests to the new version fail. If you stop it, the split stays\n"
-                 "as it is.\n"
+                 "too many requests to the new version fail, or if it gets none. If you stop it,\n"
+                 "the split stays as it is.\n"
                  "Exit codes: 0 everybody has the new version, 1 it rolled back.\n",
          .examples = {"rollout web v2", "rollout web v2 --steps 1,10,50,100 --every 10m"},
          .least = 2,
@@ -168,7 +168,8 @@ const std::vector<Verb>& own_verbs() {
          .kinds = {Kind::service, Kind::word},
          .options = {{"--steps", "LIST", "percent of the callers, 1,10,50,100 by default"},
                      {"--every", "DURATION", "time for each step, 5m by default"},
-                     {"--abort-errors", "PERCENT", "roll back above this error rate, 2%"}},
+                     {"--abort-errors", "PERCENT", "roll back above this error rate, 2%"},
+                     {"--min-requests", "N", "go to 100 % only after so many requests to it, 1"}},
          .make = make_rollout},
         {.name = "drain",
          .words = "SERVICE|all",

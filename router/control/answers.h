@@ -84,7 +84,7 @@ Answer answer_events(const RouterState& router, const ControlRequest& request);
 Answer answer_certificates(const RouterState& router, const ControlRequest& request);
 Answer answer_lookup(const RouterState& router, const ControlRequest& request);
 // A number for what the answer to `lookup` says. It is another one when that changes.
-std::uint64_t lookup_revision(const RouterState& router, std::string_view service);
+std::uint64_t lookup_revision(const RouterState& router, const ControlRequest& request);
 
 // Parts that several answers share.
 Answer past_routes(const RouterState& router, std::uint64_t age_ms);

@@ -149,7 +149,7 @@ Refused Requests::why_not_change(const envelope::EnvelopeView& envelope,
 base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envelope,
                                              const ControlRequest& request,
                                              const Transit& transit) {
-    const std::string destination(request.text("destination"));
+    std::string destination(request.text("destination"));
     if (!envelope::valid_address(destination) ||
         envelope::split_address(destination).everywhere()) {
         return Error{"bad-envelope",
@@ -159,6 +159,21 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
     if (from != nullptr && from->rules != nullptr &&
         !may_send(*from->rules, destination, state_.options.machine)) {
         return Error{"forbidden", "this terminal may not send there (allow.send)"};
+    }
+    // The path of a connection, and that to a machine, ends at a router.
+    const RouteTable& table = state_.forwarder.table();
+    const ServiceEntry* service = table.service(envelope::split_address(destination).service);
+    if (service != nullptr && service->takes() != Takes::envelopes) {
+        const Decision decision =
+            state_.forwarder.decide_stream(destination, service->takes(), envelope, state_.now);
+        if (decision.outcome == Decision::Outcome::refused) {
+            return Error{std::string(refusal_code(decision.refusal)),
+                         std::string(decision.message)};
+        }
+        destination = envelope::make_address("router", decision.machine->name);
+    } else if (service == nullptr && !envelope::reserved_name(destination) &&
+               table.machine(destination) != nullptr) {
+        destination = envelope::make_address("router", destination);
     }
     const std::string source(envelope.source.substr(0, envelope::max_address));
     return Make([this, source, destination](const AnswerTo& to) {
@@ -184,14 +199,22 @@ std::function<bool()> Requests::awaited(const ControlRequest& request) {
         return nullptr;
     }
     if (request.name == "subscribe") {
-        const std::string service(request.text("service"));
         // To find out what can be used now takes longer than to see that nothing has changed.
-        return [this, service, after, seen = std::optional<std::uint64_t>()]() mutable {
+        return [this, request, after,
+                seen = std::optional<std::pair<std::uint64_t, std::uint64_t>>()]() mutable {
             state_.services.refresh();
-            const ServiceEntry* known = state_.forwarder.table().service(service);
-            const std::uint64_t computed = known != nullptr ? known->computed : 0;
-            return std::exchange(seen, computed) != computed &&
-                   lookup_revision(state_, service) != *after;
+            const RouteTable& table = state_.forwarder.table();
+            const std::string_view service = request.text("service");
+            const ServiceEntry* known = table.service(service);
+            const std::pair<std::uint64_t, std::uint64_t> changes(
+                service.starts_with('?') ? table.computed()
+                : known != nullptr       ? known->computed
+                                         : 0,
+                known != nullptr && known->connecting != nullptr
+                    ? known->connecting->breakers.openings()
+                    : 0);
+            return std::exchange(seen, changes) != changes &&
+                   lookup_revision(state_, request) != *after;
         };
     }
     const base::Result<EventQuery> query = read_event_query(request);

@@ -6,6 +6,7 @@
 
 #include "envelope/address.h"
 #include "router/control/answers.h"
+#include "services/words.h"
 
 namespace jetway::router {
 
@@ -149,33 +150,93 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
 
 namespace {
 
-// The instances that can be used now, sorted by machine.
-Rows usable_instances(const RouterState& router, std::string_view service) {
-    Rows rows;
+// What `lookup` and `subscribe` ask for.
+struct LookupQuery {
+    std::string_view service;  // empty: any
+    std::string_view capabilities;
+    bool with_policy = false;
+
+    explicit LookupQuery(const ControlRequest& request)
+        : service(request.text("service")),
+          capabilities(request.text("capabilities")),
+          with_policy(request.flag("withPolicy")) {
+        if (service.starts_with('?') && service.size() > 1 && capabilities.empty()) {
+            capabilities = std::exchange(service, {}).substr(1);
+        }
+    }
+
+    // Commas separate them, but one capability can have a comma, too.
+    bool is_met_by(const std::vector<std::string>& offered) const {
+        std::string_view rest = std::ranges::count(offered, capabilities) > 0 ? "" : capabilities;
+        for (auto one = services::next_part(rest, ","); !one.empty();
+             one = services::next_part(rest, ",")) {
+            if (std::ranges::count(offered, one) == 0) {
+                return false;
+            }
+        }
+        return true;
+    }
+};
+
+void add_usable_instances(Rows& rows, const RouterState& router, const ServiceEntry& known,
+                          const LookupQuery& query) {
     const RouteTable& table = router.forwarder.table();
-    const ServiceEntry* known = table.service(service);
     std::uint32_t last = UINT32_MAX;
-    for (std::size_t i = 0; known != nullptr && i < known->offers.size(); ++i) {
-        const std::uint32_t at = known->offers[i].machine;
-        const MachineEntry& machine = table.machine_at(at);
-        if (std::exchange(last, at) == at || !machine.reachable() || known->avoids(machine)) {
+    for (const Offer& offer : known.offers) {
+        const MachineEntry& machine = table.machine_at(offer.machine);
+        if (std::exchange(last, offer.machine) == offer.machine || !machine.reachable() ||
+            known.avoids(machine)) {
             continue;
         }
         const auto view = router.gossip.find(machine.name);
-        for (const envelope::CatalogService& entry :
-             view && view->catalog != nullptr ? view->catalog->services
-                                              : std::vector<envelope::CatalogService>()) {
-            if (entry.service.name != service || entry.health != envelope::Health::up) {
+        if (!view || view->catalog == nullptr) {
+            continue;
+        }
+        for (const envelope::CatalogService& entry : view->catalog->services) {
+            if (entry.service.name != known.name || entry.health != envelope::Health::up ||
+                !query.is_met_by(entry.service.capabilities)) {
                 continue;
             }
             Rows capabilities;
             for (const std::string& capability : entry.service.capabilities) {
                 capabilities.add_value(capability);
             }
-            rows.add("machineId", machine.name, "instance", entry.instance, "address",
-                     entry.address, "version", entry.service.version, "weight",
-                     entry.service.weight, "capabilities", capabilities);
+            const auto add = [&](const auto&... first) {
+                rows.add(first..., "machineId", machine.name, "instance", entry.instance, "address",
+                         entry.address, "version", entry.service.version, "weight",
+                         entry.service.weight, "capabilities", capabilities);
+            };
+            if (query.service.empty()) {
+                add("service", known.name);
+            } else if (query.with_policy) {
+                const auto address = envelope::parse_instance_address(entry.address);
+                add("ejected", address && known.connecting != nullptr &&
+                                   known.connecting->breakers.is_open(
+                                       services::instance_id(machine.name, *address), router.now));
+            } else {
+                add();
+            }
         }
+    }
+}
+
+// The instances that can be used now, sorted by service and machine.
+Rows usable_instances(const RouterState& router, const LookupQuery& query) {
+    const RouteTable& table = router.forwarder.table();
+    std::vector<const ServiceEntry*> found;
+    if (query.service.empty()) {
+        table.for_each_service([&found](const ServiceEntry& one) {
+            if (!one.capabilities.empty()) {
+                found.push_back(&one);
+            }
+        });
+        std::ranges::sort(found, {}, &ServiceEntry::name);
+    } else if (const ServiceEntry* known = table.service(query.service)) {
+        found.push_back(known);
+    }
+    Rows rows;
+    for (const ServiceEntry* known : found) {
+        add_usable_instances(rows, router, *known, query);
     }
     return rows;
 }
@@ -183,17 +244,12 @@ Rows usable_instances(const RouterState& router, std::string_view service) {
 // JSON numbers are exact up to this one.
 constexpr std::uint64_t most_exact = (std::uint64_t{1} << 53U) - 1;
 
-std::uint64_t revision_of(const Rows& instances) {
-    base::Bytes bytes;
-    instances.append_to(bytes);
-    return services::instance_id("lookup", base::as_text(bytes)) & most_exact;
-}
-
-}  // namespace
-
-// True if a program must not connect directly to an instance, even on this machine.
-static bool needs_router(const RouterState& router, std::string_view service) {
+// True if a program must not connect directly to an instance, even on this machine. For a split or
+// a breaker, the router must see how requests end.
+bool needs_router(const RouterState& router, std::string_view service) {
+    const ServiceEntry* known = router.forwarder.table().service(service);
     return router.options.access.find(service) != nullptr ||
+           (known != nullptr && (!known->policy->split.empty() || known->policy->breaker.on())) ||
            std::any_of(router.options.services.begin(), router.options.services.end(),
                        [service](const ConfiguredService& listed) {
                            return listed.name == service &&
@@ -201,23 +257,41 @@ static bool needs_router(const RouterState& router, std::string_view service) {
                        });
 }
 
-std::uint64_t lookup_revision(const RouterState& router, std::string_view service) {
-    return revision_of(usable_instances(router, service)) ^
-           (needs_router(router, service) ? 1U : 0U);
+// All of the answer but its instances.
+Json lookup_head(const RouterState& router, const ControlRequest& request, const Rows& instances) {
+    const std::string_view service = request.text("service");
+    Json head = router.begin("jetway.lookup/1");
+    head["service"] = service;
+    std::string policy;
+    if (request.flag("withPolicy")) {
+        const ServiceEntry* known = router.forwarder.table().service(service);
+        policy = known != nullptr ? known->policy->text() : "";
+        head["policy"] = policy;
+        head["viaRouter"] = needs_router(router, service);
+        policy += needs_router(router, service) ? "+" : "";
+    }
+    base::Bytes bytes;
+    instances.append_to(bytes);
+    head["revision"] = services::instance_id("lookup" + policy, base::as_text(bytes)) & most_exact;
+    return head;
+}
+
+}  // namespace
+
+std::uint64_t lookup_revision(const RouterState& router, const ControlRequest& request) {
+    return lookup_head(router, request, usable_instances(router, LookupQuery(request)))["revision"];
 }
 
 Answer answer_lookup(const RouterState& router, const ControlRequest& request) {
-    const std::string_view service = request.text("service");
-    if (!envelope::valid_name(service)) {
-        return base::Error{"bad-envelope",
-                           request.name + " needs `service`, the name of a service"};
+    const LookupQuery query(request);
+    if (request.text("service").empty() ||
+        (!query.service.empty() && !envelope::valid_name(query.service))) {
+        return base::Error{
+            "bad-envelope",
+            request.name + " needs `service`, the name of a service or `?capability`"};
     }
-    const Rows instances = usable_instances(router, service);
-    Json answer = router.begin("jetway.lookup/1");
-    answer["service"] = service;
-    answer["revision"] = revision_of(instances) ^ (needs_router(router, service) ? 1U : 0U);
-    answer["viaRouter"] = needs_router(router, service);
-    return packed(answer, {{"instances", &instances}});
+    const Rows instances = usable_instances(router, query);
+    return packed(lookup_head(router, request, instances), {{"instances", &instances}});
 }
 
 Json cut_off_json(const RouterState& router, std::string_view destination) {

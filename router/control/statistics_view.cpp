@@ -245,6 +245,10 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["version"] = JETWAY_VERSION;
     answer["insecure"] = router.options.insecure;
     answer["revocations"] = router.revocations.all().size();
+    if (const std::string problem = figures.http_rules_problem ? figures.http_rules_problem() : "";
+        !problem.empty()) {
+        answer["httpRulesProblem"] = problem;
+    }
     answer["access"] = access_digest(router.options.access);
     answer["certificate"] = certificate_json(figures);
     answer["uptimeMs"] = base::to_microseconds(router.now - router.started) / 1000;

@@ -22,6 +22,9 @@ public:
     Forwards(io::Loop& loop, const RouterAccess& access, std::string service, OnError on_error);
 
     void add(std::unique_ptr<io::Stream> program);
+    // For new connections.
+    void set_service(std::string service) { service_ = std::move(service); }
+    bool empty() const { return connections_.empty(); }
 
 private:
     struct Connection {

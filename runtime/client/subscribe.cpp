@@ -11,10 +11,14 @@ namespace jetway::client {
 std::uint64_t subscribe(Client& router, const std::string& service,
                         std::optional<std::uint64_t> after, base::Instant now,
                         base::Duration patience,
-                        std::function<void(base::Result<envelope::Json>)> on_answer) {
-    constexpr base::Duration longest_wait = std::chrono::seconds(25);
+                        std::function<void(base::Result<envelope::Json>)> on_answer,
+                        SubscribeOptions options) {
+    const base::Duration longest_wait = options.longest_wait;
     ControlRequest request{
         .request = "subscribe", .args = {{"service", service}}, .machine = router.machine_id()};
+    if (options.with_policy) {
+        request.args["withPolicy"] = true;
+    }
     if (after) {
         request.args["after"] = *after;
         request.args["waitMs"] = base::to_microseconds(longest_wait) / 1'000;

@@ -13,12 +13,18 @@
 
 namespace jetway::client {
 
+struct SubscribeOptions {
+    bool with_policy = false;  // also the policy and the breakers, and their changes
+    base::Duration longest_wait = std::chrono::seconds(25);
+};
+
 // `after` is the revision of an earlier answer: the router then waits for a newer one, but answers
-// after 25 s at the latest. If it is `patience` late, `on_answer` gets the error `timeout`. Returns
+// after `longest_wait` at the latest. If it is `patience` late, `on_answer` gets the error `timeout`. Returns
 // the number of the request, for Client::forget().
 std::uint64_t subscribe(Client& router, const std::string& service,
                         std::optional<std::uint64_t> after, base::Instant now,
                         base::Duration patience,
-                        std::function<void(base::Result<envelope::Json>)> on_answer);
+                        std::function<void(base::Result<envelope::Json>)> on_answer,
+                        SubscribeOptions options = {});
 
 }  // namespace jetway::client

@@ -1,6 +1,7 @@
 #include "runtime/daemon/byte_streams.h"
 
 #include <algorithm>
+#include <functional>
 #include <random>
 #include <utility>
 
@@ -20,7 +21,8 @@ base::Random random_of_streams() {
 
 }  // namespace
 
-ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options)
+ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options,
+                         std::string proxy_folder)
     : carriers_(carriers),
       most_(options.most),
       timer_(carriers.loop(), [] {}),  // the turn that follows does the work
@@ -28,7 +30,9 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options)
                random_of_streams()),
       protected_(options, carriers.router().options().machine, tunnel_carrier_, queue_asked(true),
                  random_of_streams()),
-      mesh_sockets_(carriers.loop(), streams_, [this] { wake(); }) {
+      mesh_sockets_(carriers.loop(), streams_, [this] { wake(); }),
+      proxy_(carriers, std::move(proxy_folder),
+             std::bind_front(&ByteStreams::join_from_proxy, this)) {
     watch_tunnels();
     carriers_.before_effects([this] { turn(); });
     carriers_.on_connect(
@@ -108,11 +112,42 @@ base::Result<std::string> ByteStreams::join(std::unique_ptr<io::Stream> program,
 
 base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> program,
                                             const std::string& service, const Caller& caller) {
-    const base::Result<StreamId> stream = choose(service, caller, *program);
+    const base::Result<StreamTarget> target = target_of(service);
+    if (!target) {
+        program->reset(target.error());
+        ++refused_;
+        report("stream refused", service, caller.owner, target.error());
+        return target.error();
+    }
+    return join(std::move(program), *target, caller);
+}
+
+base::Result<StreamTarget> ByteStreams::target_of(const std::string& destination) const {
+    const auto [address, port] = envelope::split_port(destination);
+    StreamTarget target{.to = std::string(address)};
+    const router::ServiceEntry* service =
+        port == 0 ? nullptr
+                  : carriers_.router().table().service(envelope::split_address(address).service);
+    if (service == nullptr) {
+        return target;
+    }
+    if (service->has_further_port(port)) {
+        target.port = port;
+        target.wanted.capability = services::capability_number(envelope::port_capability(port));
+    } else if (!service->has_main_port(port)) {
+        return base::Error{"no-route", service->name + " has no port " + std::to_string(port) +
+                                           ": add it to its `ports`"};
+    }
+    return target;
+}
+
+base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> program,
+                                            const StreamTarget& target, const Caller& caller) {
+    const base::Result<StreamId> stream = choose(target, caller, *program);
     if (!stream) {
         program->reset(stream.error());
         ++refused_;
-        report("stream refused", service, caller.owner, stream.error());
+        report("stream refused", target.to, caller.owner, stream.error());
         return stream.error();
     }
     program->join(streams_of(*stream), *stream, false);
@@ -121,10 +156,24 @@ base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> progra
     return joined.machine;
 }
 
-base::Result<streams::StreamId> ByteStreams::choose(const std::string& service,
-                                                    const Caller& caller, streams::Handler& handler,
+base::Result<streams::StreamId> ByteStreams::choose(const StreamTarget& target,
+                                                    const Caller& caller, StreamSocket& socket,
                                                     std::vector<std::uint64_t> tried) {
-    auto instance = carriers_.router().choose_instance(service, caller.owner, tried);
+    router::Router& router = carriers_.router();
+    if (const router::ServiceEntry* service = tried.empty() ? proxied_service(target) : nullptr) {
+        base::Result<StreamId> stream = open_to_proxy(service->name, caller, socket);
+        if (stream) {
+            programs_.at(*stream).to = target;
+            programs_.at(*stream).peer = caller.peer;
+        }
+        return stream;
+    }
+    const bool has_first = !target.first.empty() && tried.empty();
+    auto instance = router.choose_instance(has_first ? target.first : target.to, caller.owner,
+                                           tried, target.wanted);
+    if (!instance && has_first) {
+        instance = router.choose_instance(target.to, caller.owner, tried, target.wanted);
+    }
     if (!instance) {
         return instance.error();
     }
@@ -133,16 +182,21 @@ base::Result<streams::StreamId> ByteStreams::choose(const std::string& service,
              {.service = instance->service,
               .address = instance->address.text(),
               .from = caller.owner,
-              .peer = routable_peer(caller.peer, instance->machine)},
-             handler, caller.is_authorized);
+              .peer = routable_peer(caller.peer, instance->machine),
+              .port = target.port},
+             socket, caller.is_authorized);
     if (stream) {
         tried.push_back(instance->id);
         Program& program = programs_.at(*stream);
-        program.to = service;
+        program.to = target;
         program.peer = caller.peer;
         program.tried = std::move(tried);
         program.chosen_at = carriers_.loop().now();
         program.chosen = std::move(instance->stream);
+        program.watch = target.port == 0 ? watch_for(*instance) : std::nullopt;
+        if (program.watch) {
+            socket.watch();
+        }
     }
     return stream;
 }
@@ -160,12 +214,15 @@ base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
 base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
                                                   const envelope::StreamRequest& instance,
                                                   streams::Handler& handler, bool is_authorized) {
+    const bool is_proxied = is_for_proxy(machine, instance);
     Program program{.service = instance.service,
                     .owner = instance.from,
                     .machine = machine,
                     .opened_here = true,
-                    .is_protected = carriers_.router().options().access.protects(instance.service),
-                    .is_authorized = is_authorized};
+                    .is_protected = is_proxied ||
+                                    carriers_.router().options().access.protects(instance.service),
+                    .is_authorized = is_authorized,
+                    .is_proxied = is_proxied};
     if (const router::Refused why = why_forbidden(program)) {
         return base::Error{"forbidden", *why};
     }
@@ -243,6 +300,7 @@ streams::Carrier::Sent ByteStreams::send_to_self(streams::Streams& to, base::Byt
 
 void ByteStreams::turn() {
     const base::Instant now = carriers_.loop().now();
+    proxy_.follow_table();
     bool more = true;
     for (int round = 0; more && round < most_local_rounds; ++round) {
         for (const Local& local : std::exchange(local_, {})) {
@@ -273,20 +331,22 @@ void ByteStreams::turn() {
 
 void ByteStreams::on_reached(StreamSocket& socket) {
     const Program& program = programs_.at(socket.stream());
-    if (!program.tried.empty()) {
-        carriers_.router().on_connected(program.service, program.tried.back(), program.owner, true,
-                                        program.chosen_at, carriers_.loop().now());
+    if (!program.tried.empty() && !program.watch) {
+        note_outcome(program, true, program.chosen_at);
     }
 }
 
 bool ByteStreams::on_refused(StreamSocket& socket, const base::Error& why) {
     const auto found = programs_.find(socket.stream());
-    if (why.code != not_reached || found == programs_.end() || found->second.tried.empty()) {
+    if (why.code != not_reached || found == programs_.end() ||
+        (found->second.tried.empty() && !found->second.is_proxied)) {
         return false;
     }
-    const Program& refused = found->second;
-    carriers_.router().on_connected(refused.service, refused.tried.back(), refused.owner, false,
-                                    refused.chosen_at, carriers_.loop().now());
+    Program& refused = found->second;
+    refused.to.is_direct = true;
+    if (!refused.is_proxied) {
+        note_outcome(refused, false, refused.chosen_at);
+    }
     const base::Result<StreamId> next = choose(
         refused.to, {refused.owner, refused.peer, refused.is_authorized}, socket, refused.tried);
     if (!next) {
@@ -403,7 +463,8 @@ base::Error ByteStreams::shutting_down() const {
 
 void ByteStreams::reset_protected() {
     reset_if([this](const Program& program) {
-        return program.is_protected ? std::optional(shutting_down()) : std::nullopt;
+        return program.is_protected && !program.is_proxied ? std::optional(shutting_down())
+                                                           : std::nullopt;
     });
 }
 

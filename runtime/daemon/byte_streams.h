@@ -24,21 +24,24 @@
 #include "envelope/stream_request.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/mesh_sockets.h"
+#include "runtime/daemon/service_proxy.h"
 #include "runtime/daemon/stream_socket.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/local_peers.h"
+#include "services/http_watch.h"
 
 namespace jetway::daemon {
 
 class ByteStreams final : public StreamSocket::Owner, private streams::Carrier {
 public:
-    // `carriers` is borrowed.
-    ByteStreams(Carriers& carriers, const streams::Options& options);
+    // `carriers` is borrowed. `proxy_folder`: see ServiceProxy.
+    ByteStreams(Carriers& carriers, const streams::Options& options, std::string proxy_folder = {});
     ~ByteStreams() override;
     ByteStreams(const ByteStreams&) = delete;
     ByteStreams& operator=(const ByteStreams&) = delete;
 
-    // Joins a connection of this machine with `service`, which is `service` or `service@machine`.
+    // Joins a connection of this machine with `service`, which is `service` or `service@machine`,
+    // and may end in `:port`.
     void forward(std::unique_ptr<io::Stream> program, const std::string& service);
     // The same for a program that may connect to `service`. Returns the machine of the instance.
     // `owner` is the one whose stream it is. It serves an envelope, whose sender has passed the
@@ -62,6 +65,10 @@ public:
     void wake() { timer_.set(carriers_.loop().now()); }
 
     router::ProcessFigures::Streams figures() const;
+    bool is_proxied(const std::string& service) const {
+        return proxied_service({.to = service}) != nullptr;
+    }
+    const ServiceProxy& proxy() const { return proxy_; }
 
     // Applies to new streams.
     void set_options(const streams::Options& options);
@@ -78,6 +85,7 @@ public:
     void on_reached(StreamSocket& socket) override;
     bool on_refused(StreamSocket& socket, const base::Error& why) override;
     void on_gone(StreamSocket& socket, const base::Error* why) override;
+    void on_watched(StreamSocket& socket, StreamSocket::Event event, base::ByteView bytes) override;
 
 private:
     using StreamId = streams::StreamId;
@@ -93,22 +101,19 @@ private:
         std::string owner;      // who uses the stream
         std::string machine{};  // of the other end
         bool opened_here = false;
-        std::string to{};  // as the program asked for it
+        StreamTarget to{};  // as the program asked for it
         base::Instant chosen_at{};
         std::vector<std::uint64_t> tried{};    // instances; the last one is in use
         std::shared_ptr<const void> chosen{};  // see router::Router::ChosenInstance
         bool is_protected = false;
         bool is_authorized = false;           // see join()
+        bool is_proxied = false;              // it leads to HAProxy, and not to an instance
         std::string address{};                // of the instance, at its own machine
         streams::Handler* handler = nullptr;  // of a program inside this router
         std::string peer{};                   // see envelope::StreamRequest
+        std::optional<services::HttpWatch> watch{};
     };
-    // Who opens a stream.
-    struct Caller {
-        std::string owner;
-        std::string peer{};
-        bool is_authorized = false;
-    };
+    using Caller = StreamCaller;
     // A stream that another machine has opened.
     struct Asked {
         StreamId stream = 0;
@@ -141,8 +146,11 @@ private:
     void connect(const router::Router::Connect& asked, std::unique_ptr<io::Stream> client);
     base::Result<std::string> join(std::unique_ptr<StreamSocket> program,
                                    const std::string& service, const Caller& caller);
-    base::Result<StreamId> choose(const std::string& service, const Caller& caller,
-                                  streams::Handler& handler, std::vector<std::uint64_t> tried = {});
+    base::Result<std::string> join(std::unique_ptr<StreamSocket> program,
+                                   const StreamTarget& target, const Caller& caller);
+    base::Result<StreamTarget> target_of(const std::string& destination) const;
+    base::Result<StreamId> choose(const StreamTarget& target, const Caller& caller,
+                                  StreamSocket& socket, std::vector<std::uint64_t> tried = {});
     base::Result<StreamId> open(const std::string& machine, const envelope::StreamRequest& instance,
                                 streams::Handler& handler, bool is_authorized);
     streams::Streams& streams_for(bool is_protected) {
@@ -160,8 +168,23 @@ private:
     void report(const std::string& event, const std::string& service, const std::string& owner,
                 const base::Error& why);
     void dial(const Asked& asked);
-    void on_dialled(StreamId stream, const services::InstanceKey& instance,
+    void on_dialled(StreamId stream, const services::InstanceKey& instance, bool is_checked,
                     base::Result<std::unique_ptr<io::Stream>> socket);
+    void accept(StreamId stream, std::unique_ptr<io::Stream> socket);
+    // byte_streams_http.cpp
+    const router::ServiceEntry* proxied_service(const StreamTarget& target) const;
+    base::Result<StreamId> open_to_proxy(const std::string& service, const Caller& caller,
+                                         streams::Handler& handler);
+    bool is_for_proxy(const std::string& machine, const envelope::StreamRequest& request) const;
+    void dial_proxy(StreamId stream, const envelope::StreamRequest& request);
+    void on_proxy_dialled(StreamId stream, const Caller& caller,
+                          base::Result<std::unique_ptr<io::Stream>> socket);
+    void join_from_proxy(std::unique_ptr<io::Stream> haproxy, base::Bytes first_bytes,
+                         const StreamTarget& target, const Caller& caller);
+    std::optional<services::HttpWatch> watch_for(
+        const router::Router::ChosenInstance& instance) const;
+    void note_outcome(const Program& program, bool is_good, base::Instant since);
+
     void remove(StreamId stream);
     void turn();
     std::vector<router::StreamRow> list() const;
@@ -185,6 +208,7 @@ private:
     streams::Streams streams_;
     streams::Streams protected_;
     MeshSockets mesh_sockets_;
+    ServiceProxy proxy_;
 };
 
 }  // namespace jetway::daemon

@@ -6,6 +6,11 @@ namespace jetway::daemon {
 
 router::Refused ByteStreams::why_forbidden(const Program& program) const {
     const router::Options& options = carriers_.router().options();
+    if (program.is_proxied) {  // the streams from HAProxy to the instances are checked in full
+        return program.is_authorized
+                   ? std::nullopt
+                   : options.access.why_not_call(program.service, options.machine);
+    }
     if (!program.is_protected && options.access.protects(program.service)) {
         return envelope::needs_tunnel(program.service, options.machine);
     }

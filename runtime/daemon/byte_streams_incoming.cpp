@@ -1,4 +1,6 @@
 // The part of ByteStreams that connects the streams of other machines to the instances here.
+#include <algorithm>
+
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/daemon/instance_probes.h"
 #include "runtime/daemon/proxy_header.h"
@@ -27,6 +29,9 @@ void ByteStreams::dial(const Asked& asked) {
     if (request->service == "router" && !asked.is_protected && on_router_stream_) {
         return on_router_stream_(asked.stream, asked.machine, request->address);
     }
+    if (asked.is_protected && is_for_proxy(asked.machine, *request)) {
+        return dial_proxy(asked.stream, *request);
+    }
     Program program{.service = request->service,
                     .owner = request->from + " at " + asked.machine,
                     .machine = asked.machine,
@@ -48,17 +53,28 @@ void ByteStreams::dial(const Asked& asked) {
                           {std::string(not_reached), "`" + request->service + "` is not at " +
                                                          request->address + " any more"});
     }
+    io::Endpoint endpoint = endpoint_of(instance->where);
+    if (request->port != 0) {
+        if (std::ranges::count(instance->service.capabilities,
+                               envelope::port_capability(request->port)) == 0) {
+            return mesh.reset(asked.stream,
+                              {std::string(not_reached), "`" + request->service + "` has no port " +
+                                                             std::to_string(request->port)});
+        }
+        endpoint.port = request->port;
+    }
     program.dialler = std::make_unique<io::Dialler>(
-        carriers_.loop(), endpoint_of(instance->where), instance_dial_timeout,
-        [this, stream = asked.stream,
+        carriers_.loop(), endpoint, instance_dial_timeout,
+        [this, stream = asked.stream, is_checked = request->port == 0,
          key = services::InstanceKey(request->service, request->address)](auto socket) {
-            on_dialled(stream, key, std::move(socket));
+            on_dialled(stream, key, is_checked, std::move(socket));
         });
     programs_.emplace(asked.stream, std::move(program));
 }
 
+// `is_checked`: it has dialled the port that decides the instance's health.
 void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& instance,
-                             base::Result<std::unique_ptr<io::Stream>> socket) {
+                             bool is_checked, base::Result<std::unique_ptr<io::Stream>> socket) {
     streams::Streams& mesh = streams_of(stream);
     router::Router& router = carriers_.router();
     if (!socket) {
@@ -66,7 +82,9 @@ void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& insta
         mesh.reset(stream,
                    {std::string(not_reached),
                     instance.first + " at " + router.options().machine + ": " + why.detail});
-        router.on_probed(instance, outcome_of(why), why.detail, carriers_.loop().now());
+        if (is_checked) {
+            router.on_probed(instance, outcome_of(why), why.detail, carriers_.loop().now());
+        }
         remove(stream);
         return;
     }
@@ -79,8 +97,14 @@ void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& insta
                                            .is_authenticated = program.is_protected});
         (*socket)->write({{.own = std::move(header), .shared = {}}});  // a new socket takes it all
     }
+    accept(stream, std::move(*socket));
+}
+
+void ByteStreams::accept(StreamId stream, std::unique_ptr<io::Stream> socket) {
+    streams::Streams& mesh = streams_of(stream);
+    Program& program = programs_.at(stream);
     program.dialler = nullptr;
-    program.socket = std::make_unique<StreamSocket>(*this, mesh, std::move(*socket));
+    program.socket = std::make_unique<StreamSocket>(*this, mesh, std::move(socket));
     if (mesh.accept(stream, *program.socket)) {
         program.socket->join(mesh, stream, true);
     } else {
@@ -90,7 +114,9 @@ void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& insta
 
 void ByteStreams::log_finished(const Program& program, const base::Error* why) {
     const services::ConfiguredService* listed =
-        program.opened_here ? nullptr : carriers_.router().services().configured(program.service);
+        program.opened_here || program.is_proxied
+            ? nullptr
+            : carriers_.router().services().configured(program.service);
     if (listed == nullptr || !listed->logs_connections) {
         return;
     }

@@ -15,25 +15,6 @@ constexpr base::Duration save_delay = std::chrono::seconds(1);  // so that many 
 constexpr base::Duration between_reports = std::chrono::minutes(4);
 constexpr std::size_t longest_file = std::size_t{32} << 20U;
 
-// The port where programs expect a service of this scheme; 0 if there is none.
-std::uint16_t usual_port(envelope::InstanceAddress::Scheme scheme) {
-    switch (scheme) {
-        case envelope::InstanceAddress::Scheme::http:
-            return 80;
-        case envelope::InstanceAddress::Scheme::https:
-            return 443;
-        default:
-            return 0;
-    }
-}
-
-bool answers_at(const router::ServiceEntry& service, std::uint16_t port) {
-    return std::any_of(service.offers.begin(), service.offers.end(), [&](const router::Offer& one) {
-        return one.reach && one.takes == router::Takes::streams &&
-               (one.reach->address.port == port || usual_port(one.reach->address.scheme) == port);
-    });
-}
-
 }  // namespace
 
 Doors::Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& range,
@@ -71,6 +52,30 @@ void Doors::keep_open() {
         why_not_ = routed.error().detail;
         report_none();
     }
+    if (steering_ && (!ipv6_steering_ || !ipv6_steering_->keep_route())) {
+        open_ipv6();
+    }
+}
+
+// A host may have no IPv6, so a failure is no news.
+void Doors::open_ipv6() {
+    ipv6_steering_ = nullptr;
+    auto listener = io::Listener::open(
+        carriers_.loop(), io::Endpoint::tcp("::1", 0),
+        [this](std::unique_ptr<io::Stream> program) { accept(std::move(program)); });
+    auto steering = listener ? io::Steering::start((*listener)->descriptor(), book_.range(),
+                                                   io::Steering::Family::ipv6)
+                             : listener.error();
+    if (steering) {
+        ipv6_listener_ = std::move(*listener);
+        ipv6_steering_ = std::move(*steering);
+    }
+}
+
+std::optional<io::Ipv6> Doors::ipv6_address_of(const std::string& destination) {
+    const std::optional<std::uint32_t> address =
+        ipv6_steering_ ? address_of(destination) : std::nullopt;
+    return address ? std::optional(io::Steering::ipv6_of(*address)) : std::nullopt;
 }
 
 void Doors::open() {
@@ -131,16 +136,17 @@ std::optional<std::uint32_t> Doors::address_of(const std::string& destination) {
 void Doors::accept(std::unique_ptr<io::Stream> program) {
     const base::Result<base::Address> at = base::parse_address(program->local_name());
     const std::optional<std::uint32_t> address =
-        at ? base::parse_ipv4(at->host) : std::optional<std::uint32_t>();
+        at ? io::Steering::ipv4_of(at->host) : std::nullopt;
     const std::string* to = address ? book_.name_at(*address) : nullptr;
     const router::ServiceEntry* service =
         to == nullptr ? nullptr
                       : carriers_.router().table().service(envelope::split_address(*to).service);
-    if (service == nullptr || !answers_at(*service, at->port)) {
+    const bool is_further = service != nullptr && service->has_further_port(at->port);
+    if (service == nullptr || (!is_further && !service->has_main_port(at->port))) {
         program->reset({"ECONNREFUSED", "no service is at " + program->local_name()});
         return;
     }
-    streams_.forward(std::move(program), *to);
+    streams_.forward(std::move(program), is_further ? *to + ":" + std::to_string(at->port) : *to);
 }
 
 base::Result<void> Doors::load() {

@@ -3,8 +3,8 @@
 //     db ──► 127.200.1.2, once for ever
 //     a program connects to 127.200.1.2:5432 ──► Steering ──► a byte stream to `db`
 //
-// A door answers at the port of the service's own address, and at the usual port of its scheme. The
-// rights are those of byte streams. The addresses are kept in a file, so that they stay after a
+// A door answers at the port of the service's own address, at the usual port of its scheme, and at
+// its `ports`. The rights are those of byte streams. The addresses are kept in a file, so that they stay after a
 // restart.
 #pragma once
 
@@ -38,10 +38,13 @@ public:
 
     // The address of `service` or `service@machine`, which must exist. Nothing without doors.
     std::optional<std::uint32_t> address_of(const std::string& destination);
+    // Nothing without IPv6, too.
+    std::optional<io::Ipv6> ipv6_address_of(const std::string& destination);
 
 private:
     void keep_open();
     void open();
+    void open_ipv6();
     base::Result<void> load();
     void report_unsaved(const base::Error& why);
     void accept(std::unique_ptr<io::Stream> program);
@@ -57,6 +60,8 @@ private:
     base::Instant report_at_{};
     std::unique_ptr<io::Listener> listener_;
     std::unique_ptr<io::Steering> steering_;
+    std::unique_ptr<io::Listener> ipv6_listener_;
+    std::unique_ptr<io::Steering> ipv6_steering_;
     bool loaded_ = false;  // the book has the addresses of the router before this one
     base::FailureLog failures_;
     io::StateFile state_;

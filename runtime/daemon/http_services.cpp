@@ -1,5 +1,6 @@
 #include "runtime/daemon/http_services.h"
 
+#include <array>
 #include <utility>
 
 #include "envelope/address.h"
@@ -10,6 +11,20 @@ namespace jetway::daemon {
 
 using NotTaken = router::Forwarder::NotTaken;
 using router::Refusal;
+
+namespace {
+
+// For the header X-Error of a response from HAProxy itself.
+base::Error proxy_error(const std::string& name) {
+    return name == "timeout" ? base::Error{"timeout", "the service didn't answer in time"}
+           : name == "no-endpoint"
+               ? base::Error{"no-instance", "no instance that is up fits this request"}
+           : name == "overloaded"
+               ? base::Error{"overloaded", "too many requests wait: see `breaker` in its policy"}
+               : base::Error{"link-lost", "no complete answer came"};
+}
+
+}  // namespace
 
 HttpServices::HttpServices(Carriers& carriers, ByteStreams& streams)
     : carriers_(carriers), streams_(streams), timer_(carriers.loop(), [this] { turn(); }) {
@@ -72,6 +87,11 @@ void HttpServices::turn() {
 }
 
 void HttpServices::begin(std::uint64_t number, Call& call) {
+    if (const router::ServiceEntry* service =
+            carriers_.router().table().service(envelope::split_address(call.service).service);
+        service != nullptr && service->policy->timeout > base::Duration{}) {
+        call.timeout = std::min(call.timeout, service->policy->timeout);
+    }
     auto ends = io::stream_pair(carriers_.loop());
     base::Result<std::string> machine =
         streams_.join(std::move(ends.first), call.service, call.owner);
@@ -79,6 +99,7 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
         return answer(number, machine.error());
     }
     call.at = std::move(*machine);
+    call.is_proxied = streams_.is_proxied(call.service);
     HttpCall::Request request{.message = std::move(call.request), .body_bytes_max = longest};
     request.message.host = envelope::split_address(call.service).service;
     call.http = std::make_unique<HttpCall>(
@@ -88,9 +109,19 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
 
 void HttpServices::on_done(std::uint64_t number, const base::Result<unsigned>& status) {
     if (status) {
-        const HttpCall& call = *calls_.at(number).http;
-        return answer(number, http::from_http(call.head(), call.body()),
-                      http::headers_of(call.head()));
+        static constexpr std::array<std::string_view, 1> of_proxy = {ingress::instance_field};
+        Call& call = calls_.at(number);
+        const http::HttpHead& head = call.http->head();
+        const std::string* instance =
+            call.is_proxied ? head.only(ingress::instance_field) : nullptr;
+        const std::string* error = call.is_proxied ? head.only("x-error") : nullptr;
+        if (instance != nullptr) {
+            call.at = instance->substr(0, instance->find(':'));
+        } else if (error != nullptr) {
+            return answer(number, proxy_error(*error));
+        }
+        return answer(number, http::from_http(head, call.http->body()),
+                      http::headers_of(head, of_proxy));
     }
     const base::Error& why = status.error();
     if (why.code == "ETIMEDOUT") {

@@ -40,6 +40,7 @@ private:
         http::ClientRequest request;
         base::Duration timeout{};
         std::string at{};  // the machine of the instance
+        bool is_proxied = false;  // it goes through HAProxy
         std::unique_ptr<HttpCall> http{};
     };
 

@@ -287,8 +287,9 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
              .healthy = offer.up() && machine.reachable() && !service->avoids(machine),
              .weight = offer.weight,
              .port = address.port,
-             .ipv4 = others_reach_it ? base::parse_ipv4(address.host)
-                                     : std::optional<std::uint32_t>()});
+             .ipv4 =
+                 others_reach_it ? base::parse_ipv4(address.host) : std::optional<std::uint32_t>(),
+             .ipv6 = others_reach_it ? io::parse_ipv6(address.host) : std::nullopt});
     }
     return instances;
 }
@@ -301,6 +302,10 @@ const names::ServiceIndex& NameServer::index() {
         table.for_each_service([this](const router::ServiceEntry& one) { index_.add(one.name); });
     }
     return index_;
+}
+
+std::optional<names::Ipv6> NameServer::ipv6_door(const std::string& destination) {
+    return doors_ ? doors_->ipv6_address_of(destination) : std::nullopt;
 }
 
 std::optional<std::uint32_t> NameServer::door(const std::string& destination) {

@@ -65,6 +65,7 @@ private:
     std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
     const names::ServiceIndex& index() override;
     std::optional<std::uint32_t> door(const std::string& destination) override;
+    std::optional<names::Ipv6> ipv6_door(const std::string& destination) override;
 
     Carriers& carriers_;
     ByteStreams& streams_;

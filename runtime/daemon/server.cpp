@@ -107,7 +107,8 @@ Server::Server(io::Loop& loop, Options options)
                                !config::insecure_listeners(options_.machine).empty()),
               seeded(), loop.now(), [this] { return figures(); }),
       carriers_(loop, router_, [this](const base::Report& report) { options_.on_report(report); }),
-      streams_(carriers_, options_of(options_.machine.streams)),
+      streams_(carriers_, options_of(options_.machine.streams),
+               config::proxy_folder(options_.socket)),
       ninep_(carriers_, streams_),
       names_(carriers_, streams_),
       http_services_(carriers_, streams_),
@@ -274,6 +275,7 @@ router::ProcessFigures Server::figures() const {
     figures.clients = {
         {"9p", ninep_.clients()}, {"debug", debug_.clients()}, {"http", admin_.clients()}};
     figures.streams = streams_.figures();
+    figures.http_rules_problem = [this] { return streams_.proxy().problem(); };
     figures.listening = listeners_.list();
     return figures;
 }

@@ -31,10 +31,16 @@ void StreamSocket::join(streams::Streams& streams, streams::StreamId stream, boo
     socket_->start_reading();
 }
 
+void StreamSocket::send_first(base::Bytes bytes) {
+    const auto owner = std::make_shared<base::Bytes>(std::move(bytes));
+    program_.on_read(*owner, owner);
+}
+
 void StreamSocket::try_again(streams::Streams& streams, streams::StreamId stream) {
     streams_ = &streams;
     stream_ = stream;
     if (!early_.empty()) {
+        tell(Event::sent);
         streams_->send(stream, early_, nullptr);
     }
     if (has_ended_) {
@@ -63,6 +69,7 @@ void StreamSocket::keep_early(base::ByteView bytes) {
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
     of.bytes_read_ += bytes.size();
+    of.tell(Event::sent);
     of.streams_->send(of.stream_, bytes, &owner);
     if (!of.reached_) {
         of.keep_early(bytes);
@@ -74,6 +81,7 @@ void StreamSocket::Program::on_read(base::ByteView bytes,
 
 bool StreamSocket::Program::on_end() {
     of.has_ended_ = true;
+    of.tell(Event::ended_here);
     of.streams_->end(of.stream_);
     return true;
 }
@@ -87,6 +95,7 @@ void StreamSocket::Program::on_closed(const base::Error& why) {
     if (why.code == "EOF") {
         return;  // after both directions have ended
     }
+    of.tell(Event::ended_here);
     of.can_repeat_ = false;
     of.to_write_.clear();
     of.streams_->reset_after_sent(of.stream_, why);
@@ -105,6 +114,7 @@ void StreamSocket::on_opened() {
 
 void StreamSocket::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) {
     bytes_for_program_ += bytes.size();
+    tell(Event::received, bytes);
     list();
     if (owner != nullptr && bytes.size() >= least_shared) {
         to_write_.emplace_back().shared = {bytes, *owner};
@@ -119,6 +129,7 @@ void StreamSocket::on_bytes(base::ByteView bytes, const std::shared_ptr<base::By
 
 void StreamSocket::on_end() {
     to_end_ = true;
+    tell(Event::ended_there);
     list();
 }
 
@@ -174,6 +185,9 @@ void StreamSocket::on_finished() {
 void StreamSocket::on_broken(const base::Error& why) {
     if (!reached_ && can_repeat_ && owner_.on_refused(*this, why)) {
         return;
+    }
+    if (reached_) {
+        tell(Event::ended_there);
     }
     if (socket_->busy()) {  // the stream has waited for this program long enough
         socket_->reset(why);

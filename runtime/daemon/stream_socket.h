@@ -17,6 +17,8 @@ namespace jetway::daemon {
 
 class StreamSocket final : public streams::Handler {
 public:
+    enum class Event : std::uint8_t { sent, received, ended_here, ended_there };
+
     // Has all streams, and hears what happens to them. ByteStreams implements it.
     class Owner {
     public:
@@ -30,6 +32,8 @@ public:
         virtual bool on_refused(StreamSocket& socket, const base::Error& why) = 0;
         // The stream is gone, and why, if it has broken. Destroy the socket, but not at once.
         virtual void on_gone(StreamSocket& socket, const base::Error* why) = 0;
+        // Only after watch(): what the program has sent or gets, and which end has stopped.
+        virtual void on_watched(StreamSocket& socket, Event event, base::ByteView bytes) = 0;
     };
     // `on_opened` is called when the program at the other end was reached. All references outlive
     // this.
@@ -38,6 +42,9 @@ public:
 
     // Begins to read. Call it once. `reached`: the program at the other end was reached already.
     void join(streams::Streams& streams, streams::StreamId stream, bool reached);
+    // Sends bytes that were read from the socket before join().
+    void send_first(base::Bytes bytes);
+    void watch() { is_watched_ = true; }
     // Goes on with another stream, which gets everything that the program has sent.
     void try_again(streams::Streams& streams, streams::StreamId stream);
     // Writes everything that has come for the program.
@@ -70,6 +77,11 @@ private:
     void on_room() override;
     void on_finished() override;
     void on_broken(const base::Error& why) override;
+    void tell(Event event, base::ByteView bytes = {}) {
+        if (is_watched_) {
+            owner_.on_watched(*this, event, bytes);
+        }
+    }
     void list();
     void write();
     void read_more();
@@ -82,6 +94,7 @@ private:
     std::uint64_t bytes_read_ = 0;
     std::uint64_t bytes_for_program_ = 0;
     bool reached_ = false;
+    bool is_watched_ = false;
     bool can_repeat_ = true;  // `early_` has everything
     base::Bytes early_;       // what the program has sent before the other one was reached
     std::vector<io::WriteChunk> to_write_;

@@ -76,7 +76,7 @@ private:
             return;
         }
         config::Problems problems;
-        if (!parse_routing(*text, problems)) {
+        if (!parse_routing(*text, problems, rules_.empty() ? DeadRules::warn : DeadRules::refuse)) {
             for (const config::Problem& problem : problems.take()) {
                 output_.complain(config::format(problem, options_.file));
             }

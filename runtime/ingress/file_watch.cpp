@@ -1,5 +1,7 @@
 #include "runtime/ingress/file_watch.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <utility>
@@ -20,9 +22,14 @@ bool FileWatch::has_changed() {
     std::sort(files.begin(), files.end());
     std::string state = "of ";
     for (const fs::path& file : files) {
-        state += std::to_string(fs::file_size(file, ignored)) + "-" +
-                 std::to_string(fs::last_write_time(file, ignored).time_since_epoch().count()) +
-                 " ";
+        struct stat found {};
+        static_cast<void>(::stat(file.c_str(), &found));  // a missing file is a state, too
+        for (const auto number : std::initializer_list<std::int64_t>{
+                 static_cast<std::int64_t>(found.st_dev), static_cast<std::int64_t>(found.st_ino),
+                 found.st_size, found.st_mtim.tv_sec, found.st_mtim.tv_nsec, found.st_ctim.tv_sec,
+                 found.st_ctim.tv_nsec}) {
+            state += std::to_string(number) + " ";
+        }
     }
     return std::exchange(state_, state) != state;
 }

@@ -1,4 +1,4 @@
-// FileWatch: tells whether a file has changed, or a file in a folder, by sizes and times.
+// FileWatch: tells whether a file has changed, or a file in a folder, by inodes, sizes and times.
 #pragma once
 
 #include <optional>

@@ -9,11 +9,14 @@
 #include <string>
 #include <vector>
 
+#include "base/units.h"
 #include "config/yaml.h"
 #include "faces/console/moment.h"
 #include "faces/console/text.h"
+#include "ingress/placements.h"
+#include "runtime/haproxy/control.h"
+#include "runtime/ingress/endpoint_resolver.h"
 #include "runtime/ingress/file_watch.h"
-#include "runtime/ingress/haproxy_control.h"
 #include "runtime/ingress/http_messages.h"
 #include "runtime/ingress/mesh_services.h"
 #include "runtime/ingress/plane_link.h"
@@ -42,10 +45,14 @@ public:
           folder_(options.site.folder),
           runtime_(runtime),
           output_(output),
-          haproxy_(runtime_.loop(), options.site, options.starts_haproxy),
+          haproxy_(runtime_.loop(), {folder_},
+                   options.starts_haproxy ? haproxy::Control::Start::detached
+                                          : haproxy::Control::Start::never),
+          resolver_(runtime_.loop(), output, [this] { apply(); }),
           signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { ended_ = true; }),
           look_(runtime_.loop(), [this] { look(); }),
           retry_(runtime_.loop(), [this] { apply(); }),
+          retry_refused_(runtime_.loop(), [this] { want(Rules(*refused_)); }),
           file_(options.file, output),
           certificates_(options.site.certificate, output) {
         for (const std::string& file : std::set{last_rules(), last_rules_file(folder_)}) {
@@ -94,9 +101,7 @@ private:
         look_.set(runtime_.loop().now() + between_looks);
         if (!options_.site.certificate.empty() && certificates_.has_changed() &&
             wanted_ != nullptr) {
-            Rules rules = *wanted_;
-            rules.certificates = certificates_.state();
-            want(std::move(rules));
+            want(retry_refused_.is_set() ? *refused_ : *wanted_);
         }
         if (messages_ != nullptr && messages_->fault()) {
             messages_ = nullptr;
@@ -125,15 +130,18 @@ private:
     // Returns false if the rules make no sense. Then the earlier ones stay.
     bool take(const std::string& text, const std::string& from) {
         config::Problems problems;
-        std::optional<Routing> routing = parse_routing(text, problems);
+        // The control plane has refused those that it could.
+        const bool is_change = wanted_ != nullptr && plane_ == nullptr && text != wanted_->text;
+        std::optional<Routing> routing =
+            parse_routing(text, problems, is_change ? DeadRules::refuse : DeadRules::warn);
         if (routing) {
+            refused_delay_ = {};
             for (const config::Problem& warning : problems.take_warnings()) {
                 output_.complain("warning: " + config::format(warning, from));
             }
             want({.routing = std::move(*routing),
                   .text = text,
-                  .loaded = console::timestamp(std::chrono::system_clock::now()),
-                  .certificates = certificates_.state()});
+                  .loaded = console::timestamp(std::chrono::system_clock::now())});
             return true;
         }
         envelope::Json lines = envelope::Json::array();
@@ -195,26 +203,36 @@ private:
     // --- How HAProxy gets them
 
     void want(Rules rules) {
+        retry_refused_.cancel();
+        rules.certificates = certificates_.state();
         wanted_ = std::make_shared<const Rules>(std::move(rules));
         follow_mesh(wanted_->routing);
+        resolver_.follow(wanted_->routing);
         apply();
     }
 
     void apply() {
         again_ = applying_;
-        if (wanted_ == nullptr || applying_ || (mesh_ != nullptr && !mesh_->is_ready())) {
+        if (wanted_ == nullptr || applying_ || (mesh_ != nullptr && !mesh_->is_ready()) ||
+            !resolver_.is_ready()) {
             return;
         }
         applying_ = true;
-        haproxy_.set_certificate_state(wanted_->certificates);
-        haproxy_.apply(wanted_->routing, mesh_ != nullptr ? mesh_->servers() : Servers(),
-                       wanted_->loaded, [this, rules = wanted_](const auto& done) {
-                           applying_ = false;
-                           done ? on_accepted(rules, *done) : on_refused(rules, done.error());
-                       });
+        Site site = options_.site;
+        site.certificate_state = wanted_->certificates;
+        HaproxyConfig config =
+            haproxy_config(wanted_->routing, site,
+                           mesh_ != nullptr ? mesh_->services() : Services(), resolver_.resolved());
+        config.map = haproxy_map(wanted_->routing, wanted_->loaded);
+        haproxy_.apply(std::move(config), [this, rules = wanted_](const auto& done) {
+            applying_ = false;
+            done ? on_accepted(rules, *done) : on_refused(rules, done.error());
+        });
     }
 
     void on_refused(const std::shared_ptr<const Rules>& rules, const base::Error& why) {
+        constexpr base::Duration refused_delay_min = std::chrono::seconds(2);
+        constexpr base::Duration refused_delay_max = std::chrono::minutes(1);
         if (std::exchange(complained_, why.detail) != why.detail) {
             output_.complain(why.detail);
         }
@@ -227,8 +245,14 @@ private:
             return apply();  // there are newer ones
         }
         if (accepted_ != nullptr && accepted_ != rules) {
-            output_.complain("the rules from before stay in use");
+            // The cause may pass: a port is in use, a certificate is half written.
+            refused_delay_ = std::clamp(2 * refused_delay_, refused_delay_min, refused_delay_max);
+            output_.complain("the rules from before stay in use; the next try is in " +
+                             base::format_duration(refused_delay_));
+            refused_ = rules;
+            retry_refused_.set(runtime_.loop().now() + refused_delay_);
             wanted_ = accepted_;  // its files must come back
+            follow_mesh(wanted_->routing);
             return apply();
         }
         if (accepted_ == nullptr && plane_ == nullptr && why.code != "no-haproxy") {
@@ -240,6 +264,12 @@ private:
     void on_accepted(const std::shared_ptr<const Rules>& rules, haproxy::Control::Change change) {
         complained_.clear();
         const std::shared_ptr<const Rules> before = std::exchange(accepted_, rules);
+        if (rules == wanted_ && before != rules) {
+            resolver_.keep_only(rules->routing);
+        }
+        if (mesh_ != nullptr) {
+            warn_of_ignored_rules(rules->routing);
+        }
         if (presence_) {
             presence_->tell(rules->routing.version);
         }
@@ -251,6 +281,20 @@ private:
         }
         if (again_) {
             apply();
+        }
+    }
+
+    void warn_of_ignored_rules(const Routing& routing) {
+        for (const auto& [name, placement] : routing.placements) {
+            for (const std::string& service : placement.services) {
+                const auto known = mesh_->services().find(service);
+                if (known != mesh_->services().end() && known->second.policy.needs_http() &&
+                    sole_policy(placement, mesh_->services()) == nullptr &&
+                    warned_.emplace(name, service).second) {
+                    output_.complain("warning: the rules and retries of " + service +
+                                     " don't hold in " + name + ", which has other endpoints, too");
+                }
+            }
         }
     }
 
@@ -268,7 +312,11 @@ private:
         }
         const Routing& routing = rules.routing;
         output_.print("table " + (routing.version.empty() ? "without a version" : routing.version) +
-                      ": " + console::format_plural(routing.keys.size(), "key") + ", " +
+                      ": " +
+                      (routing.routes.empty()
+                           ? ""
+                           : console::format_plural(routing.routes.size(), "route") + ", ") +
+                      console::format_plural(routing.keys.size(), "key") + ", " +
                       console::format_plural(routing.placements.size(), "placement") + how);
     }
 
@@ -284,17 +332,22 @@ private:
     std::list<io::StateFile> copies_;        // of the last good rules
     std::shared_ptr<const Rules> wanted_;    // null before the first good ones
     std::shared_ptr<const Rules> accepted_;  // those that HAProxy has
+    std::shared_ptr<const Rules> refused_;   // newer ones that it hasn't taken
     std::optional<client::RouterAccess> access_;
     std::optional<Presence> presence_;
     std::unique_ptr<MeshServices> mesh_;
     std::unique_ptr<HttpMessages> messages_;
     std::unique_ptr<PlaneLink> plane_;
     haproxy::Control haproxy_;
+    EndpointResolver resolver_;
     io::Signals signals_;
     io::Timer look_;
     io::Timer retry_;
+    io::Timer retry_refused_;
+    base::Duration refused_delay_{};
     FileWatch file_;
     FileWatch certificates_;
+    std::set<std::pair<std::string, std::string>> warned_;  // placements and services
     std::string complained_;
     bool waits_ = false;         // the control plane, for an answer
     bool lacks_router_ = false;  // the rules need one, and there is none yet

@@ -16,7 +16,6 @@ namespace {
 using envelope::Json;
 
 constexpr base::Duration patience = std::chrono::seconds(5);
-constexpr std::uint64_t greatest_weight = 256;  // of HAProxy
 
 }  // namespace
 
@@ -34,24 +33,33 @@ MeshServices::MeshServices(client::Runtime& runtime, const client::RouterAccess&
     router_.set_events({.connected = [this] { tend(); }});
 }
 
-void MeshServices::follow(const std::set<std::string>& services) {
+void MeshServices::follow(const std::set<std::string>& in_placements) {
+    std::set<std::string> services = in_placements_ = in_placements;
+    for (const auto& [name, service] : known_) {
+        for (const Detour& detour : detours_of(name, service.policy)) {
+            if (in_placements_.contains(name)) {
+                services.insert(detour.service);
+            }
+        }
+    }
     if (!std::includes(services_.begin(), services_.end(), services.begin(), services.end())) {
         began_ = runtime_.loop().now();
         was_ready_ = false;
     }
     services_ = services;
-    std::erase_if(servers_, [&](const auto& one) { return !services_.contains(one.first); });
+    std::erase_if(known_, [&](const auto& one) { return !services_.contains(one.first); });
     std::erase_if(revisions_, [&](const auto& one) { return !services_.contains(one.first); });
     tend_.set(runtime_.loop().now());
 }
 
 bool MeshServices::is_ready() const {
-    return servers_.size() == services_.size() || runtime_.loop().now() >= began_ + patience;
+    return known_.size() == services_.size() || runtime_.loop().now() >= began_ + patience;
 }
 
 // Asks for the services that the router isn't asked for yet.
 void MeshServices::tend() {
     tend_.set(runtime_.loop().now() + std::chrono::seconds(1));
+    close_unused_ways();
     if (is_ready() && !std::exchange(was_ready_, true)) {
         on_change_();
     }
@@ -64,14 +72,21 @@ void MeshServices::tend() {
 
 void MeshServices::ask(const std::string& service) {
     const auto known = revisions_.find(service);
+    client::SubscribeOptions options{.with_policy = true};
+    if (known_.contains(service) &&
+        std::ranges::any_of(known_.at(service).instances, &Instance::is_ejected)) {
+        options.longest_wait = std::chrono::milliseconds(250);  // a breaker half-opens in silence
+    }
     client::subscribe(
         router_, service, known != revisions_.end() ? std::optional(known->second) : std::nullopt,
-        runtime_.loop().now(), patience, [this, service](const base::Result<Json>& answer) {
+        runtime_.loop().now(), patience,
+        [this, service](const base::Result<Json>& answer) {
             asked_.erase(service);
             if (answer) {
                 on_answer(service, *answer);
             }
-        });
+        },
+        options);
 }
 
 void MeshServices::on_answer(const std::string& service, const Json& answer) {
@@ -81,46 +96,69 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
     }
     const auto [known, fresh] = revisions_.try_emplace(service, revision);
     if (!fresh && known->second == revision) {
+        tend_.set(runtime_.loop().now());
         return;
     }
     known->second = revision;
-    std::vector<Server> servers;
+    const auto policy = services::parse_policy(console::text_at(answer, "policy"));
+    Service now{.policy = policy ? *policy : services::Policy(),
+                .is_via_router = console::flag_at(answer, "viaRouter")};
     for (const Json& instance : console::list_at(answer, "instances")) {
-        servers.push_back(server_of(service, instance, console::flag_at(answer, "viaRouter")));
+        now.instances.push_back(instance_of(service, instance, now.is_via_router));
     }
-    servers_[service] = std::move(servers);
-    if (revisions_.contains(service)) {  // after a failure, tend() comes at its usual time
-        tend_.set(runtime_.loop().now());
+    known_[service] = std::move(now);
+    const bool has_failed = !revisions_.contains(service);
+    follow(std::set(in_placements_));
+    if (has_failed) {
+        tend_.set(runtime_.loop().now() + std::chrono::seconds(1));
     }
     on_change_();
 }
 
-// A socket stays open as long as this program runs: requests may still use it when its instance has
-// been drained.
-Server MeshServices::server_of(const std::string& service, const Json& instance, bool via_router) {
-    const std::string machine = console::text_at(instance, "machineId");
-    const std::string number = std::to_string(console::number_at(instance, "instance"));
-    Server server{.name = machine + ":" + number,
-                  .address = {},
-                  .weight = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(
-                      console::number_at(instance, "weight"), 1, greatest_weight))};
-    const auto address = envelope::parse_instance_address(console::text_at(instance, "address"));
-    using Scheme = envelope::InstanceAddress::Scheme;
-    server.encrypted = address && address->scheme == Scheme::https;
-    const bool is_number =
-        address && !io::numeric_addresses(io::Endpoint::tcp(address->host, address->port)).empty();
-    if (is_number && !via_router && machine == router_.machine_id()) {
-        // Numbers begin again when the router restarts. So the name has the port, too.
-        server.name += ":" + std::to_string(address->port);
-        server.address = address->host + ":" + std::to_string(address->port);
-        return server;
+// An old process of HAProxy may still send a request to an instance that has left.
+void MeshServices::close_unused_ways() {
+    static constexpr base::Duration way_lifetime = std::chrono::minutes(2);
+    const base::Instant now = runtime_.loop().now();
+    for (const auto& [name, service] : known_) {
+        for (const Instance& instance : service.instances) {
+            if (const auto way = ways_.find(instance.address); way != ways_.end()) {
+                way->second.needed_at = now;
+            }
+        }
     }
-    const std::string to = service + "@" + machine + "#" + number;
+    std::erase_if(ways_, [now](const auto& way) {
+        return way.second.needed_at + way_lifetime < now && way.second.forwards->empty();
+    });
+}
+
+Instance MeshServices::instance_of(const std::string& service, const Json& row, bool via_router) {
+    const std::string machine = console::text_at(row, "machineId");
+    const std::string number = std::to_string(console::number_at(row, "instance"));
+    const auto address = envelope::parse_instance_address(console::text_at(row, "address"));
+    Instance instance{
+        .name = address ? instance_name(machine, *address) : as_name(machine + ":" + number),
+        .address = {},
+        .weight = static_cast<std::uint32_t>(
+            std::clamp<std::uint64_t>(console::number_at(row, "weight"), 1, UINT16_MAX)),
+        .version = services::version_number(console::text_at(row, "version")),
+        .is_ejected = console::flag_at(row, "ejected"),
+        .is_encrypted = address && address->scheme == envelope::InstanceAddress::Scheme::https};
+    for (const Json& capability : console::list_at(row, "capabilities")) {
+        instance.capabilities.push_back(services::capability_number(
+            capability.is_string() ? capability.get<std::string>() : ""));
+    }
+    std::ranges::sort(instance.capabilities);
+    if (address && has_ip_address(*address) && !via_router && machine == router_.machine_id()) {
+        instance.address = place_of(*address);
+        return instance;
+    }
     // The same one after a restart: HAProxy still has it.
     const std::string path =
-        folder_ + "/" + std::to_string(services::instance_id(service, server.name)) + ".sock";
-    server.address = "unix@" + path;
-    Way& way = ways_[to];
+        folder_ + "/" + std::to_string(services::instance_id(service, instance.name)) + ".sock";
+    instance.address = "unix@" + path;
+    Way& way = ways_[instance.address];
+    way.needed_at = runtime_.loop().now();
+    const std::string to = service + "@" + machine;
     if (way.listener == nullptr) {
         way.forwards = std::make_unique<client::Forwards>(
             runtime_.loop(), access_, to,
@@ -135,7 +173,8 @@ Server MeshServices::server_of(const std::string& service, const Json& instance,
             output_.complain("the way to " + to + ": " + listener.error().detail);
         }
     }
-    return server;
+    way.forwards->set_service(to + "#" + number);  // numbers begin again when a router restarts
+    return instance;
 }
 
 }  // namespace jetway::ingress

@@ -25,14 +25,14 @@ namespace jetway::ingress {
 class MeshServices {
 public:
     // `access` must outlive this object. `folder` is for the sockets. `on_change` is called when
-    // servers() has changed.
+    // services() has changed.
     MeshServices(client::Runtime& runtime, const client::RouterAccess& access, const Output& output,
                  std::string folder, std::function<void()> on_change);
 
-    // Follows these services, and no others.
+    // Follows these services and those that their rules lead to, and no others.
     void follow(const std::set<std::string>& services);
     // Of each service that the router has told about.
-    const Servers& servers() const { return servers_; }
+    const Services& services() const { return known_; }
     // True if it knows all of them, or has waited long enough for the router.
     bool is_ready() const;
 
@@ -41,12 +41,15 @@ private:
     struct Way {
         std::unique_ptr<client::Forwards> forwards;
         std::unique_ptr<io::Listener> listener;
+        base::Instant needed_at{};
     };
 
     void tend();
+    void close_unused_ways();
     void ask(const std::string& service);
     void on_answer(const std::string& service, const envelope::Json& answer);
-    Server server_of(const std::string& service, const envelope::Json& instance, bool via_router);
+    Instance instance_of(const std::string& service, const envelope::Json& instance,
+                         bool via_router);
 
     client::Runtime& runtime_;
     const client::RouterAccess& access_;
@@ -55,11 +58,12 @@ private:
     const std::function<void()> on_change_;
     base::Instant began_;  // to wait for the router
     bool was_ready_ = false;
-    std::set<std::string> services_;
-    Servers servers_;
+    std::set<std::string> in_placements_;
+    std::set<std::string> services_;  // all that it follows
+    Services known_;
     std::map<std::string, std::uint64_t> revisions_;
     std::set<std::string> asked_;      // whose answer hasn't come yet
-    std::map<std::string, Way> ways_;  // by `service@machine#number`
+    std::map<std::string, Way> ways_;  // by Instance::address
     client::Client router_;
     io::Timer tend_;
 };

@@ -40,6 +40,12 @@ Endpoint SocketAddress::endpoint() const {
     return {};
 }
 
+std::optional<Ipv6> parse_ipv6(const std::string& host) {
+    Ipv6 address{};
+    return ::inet_pton(AF_INET6, host.c_str(), address.data()) == 1 ? std::optional(address)
+                                                                    : std::nullopt;
+}
+
 base::Result<SocketAddress> unix_address(const std::string& path) {
     SocketAddress address;
     auto* un = reinterpret_cast<sockaddr_un*>(&address.storage);

@@ -5,7 +5,9 @@
 
 #include <sys/socket.h>
 
+#include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -44,6 +46,10 @@ struct SocketAddress {
     // The host as a number and the port, or the path; empty for any other kind of address.
     Endpoint endpoint() const;
 };
+
+using Ipv6 = std::array<std::uint8_t, 16>;
+// Nothing for an address with a zone, too.
+std::optional<Ipv6> parse_ipv6(const std::string& host);
 
 // Errors: ENAMETOOLONG for more than 107 bytes, EINVAL for none.
 base::Result<SocketAddress> unix_address(const std::string& path);

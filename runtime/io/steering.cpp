@@ -14,7 +14,9 @@
 #include <cerrno>
 #include <cstddef>
 #include <cstring>
+#include <vector>
 
+#include "base/bytes.h"
 #include "runtime/io/descriptor.h"
 #include "runtime/io/handle.h"
 
@@ -59,19 +61,46 @@ bpf_insn call(int function) {
     return instruction(BPF_JMP | BPF_CALL, 0, 0, 0, function);
 }
 
-// The kernel runs this for each new connection to this host: if it is for the range, the socket in
-// the map gets it.
-std::array<bpf_insn, 24> program(int map, const base::Ipv4Range& range) {
-    const std::uint32_t mask = htonl(range.mask());
-    return {
-        move(r6, r1),
-        load(r2, offsetof(bpf_sk_lookup, protocol)),
-        skip_unless(r2, IPPROTO_TCP, 19),
-        load(r2, offsetof(bpf_sk_lookup, family)),
-        skip_unless(r2, AF_INET, 17),
-        load(r2, offsetof(bpf_sk_lookup, local_ip4)),
-        instruction(BPF_ALU | BPF_AND | BPF_K, r2, 0, 0, static_cast<std::int32_t>(mask)),
-        skip_unless(r2, htonl(range.first), 14),
+// 127.0.0.0/8 belongs to every host anyway.
+bool is_loopback(const base::Ipv4Range& range) {
+    return range.bits >= 8 && range.first >> 24U == 127;
+}
+
+// A word of the context that must have a value.
+struct Condition {
+    std::size_t field = 0;
+    std::uint32_t value = 0;
+    std::uint32_t mask = UINT32_MAX;
+};
+
+std::vector<Condition> conditions_for(const base::Ipv4Range& range, Steering::Family family) {
+    const bool is_ipv6 = family == Steering::Family::ipv6;
+    std::vector<Condition> all{{offsetof(bpf_sk_lookup, protocol), IPPROTO_TCP},
+                               {offsetof(bpf_sk_lookup, family),
+                                static_cast<std::uint32_t>(is_ipv6 ? AF_INET6 : AF_INET)}};
+    if (!is_ipv6) {
+        all.push_back(
+            {offsetof(bpf_sk_lookup, local_ip4), htonl(range.first), htonl(range.mask())});
+        return all;
+    }
+    std::array<std::uint32_t, 4> words{};
+    std::memcpy(words.data(), Steering::ipv6_of(range.first).data(), sizeof(words));
+    for (std::size_t i = 0; i < words.size(); ++i) {
+        const std::size_t offset = i * sizeof(std::uint32_t);
+        const bool is_last = i + 1 == words.size();
+        all.push_back({offsetof(bpf_sk_lookup, local_ip6) + offset, words[i],
+                       is_last ? htonl(range.mask()) : UINT32_MAX});
+        if (is_loopback(range)) {
+            all.push_back({offsetof(bpf_sk_lookup, remote_ip6) + offset, is_last ? htonl(1) : 0});
+        }
+    }
+    return all;
+}
+
+// The kernel runs this for each new connection to this host: if it meets the conditions, the socket
+// in the map gets it.
+std::vector<bpf_insn> program(int map, const std::vector<Condition>& conditions) {
+    const std::array assign{
         // r0 = the socket at place 0 of the map
         instruction(BPF_ST | BPF_MEM | BPF_W, r10, 0, -4, 0),
         move(r2, r10),
@@ -90,40 +119,57 @@ std::array<bpf_insn, 24> program(int map, const base::Ipv4Range& range) {
         set(r0, SK_PASS),
         instruction(BPF_JMP | BPF_EXIT, 0, 0, 0, 0),
     };
-}
-
-// 127.0.0.0/8 belongs to every host anyway.
-bool is_loopback(const base::Ipv4Range& range) {
-    return range.bits >= 8 && range.first >> 24U == 127;
+    constexpr int each = 3;  // instructions
+    std::vector<bpf_insn> all{move(r6, r1)};
+    int to_pass = each * static_cast<int>(conditions.size()) + static_cast<int>(assign.size()) - 2;
+    for (const Condition& condition : conditions) {
+        to_pass -= each;
+        all.push_back(load(r2, condition.field));
+        all.push_back(instruction(BPF_ALU | BPF_AND | BPF_K, r2, 0, 0,
+                                  static_cast<std::int32_t>(condition.mask)));
+        all.push_back(skip_unless(r2, condition.value, to_pass));
+    }
+    all.insert(all.end(), assign.begin(), assign.end());
+    return all;
 }
 
 // Adds the route `local RANGE dev lo`, or deletes it. Returns 0 or an errno.
-int change_route(std::uint16_t type, const base::Ipv4Range& range) {
-    struct {
+int change_route(std::uint16_t type, const base::Ipv4Range& range, Steering::Family family) {
+    constexpr unsigned ipv6_prefix_bits = 96;
+    const bool is_ipv6 = family == Steering::Family::ipv6;
+    struct Request {
         nlmsghdr header;
         rtmsg route;
-        rtattr range_header;
-        std::uint32_t range;
-        rtattr device_header;
-        std::uint32_t device;
+        std::array<char, 64> attributes;
     } request{};
+    std::size_t used = 0;
+    const auto add = [&](unsigned short name, const auto& value) {
+        const rtattr head{.rta_len = sizeof(rtattr) + sizeof(value), .rta_type = name};
+        std::memcpy(&request.attributes.at(used), &head, sizeof(head));
+        std::memcpy(&request.attributes.at(used + sizeof(head)), &value, sizeof(value));
+        used += head.rta_len;
+    };
+    if (is_ipv6) {
+        add(RTA_DST, Steering::ipv6_of(range.first));
+        add(RTA_PREFSRC, in6addr_loopback);
+    } else {
+        add(RTA_DST, htonl(range.first));
+    }
+    add(RTA_OIF, ::if_nametoindex("lo"));
+    const std::size_t size = offsetof(Request, attributes) + used;
     const auto flags = type == RTM_NEWROUTE ? NLM_F_CREATE | NLM_F_REPLACE : 0;
-    request.header = {.nlmsg_len = sizeof(request),
+    request.header = {.nlmsg_len = static_cast<__u32>(size),
                       .nlmsg_type = type,
                       .nlmsg_flags = static_cast<__u16>(NLM_F_REQUEST | NLM_F_ACK | flags),
                       .nlmsg_seq = 1,
                       .nlmsg_pid = 0};
-    request.route.rtm_family = AF_INET;
-    request.route.rtm_dst_len = static_cast<unsigned char>(range.bits);
+    request.route.rtm_family = is_ipv6 ? AF_INET6 : AF_INET;
+    request.route.rtm_dst_len =
+        static_cast<unsigned char>(range.bits + (is_ipv6 ? ipv6_prefix_bits : 0));
     request.route.rtm_table = RT_TABLE_LOCAL;
     request.route.rtm_protocol = RTPROT_STATIC;
     request.route.rtm_scope = RT_SCOPE_HOST;
     request.route.rtm_type = RTN_LOCAL;
-    constexpr unsigned short size = sizeof(rtattr) + sizeof(std::uint32_t);
-    request.range_header = {.rta_len = size, .rta_type = RTA_DST};
-    request.range = htonl(range.first);
-    request.device_header = {.rta_len = size, .rta_type = RTA_OIF};
-    request.device = ::if_nametoindex("lo");
 
     const Descriptor netlink(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
     struct {
@@ -131,8 +177,7 @@ int change_route(std::uint16_t type, const base::Ipv4Range& range) {
         nlmsgerr result;
         std::array<char, 256> more;  // it repeats the request
     } answer{};
-    if (netlink.get() < 0 ||
-        ::send(netlink.get(), &request, sizeof(request), 0) != sizeof(request) ||
+    if (netlink.get() < 0 || ::send(netlink.get(), &request, size, 0) < 0 ||
         ::recv(netlink.get(), &answer, sizeof(answer), 0) < 0) {
         return errno;
     }
@@ -141,8 +186,26 @@ int change_route(std::uint16_t type, const base::Ipv4Range& range) {
 
 }  // namespace
 
-base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
-                                                        const base::Ipv4Range& range) {
+Ipv6 Steering::ipv6_of(std::uint32_t ipv4) {
+    Ipv6 address{0xfd, 0x6a, 0x65, 0x74, 0x77, 0x61};
+    base::write_be(address.data() + address.size() - sizeof(ipv4), ipv4);
+    return address;
+}
+
+std::optional<std::uint32_t> Steering::ipv4_of(const std::string& host) {
+    const std::optional<Ipv6> ipv6 = parse_ipv6(host);
+    if (!ipv6) {
+        return base::parse_ipv4(host);
+    }
+    return base::read_be<std::uint32_t>(ipv6->data() + ipv6->size() - sizeof(std::uint32_t));
+}
+
+bool Steering::needs_route() const {
+    return family_ == Family::ipv6 || !is_loopback(range_);
+}
+
+base::Result<std::unique_ptr<Steering>> Steering::start(int listening, const base::Ipv4Range& range,
+                                                        Family family) {
     const auto failed = [](const char* doing) {
         return system_error(errno, std::string("can't ") + doing);
     };
@@ -166,12 +229,12 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
         return failed("put the listener into a BPF map");
     }
 
-    const auto instructions = program(map.get(), range);
+    const auto instructions = program(map.get(), conditions_for(range, family));
     attributes = {};
     attributes.prog_type = BPF_PROG_TYPE_SK_LOOKUP;
     attributes.expected_attach_type = BPF_SK_LOOKUP;
     attributes.insns = pointer(instructions.data());
-    attributes.insn_cnt = instructions.size();
+    attributes.insn_cnt = static_cast<__u32>(instructions.size());
     attributes.license = pointer("Apache-2.0");
     const Descriptor loaded(bpf(BPF_PROG_LOAD, attributes));
     if (loaded.get() < 0) {
@@ -187,7 +250,7 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
     if (link < 0) {
         return failed("attach a BPF program to this network");
     }
-    std::unique_ptr<Steering> steering(new Steering(link, range));
+    std::unique_ptr<Steering> steering(new Steering(link, range, family));
     if (const base::Result<void> routed = steering->keep_route(); !routed) {
         return routed.error();
     }
@@ -195,8 +258,8 @@ base::Result<std::unique_ptr<Steering>> Steering::start(int listening,
 }
 
 base::Result<void> Steering::keep_route() const {
-    if (!is_loopback(range_)) {
-        if (const int wrong = change_route(RTM_NEWROUTE, range_); wrong != 0) {
+    if (needs_route()) {
+        if (const int wrong = change_route(RTM_NEWROUTE, range_, family_); wrong != 0) {
             return system_error(wrong, "can't add a route for the range");
         }
     }
@@ -204,8 +267,8 @@ base::Result<void> Steering::keep_route() const {
 }
 
 Steering::~Steering() {
-    if (!is_loopback(range_)) {
-        static_cast<void>(change_route(RTM_DELROUTE, range_));
+    if (needs_route()) {
+        static_cast<void>(change_route(RTM_DELROUTE, range_, family_));
     }
     ::close(link_);
 }

@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "base/ensure.h"
 #include "runtime/io/file.h"
@@ -88,6 +89,20 @@ base::Result<std::shared_ptr<const TlsContext>> TlsContext::trusting(const std::
         return trusted.error();
     }
     return std::shared_ptr<const TlsContext>(std::move(made));
+}
+
+std::shared_ptr<const TlsContext> TlsContext::trusting_system_folder() {
+    std::shared_ptr<TlsContext> made(new TlsContext());
+    std::error_code failed;
+    for (std::filesystem::directory_iterator entry(X509_get_default_cert_dir(), failed), end;
+         !failed && entry != end; entry.increment(failed)) {
+        const std::string ending = entry->path().extension();
+        if (ending == ".pem" || ending == ".crt" || ending == ".cer") {
+            X509_STORE_load_file(SSL_CTX_get_cert_store(made->native_), entry->path().c_str());
+        }
+    }
+    ERR_clear_error();
+    return made;
 }
 
 bool TlsContext::is_signed_by_ca(base::ByteView message, base::ByteView signature) const {

@@ -36,6 +36,8 @@ public:
     static std::shared_ptr<const TlsContext> without_trust();
     // For clients that trust these CAs, which are PEM, and have no certificate.
     static base::Result<std::shared_ptr<const TlsContext>> trusting(const std::string& cas);
+    // The same for every file in the system's folder of CAs, as HAProxy's `@system-ca`. Blocking.
+    static std::shared_ptr<const TlsContext> trusting_system_folder();
     ~TlsContext();
     TlsContext(const TlsContext&) = delete;
     TlsContext& operator=(const TlsContext&) = delete;

@@ -1,43 +1,50 @@
-// Control: keeps a HAProxy on this machine up to date with the rules (ingress/haproxy.h).
+// Control: keeps a HAProxy on this machine up to date with a configuration (ingress/config_writer.h).
 //
 //     apply ──► write both files ──► does HAProxy have this configuration?
-//                                      yes ──► swap the map
+//                                      yes ──► swap the map, and change the servers
 //                                      no ───► reload, and wait until the new process has it
 //                                      nobody answers ──► start it
 //
-// HAProxy is a process of its own. It goes on when this program ends, and reads the files when it
-// starts again. If it refuses a configuration, it goes on with the old one: then call apply() with the old
-// rules, so that the files are right again.
+// HAProxy is a process of its own, and reads the files when it starts again. If it refuses a
+// configuration, it goes on with the old one: then call apply() with the old rules, so that the
+// files are right again.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "ingress/haproxy.h"
-#include "runtime/ingress/haproxy_command.h"
+#include "ingress/config_writer.h"
+#include "runtime/haproxy/command.h"
 #include "runtime/io/process.h"
 
 namespace jetway::haproxy {
 
+bool is_installed();
+constexpr std::string_view not_installed =
+    "HAProxy is not installed: on Debian, install the package haproxy";
+
 class Control {
 public:
     // What had to be done. Error `no-haproxy` if none runs and it may not be started, and `haproxy` if
-    // it refuses the rules or can't be started.
+    // it refuses the rules or can't be started. An errno name says nothing against the rules.
     enum class Change : std::uint8_t { keys, reloaded, started };
     using Done = std::function<void(const base::Result<Change>& done)>;
+    // What to do if none runs.
+    enum class Start : std::uint8_t {
+        never,
+        detached,  // it goes on when this program ends
+        as_child,  // it ends with this object
+    };
 
-    // With `start`, it starts HAProxy if none runs.
-    Control(io::Loop& loop, ingress::Site site, bool start);
+    // `on_exit` is called when a child has ended, except during apply().
+    Control(io::Loop& loop, ingress::Folder folder, Start start,
+            std::function<void()> on_exit = {});
 
     // Calls `on_done` once, perhaps before it returns. Don't call it again before that.
-    // `servers` are the instances of services of the mesh.
-    void apply(const ingress::Routing& routing, const ingress::Servers& servers,
-               const std::string& loaded, Done on_done);
-
-    // The certificates have changed: the next apply() lets HAProxy read them.
-    void set_certificate_state(std::string state) { site_.certificate_state = std::move(state); }
+    void apply(ingress::HaproxyConfig config, Done on_done);
 
 private:
     using Then = std::function<void(const std::string& answer)>;
@@ -47,25 +54,26 @@ private:
     void swap();
     void add_keys(std::size_t from, const std::string& version);
     void reload();
-    void sync_servers(std::size_t from);
+    void sync_servers(bool is_check);
+    void send_commands(std::deque<std::string> commands, bool needs_check);
     void start();
+    void on_child_exit();
     void wait_for_it();
     bool has_it(const std::string& answer) const;
     void finish(const base::Result<Change>& done);
     void fail(const std::string& why);
 
     io::Loop& loop_;
-    ingress::Site site_;
-    const bool start_;
+    const ingress::Folder folder_;
+    const Start start_;
+    const std::function<void()> on_exit_;
     ingress::HaproxyConfig config_;
 
-    std::vector<std::string> map_;
     std::vector<std::string> known_map_;  // the one that HAProxy has
-    // The servers of each backend with services of the mesh.
-    std::vector<std::pair<std::string, std::vector<ingress::Server>>> backends_;
     Done on_done_;
     Change change_ = Change::keys;
     base::Instant until_{};
+    std::string last_words_;  // HAProxy's alerts, or its answer to the last commands
 
     std::unique_ptr<Command> command_;
     std::unique_ptr<io::Process> process_;

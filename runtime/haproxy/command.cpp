@@ -1,4 +1,4 @@
-#include "runtime/ingress/haproxy_command.h"
+#include "runtime/haproxy/command.h"
 
 #include <utility>
 
@@ -7,7 +7,7 @@ namespace jetway::haproxy {
 namespace {
 
 constexpr base::Duration patience = std::chrono::seconds(5);
-constexpr std::size_t longest_answer = std::size_t{4} << 20U;  // bytes
+constexpr std::size_t longest_answer = std::size_t{64} << 20U;  // bytes
 
 }  // namespace
 
