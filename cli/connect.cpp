@@ -180,9 +180,9 @@ void add_connect(CLI::App& verb, Context& context) {
         "  ssh -o ProxyCommand='jetway connect ssh@%h' machine-c\n"
         "  jetway connect backup --progress < disk.img");
     const auto options = std::make_shared<ConnectOptions>();
-    verb.add_option("SERVICE", options->service, "service or service@machine")
+    verb.add_option("SERVICE", options->service, "service or service@machine, perhaps with :port")
         ->required()
-        ->check(destination_check());
+        ->check(connection_check());
     verb.add_flag("--progress", options->progress, "show the bytes sent and received");
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_connect(*options); });
@@ -199,9 +199,9 @@ void add_forward(CLI::App& verb, Context& context) {
     const auto options = std::make_shared<ForwardOptions>();
     verb.add_option("LISTEN", options->listen, "a port of 127.0.0.1, host:port or unix:///path")
         ->required();
-    verb.add_option("SERVICE", options->service, "service or service@machine")
+    verb.add_option("SERVICE", options->service, "service or service@machine, perhaps with :port")
         ->required()
-        ->check(destination_check());
+        ->check(connection_check());
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_forward(*options); });
 }

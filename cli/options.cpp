@@ -3,6 +3,7 @@
 #include <CLI/CLI.hpp>
 
 #include "base/units.h"
+#include "envelope/address.h"
 #include "envelope/packer.h"
 #include "faces/console/checks.h"
 
@@ -99,6 +100,15 @@ CLI::Validator destination_check() {
     return CLI::Validator(
         [](std::string& text) { return why_not(console::check_destination(text)); }, "",
         "destination");
+}
+
+CLI::Validator connection_check() {
+    return CLI::Validator(
+        [](std::string& text) {
+            return why_not(
+                console::check_destination(std::string(envelope::split_port(text).address)));
+        },
+        "", "destination");
 }
 
 CLI::Validator service_name_check() {

@@ -38,6 +38,7 @@ void add_headers(CLI::App& app, std::vector<std::string>& headers);
 base::Bytes pack_headers(const std::vector<std::string>& headers);
 
 CLI::Validator destination_check();
+CLI::Validator connection_check();    // it may end in a port
 CLI::Validator service_name_check();  // of a service that a program can attach
 
 }  // namespace jetway::cli

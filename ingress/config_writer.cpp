@@ -84,7 +84,7 @@ HaproxyConfig ConfigWriter::finish() && {
                                "\n    stats socket " + quote(folder_.admin()) +
                                " mode 600 level admin\n"
                                "    fd-hard-limit 50000\n"
-                               "    tune.bufsize 65536\n"
+                               "    tune.bufsize 32768\n"
                                "    tune.http.maxhdr 256\n";
     config_.name = "rules-" + std::to_string(services::instance_id(global, fixed_));
     config_.text.insert(0, "# Jetway writes this file, and replaces it when the rules change.\n" +

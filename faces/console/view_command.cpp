@@ -75,12 +75,14 @@ const std::map<std::string_view, Text> texts = {
     {"deregister", registration_text},
 };
 
-Result<void> check_argument(const RequestArgument& argument, const std::string& value) {
+Result<void> check_argument(const RequestKind& kind, const RequestArgument& argument,
+                            const std::string& value) {
     if (argument.name == "destination") {
         return check_destination(value);
     }
     if (argument.name == "service") {
-        return check_service(value);
+        return kind.name == "lookup" && value.starts_with('?') ? Result<void>()
+                                                               : check_service(value);
     }
     if (argument.name == "address") {
         const auto address = envelope::parse_instance_address(value);
@@ -99,7 +101,7 @@ Made make_request(const RequestKind& kind, const Words& words) {
             continue;
         }
         const std::string value = argument.required ? words.word(next_word++) : words.value(option);
-        if (const Result<void> valid = check_argument(argument, value); !valid) {
+        if (const Result<void> valid = check_argument(kind, argument, value); !valid) {
             return valid.error();
         }
         if (const auto added = router::add_argument(request, argument.name, value); !added) {

@@ -49,7 +49,7 @@ access:
             {with_certificates + "access: {db: {call: }}\n" + one_machine, "list"},
             {with_certificates + "access: {db: [a]}\n" + one_machine, "a map"},
             {with_certificates + "access: [db]\n" + one_machine, "a map"},
-            {with_certificates + "access: {router: {}}\n" + one_machine, "expected a service"},
+            {with_certificates + "access: {router: {}}\n" + one_machine, "is reserved"},
             {with_certificates + "access: {db@a: {}}\n" + one_machine, "expected a service"},
             {"security: {issuer: a}\n" + one_machine, "needs the folder"},
             {"security: {issuer: b, certificates: c}\n" + one_machine, "is no machine"},

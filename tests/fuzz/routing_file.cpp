@@ -1,6 +1,7 @@
-// The routing file gives either problems or consistent rules. Its strings reach HAProxy's files
-// unchanged, each as one word.
+// The routing file gives either problems or consistent rules. None of its strings adds a line to
+// HAProxy's files, or leaves a quote open.
 #include <algorithm>
+#include <sstream>
 
 #include "ingress/changes.h"
 #include "ingress/haproxy.h"
@@ -15,26 +16,27 @@ namespace {
 using ingress::Placement;
 using ingress::Routing;
 
-void check_word(const std::string& word, const std::string& haproxy_cfg) {
-    ensure(std::all_of(word.begin(), word.end(), [](char c) { return c > ' ' && c <= '~'; }) &&
-               word.find_first_of("\"'\\#{}$") == std::string::npos,
-           "a string has nothing that HAProxy would interpret");
-    ensure(haproxy_cfg.find(word) != std::string::npos, "a string reaches HAProxy unchanged");
+void check_lines(const std::string& haproxy_cfg) {
+    std::istringstream lines(haproxy_cfg);
+    for (std::string line; std::getline(lines, line);) {
+        const std::string first = line.substr(0, line.find(' '));
+        ensure(line.starts_with("    ") || first.empty() || first == "#" || first == "global" ||
+                   first == "peers" || first == "defaults" || first == "frontend" ||
+                   first == "backend",
+               "each line is one of Jetway's");
+        ensure(std::none_of(line.begin(), line.end(),
+                            [](char c) { return static_cast<unsigned char>(c) < ' '; }),
+               "a line has no control character");
+        ensure(!line.starts_with("    acl ") || std::count(line.begin(), line.end(), '\'') % 2 == 0,
+               "quotes are closed");
+    }
 }
 
-void check_placement(const Placement& placement, const Routing& routing,
-                     const std::string& haproxy_cfg) {
+void check_placement(const Placement& placement, const Routing& routing) {
     ensure(!placement.endpoints.empty() || !placement.services.empty(),
            "a placement has an endpoint");
-    check_word(placement.check, haproxy_cfg);
-    for (const envelope::InstanceAddress& endpoint : placement.endpoints) {
-        check_word(endpoint.host, haproxy_cfg);
-    }
     for (const ingress::Rule& rule : placement.rules) {
         ensure(routing.placements.contains(rule.to), "a rule leads to a placement");
-        for (const std::string& word : {rule.host, rule.path, rule.header, rule.value}) {
-            check_word(word, haproxy_cfg);
-        }
     }
     if (placement.canary) {
         ensure(routing.placements.contains(placement.canary->to), "a canary leads to a placement");
@@ -43,14 +45,21 @@ void check_placement(const Placement& placement, const Routing& routing,
 }
 
 void check_keys(const Routing& routing) {
-    ensure(routing.placements.contains(routing.otherwise), "the default is a placement");
+    ensure(routing.placements.contains(routing.otherwise) ||
+               (routing.otherwise.empty() && !routing.needs_key()),
+           "the default is a placement");
+    for (const ingress::Rule& route : routing.routes) {
+        ensure(routing.placements.contains(route.to), "a route leads to a placement");
+    }
     for (const auto& [key, placement] : routing.keys) {
         ensure(routing.placements.contains(placement), "a key leads to a placement");
     }
     std::set<std::string> keys;
     for (const std::string& line : ingress::haproxy_map(routing, "now")) {
         ensure(line.find('\n') == line.size() - 1, "an entry of the map is one line");
-        keys.insert(line.substr(0, line.find(' ')));
+        if (const std::string key = line.substr(0, line.find(' ')); !key.ends_with("@host")) {
+            keys.insert(key);
+        }
     }
     ensure(keys.size() == routing.keys.size() + 2, "the map has each key, the default and a state");
 }
@@ -73,12 +82,15 @@ void routing_file(base::ByteView bytes) {
     const std::string haproxy_cfg =
         ingress::haproxy_config(*routing, {.folder = "/run/ingress", .listen = {}}).text;
     for (const auto& [name, placement] : routing->placements) {
-        check_word(ingress::backend_of(name), haproxy_cfg);
-        check_placement(placement, *routing, haproxy_cfg);
+        ensure(
+            haproxy_cfg.find("\nbackend " + ingress::backend_of(name) + " ") != std::string::npos,
+            "each placement is a backend");
+        check_placement(placement, *routing);
     }
+    check_lines(haproxy_cfg);
     ensure(ingress::changes(*routing, *routing).empty(), "equal rules have no changes");
     ensure(ingress::changes({}, *routing).size() > routing->placements.size(),
-           "the default and each new placement are changes");
+           "the default or a route, and each new placement are changes");
 }
 
 }  // namespace jetway::fuzz

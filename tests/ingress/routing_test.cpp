@@ -127,6 +127,14 @@ TEST_SUITE("ingress.routing") {
 }
 
 TEST_SUITE("ingress.changes") {
+    TEST_CASE("a first route ends the status 400") {
+        CHECK(ingress::changes(routing_of("default: p\nplacements: {p: {endpoints: ['mesh:a']}}"),
+                               routing_of("default: p\nplacements: {p: {endpoints: "
+                                          "['mesh:a']}}\nroutes: [{host: a, to: p}]")) ==
+              std::vector<std::string>{"new route: host a, to p",
+                                       "requests without a route and a key get p"});
+    }
+
     TEST_CASE("each change is one line, however many keys it has") {
         const ingress::Routing before = routing_of(example);
         ingress::Routing after = before;
@@ -163,7 +171,31 @@ TEST_SUITE("ingress.haproxy") {
             {endpoints: ["http://a"], rules: [{path: "/@MAP@", header: "x=@NAME@", to: "-i"}]}}})");
         const std::string text = haproxy_config(routing, site).text;
         CHECK(text.find("{ var(txn.to) -m str -- -i }") != std::string::npos);
-        CHECK(text.find("-m beg /@MAP@/ } { req.fhdr(x) -m str -- @NAME@ }") != std::string::npos);
+        CHECK(text.find("-m beg -- /@MAP@/\n") != std::string::npos);
+        CHECK(text.find("req.fhdr(x) -m str -- @NAME@\n") != std::string::npos);
+    }
+
+    TEST_CASE("a rule that can never match is refused, but a file in use may keep it") {
+        for (const char* rule :
+             {"host: 'http://a'", "host: a/b", "host: 'a.*'", "host: 'a:0'", "host: bücher.example",
+              "path: /a//b", "path: /a/../b", "path: '/a?b'", "path: /a/*", "path: /%7E",
+              "path: /é", "header: x-real-ip=1", "path: /api/v2",
+              "host: a.blog.example, path: /x"}) {
+            CAPTURE(rule);
+            const std::string text =
+                "default: p\nplacements: {p: {endpoints: ['http://h'], rules: [{path: /api/, to: "
+                "p}, "
+                "{host: '*.blog.example', to: p},\n{to: p, " +
+                std::string(rule) + "}]}}";
+            CHECK(problems_of(text).starts_with("3: this rule can never match: "));
+            config::Problems problems;
+            CHECK(parse_routing(text, problems, ingress::DeadRules::warn));
+            CHECK(problems.take_warnings().size() == 1);
+        }
+        CHECK(problems_of("routes: [{path: /a/b, to: 'mesh:a'}, {path: /a, to: 'mesh:a'}, {path: "
+                          "/ab, to: 'mesh:a'}, "
+                          "{host: '[::1]:81', path: /caf%C3%A9, to: 'mesh:a'}, {to: 'mesh:a'}]")
+                  .empty());
     }
 
     TEST_CASE("the zone of an IPv6 endpoint can't carry HAProxy's syntax") {

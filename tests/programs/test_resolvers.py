@@ -24,7 +24,7 @@ CLIENTS = {
     "dig +search": "dig +short +search db",
     "kdig": "kdig +short db.mesh.internal",
     "getent": "getent ahostsv4 db | awk 'NR == 1 {print $1}'",
-    "getent hosts": "getent hosts db | awk '{print $1}'",
+    "getent ahosts": "getent ahosts db | awk 'NR == 1 {print $1}'",
     "Python": """/usr/bin/python3 -c 'import socket; print(socket.gethostbyname("db"))'""",
     "Node": """node -e 'require("dns").lookup("db", (error, address) => console.log(error ?? address))'""",
     "Node's resolver": """node -e 'require("dns").resolve4("db.mesh.internal", (error, all) => console.log(error ?? all[0]))'""",

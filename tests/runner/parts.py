@@ -27,6 +27,8 @@ LONG_JOBS = {
     "tests/clients/test_restarts.py": 30,
     "tests/ninep/test_replicas.py": 30,
     "tests/programs/test_restarts.py": 25,
+    "tests/programs/test_http_rules.py": 25,
+    "tests/programs/test_sites.py": 25,
     "tests/attacks/test_names.py": 25,
     "clients/python/tests/test_clients.py": 40,
 }

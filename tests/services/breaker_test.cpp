@@ -67,8 +67,20 @@ TEST_SUITE("services.breaker") {
         CHECK(fail(breakers, first, 1, noon + 12s));
     }
 
-    TEST_CASE("one caller alone can't open it") {
+    TEST_CASE("the only caller opens it") {
         Breakers breakers;
+        breakers.succeeded(first, noon - 11s, 11);
+        breakers.succeeded(second, noon, 11);
+        breakers.succeeded(first, noon, 10);
+        CHECK_FALSE(breakers.failed(first, 10, {.errors = 2}, 4, noon));
+        CHECK(breakers.failed(first, 10, {.errors = 2}, 4, noon));
+    }
+
+    TEST_CASE("one caller alone can't open it while it serves another") {
+        Breakers breakers;
+        breakers.succeeded(first, noon, 11);
+        breakers.succeeded(first, noon, 10);
+        breakers.succeeded(first, noon, 10);
         for (int i = 0; i < 100; ++i) {
             CHECK_FALSE(breakers.failed(first, 10, {.errors = 5}, 4, noon));
         }
