@@ -211,6 +211,8 @@ class Packages(unittest.TestCase):
         system.run("systemctl", "reload", "jetway")
         system.run("jetway", "names", "/etc/jetway/deployment.yml", "--apply")
         until(lambda: answers("http://web:3000/"), 30, "an answer by name", every=0.1)
+        system.run("jetway", "policy", "web", "rules=path=/etc:capability=gpu")  # the router's own HAProxy
+        self.assertEqual((answers("http://web/"), answers("http://web/etc/")), (True, False))
         system.run("systemctl", "enable", "--now", "jetway-ingress")
         until(lambda: system.run("jetway", "ingress", "status", check=False).stdout == "machine-a: version 1\n", 30,
               "the ingress", every=0.1)

@@ -124,6 +124,9 @@ def simulation(seeds, *options):
 def sanitizers():
     yield from units("asan")
     yield from python_files("tests/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
+    if is_long_run():
+        for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py"):
+            yield from python_files("tests/programs", file, limit=300, preset="asan")
 
 
 def qemu():
