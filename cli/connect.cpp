@@ -13,17 +13,16 @@
 #include "base/listen_address.h"
 #include "cli/find_router.h"
 #include "cli/output.h"
+#include "cli/piping.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
 #include "runtime/client/forwards.h"
-#include "runtime/client/relay.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/file.h"
 #include "runtime/io/listener.h"
 #include "runtime/io/lookup.h"
 #include "runtime/io/signals.h"
-#include "runtime/io/standard_stream.h"
 
 namespace jetway::cli {
 namespace {
@@ -34,40 +33,7 @@ struct ConnectOptions {
     bool progress = false;
 };
 
-// Shows on stderr how many bytes went each way. On a terminal, one line is written again and again.
-class Progress {
-public:
-    explicit Progress(const client::Relay& relay) : relay_(relay) {}
-
-    void show(base::Duration time) {
-        const auto one = [time](std::uint64_t bytes, std::uint64_t before) {
-            const double seconds = std::chrono::duration<double>(time).count();
-            const auto rate = static_cast<std::uint64_t>(static_cast<double>(bytes - before) /
-                                                         std::max(seconds, 0.001));
-            return console::format_bytes(bytes) + " (" + console::format_bytes(rate) + "/s)";
-        };
-        const std::string line =
-            "sent " + one(relay_.sent(), sent_) + ", received " + one(relay_.received(), received_);
-        sent_ = relay_.sent();
-        received_ = relay_.received();
-        const std::string text = terminal_ ? "\r" + line + "\x1b[K" : line + "\n";
-        std::fwrite(text.data(), 1, text.size(), stderr);
-    }
-    void end() const {
-        if (terminal_) {
-            std::fputc('\n', stderr);
-        }
-    }
-
-private:
-    const client::Relay& relay_;
-    bool terminal_ = ::isatty(STDERR_FILENO) == 1;
-    std::uint64_t sent_ = 0;
-    std::uint64_t received_ = 0;
-};
-
 int run_connect(const ConnectOptions& options) {
-    constexpr base::Duration second = std::chrono::seconds(1);
     int exit_code = exit_yes;
     std::optional<RouterAccess> access = find_router(options.router, exit_code);
     if (!access) {
@@ -83,34 +49,11 @@ int run_connect(const ConnectOptions& options) {
     if (!*service) {
         return fail(about, service->error());
     }
-    auto standard = io::StandardStream::open(runtime.loop());
-    if (!standard) {
-        return fail(about, standard.error());
-    }
-    bool ended = false;
-    std::optional<base::Error> broken;
-    {
-        const client::Relay relay((*standard)->take(), std::move(**service),
-                                  [&](const base::Error* why) {
-                                      ended = true;
-                                      if (why != nullptr) {
-                                          broken = *why;
-                                      }
-                                  });
-        Progress progress(relay);
-        base::Instant shown = runtime.now();
-        while (!runtime.wait_until([&ended] { return ended; },
-                                   options.progress ? shown + second : base::never)) {
-            progress.show(runtime.now() - std::exchange(shown, runtime.now()));
-        }
-        if (options.progress) {
-            progress.show(runtime.now() - shown);
-            progress.end();
-        }
-    }
-    runtime.wait_until([&runtime] { return runtime.loop().lingering() == 0; }, base::never);
-    if (const base::Result<void> written = (*standard)->finish(); !written) {
-        broken = written.error();
+    Piping piping(runtime, {.shows_progress = options.progress});
+    piping.start(std::move(**service));
+    std::optional<base::Error> broken = piping.run();
+    if (const std::optional<base::Error> unwritten = piping.finish()) {
+        broken = unwritten;
     }
     return broken ? fail(about, *broken) : exit_yes;
 }

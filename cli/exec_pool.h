@@ -1,6 +1,6 @@
 // ExecPool: runs a shell command for each job. Its owner limits how many run at once.
 //
-// A command that exceeds its time limit is killed. ~ExecPool kills all commands without calling
+// A command that exceeds its time limit is killed, with its children. ~ExecPool kills all commands without calling
 // on_done.
 #pragma once
 
@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,6 +23,7 @@ namespace jetway::cli {
 struct ExecOptions {
     std::string command;  // for /bin/sh -c
     base::Duration time_limit = std::chrono::seconds(30);
+    bool limits_streams = false;                        // `time_limit` is for streamed calls, too
     std::size_t output_limit = std::size_t{15} << 20U;  // bytes; a frame is 16 MiB
 };
 
@@ -34,6 +36,10 @@ public:
         base::Bytes input;
         std::vector<std::pair<std::string, std::string>> environment;
         OnDone on_done;
+        base::Instant deadline = base::never;  // of its caller
+        // For a streamed call, in place of `input` and the output.
+        int input_socket = -1;
+        int output_socket = -1;
     };
 
     ExecPool(io::Loop& loop, ExecOptions options);
@@ -41,12 +47,16 @@ public:
     ExecPool(const ExecPool&) = delete;
     ExecPool& operator=(const ExecPool&) = delete;
 
-    void start(Job job);
+    void start(Job job) { start(next_++, std::move(job)); }
+    // The same with a number for cancel(). Use only one of the two.
+    void start(std::uint64_t number, Job job);
+    // Sends SIGTERM to the command and its children, and SIGKILL soon after. on_done gets `why`.
+    void cancel(std::uint64_t number, const base::Error& why);
 
 private:
     struct Running {
         OnDone on_done;
-        bool timed_out = false;
+        std::optional<base::Error> ended_by;
         std::unique_ptr<io::Process> process;
         std::unique_ptr<io::Timer> limit;
     };

@@ -92,7 +92,7 @@ base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
     for (const base::Address& address : token.addresses) {
         const JoinAttempt attempt(runtime.loop(), address, token, request);
         runtime.wait_until([&attempt] { return attempt.result().has_value(); }, base::never);
-        const base::Result<enrollment::Message> result = attempt.result().value_or(failure);
+        base::Result<enrollment::Message> result = attempt.result().value_or(failure);
         if (result || attempt.has_sent_secret() || result.error().code == "overloaded") {
             return result;
         }

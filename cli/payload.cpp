@@ -186,6 +186,19 @@ std::string show_exactly(base::ByteView raw) {
     return form_of(raw, content) == Form::other ? json_line(raw) : std::string(content);
 }
 
+base::Result<std::string> show_part(base::ByteView raw) {
+    if (const base::Result<void> showable = check_showable(raw); !showable) {
+        return showable.error();
+    }
+    const envelope::Cursor::Type type = envelope::Cursor(raw).type();
+    std::string text = show_exactly(raw);
+    if (type != envelope::Cursor::Type::text && type != envelope::Cursor::Type::binary &&
+        !text.ends_with('\n')) {
+        text += text.empty() ? "null\n" : "\n";
+    }
+    return text;
+}
+
 std::string show_line(base::ByteView raw) {
     if (raw.empty()) {
         return {};

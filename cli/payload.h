@@ -38,6 +38,9 @@ std::string show_data(base::ByteView raw, bool to_terminal);
 // For the stdin of a program: text and bytes as they are, everything else as JSON.
 std::string show_exactly(base::ByteView raw);
 
+// The same for a part of a streamed call, with a newline after JSON.
+base::Result<std::string> show_part(base::ByteView raw);
+
 // One line for a person. Bytes that are not text are shown as `<12 bytes>`.
 std::string show_line(base::ByteView raw);
 

@@ -9,6 +9,7 @@
 #include "cli/find_router.h"
 #include "cli/output.h"
 #include "cli/payload.h"
+#include "cli/streamed_request.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
@@ -90,7 +91,7 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
 }
 
 void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
-    verb.add_option("DEST", what.destination, "service, service@machine or service@*")
+    verb.add_option("DEST", what.destination, "service, service@machine, service@* or service@**")
         ->required()
         ->check(destination_check());
     verb.add_option("--reply-to", what.reply_to, "where the answer goes")
@@ -110,7 +111,8 @@ void add_send(CLI::App& verb, Context& context) {
         "  jetway send display-server 'hello'\n"
         "  jetway send gpu-server --file frame.bin --raw --reply-to display-server@machine-a\n"
         "  echo '{\"n\": 1}' | jetway send parser-server --json-data --header trace=on\n"
-        "  jetway send log-server@* 'to every machine that has one'");
+        "  jetway send log-server@* 'to every machine that has one'\n"
+        "  jetway send events@** 'to every instance'");
     const auto options = std::make_shared<SendOptions>();
     add_one_way(verb, options->envelope);
     add_payload(verb, options->payload);
@@ -127,6 +129,7 @@ struct RequestOptions {
     PayloadOptions payload;
     OutgoingEnvelope envelope;
     bool json = false;
+    bool stream = false;
 };
 
 class Requester {
@@ -142,10 +145,14 @@ public:
         fields_.data = data;
     }
 
+    int streamed() { return request_streamed(client_, fields_, options_.router.timeout); }
+
     int one() {
         const base::Instant start = client_.runtime().now();
-        const base::Result<client::Answer> answer =
-            client_.request(fields_, options_.router.timeout);
+        const base::Result<client::Answer> answer = [this] {
+            const CancelOnSignal cancel(client_);
+            return client_.request(fields_, options_.router.timeout);
+        }();
         if (!answer) {
             return fail("request to " + options_.envelope.destination, answer.error());
         }
@@ -168,7 +175,7 @@ public:
         if (!services) {
             return fail(about, services.error());
         }
-        std::set<std::string> missing = machines_with(*services);
+        std::multiset<std::string> missing = machines_with(*services);
         const std::size_t expected = missing.size();
         std::size_t answered = 0;
         std::size_t came = 0;
@@ -188,7 +195,7 @@ public:
                     }
                 } else {
                     ++answered;
-                    missing.erase(std::string(envelope::split_address(answer->source).machine));
+                    missing.extract(std::string(envelope::split_address(answer->source).machine));
                     show_one(*answer, client_.runtime().loop().now() - start);
                 }
                 ended = ended || ++came >= expected;
@@ -211,12 +218,14 @@ public:
     }
 
 private:
-    std::set<std::string> machines_with(const Json& services) const {
-        const std::string_view name =
-            envelope::split_address(options_.envelope.destination).service;
-        std::set<std::string> machines;
+    // A machine stands there once for each answer.
+    std::multiset<std::string> machines_with(const Json& services) const {
+        const envelope::Address to = envelope::split_address(options_.envelope.destination);
+        std::multiset<std::string> machines;
         for (const Json& service : console::list_at(services, "services")) {
-            if (console::text_at(service, "name") == name &&
+            if (console::text_at(service, "name") == to.service &&
+                (to.every_instance() ||
+                 !machines.contains(console::text_at(service, "machineId"))) &&
                 console::flag_at(service, "reachable") &&
                 console::text_at(service, "health") == "up") {
                 machines.insert(console::text_at(service, "machineId"));
@@ -252,7 +261,8 @@ private:
 };
 
 int run_request(const RequestOptions& options, const Context& context) {
-    const base::Result<base::Bytes> data = read_payload(options.payload);
+    const base::Result<base::Bytes> data =
+        options.stream ? prepare_streamed_input(options.payload) : read_payload(options.payload);
     if (!data) {
         return fail("nothing sent", data.error());
     }
@@ -267,6 +277,9 @@ int run_request(const RequestOptions& options, const Context& context) {
         return send_one_way(*client, options.envelope, *data);
     }
     Requester requester(*client, options, *data, context.to_terminal);
+    if (options.stream) {
+        return requester.streamed();
+    }
     const bool everywhere = envelope::split_address(options.envelope.destination).everywhere();
     for (std::uint64_t i = 0; i < options.envelope.count && exit_code == exit_yes; ++i) {
         exit_code = everywhere ? requester.everywhere() : requester.one();
@@ -279,18 +292,22 @@ int run_request(const RequestOptions& options, const Context& context) {
 void add_request(CLI::App& verb, Context& context) {
     verb.footer(
         "Prints strings and bytes as they are, and everything else as JSON. With @* it prints a\n"
-        "line for each machine; the exit code is 7 if some did not answer. With --reply-to it\n"
-        "does not wait for the answer.\n\n"
+        "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
+        "answer. With --reply-to it does not wait for the answer. Ctrl-C cancels the request.\n\n"
+        "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
+        "for the handler to begin. The exit code is 0 only if the whole answer has come.\n\n"
         "Examples:\n"
         "  jetway request gpu-server 'render'\n"
         "  jetway request parser-server@machine-b --json-data '{\"depth\": 3}' --timeout 200ms\n"
-        "  jetway request encoder-server --raw --file in.raw > out.mp4\n"
+        "  jetway request --stream encoder-server < in.raw > out.mp4\n"
         "  jetway request gpu-server@* 'who is there?' --timeout 1s");
     const auto options = std::make_shared<RequestOptions>();
     add_one_way(verb, options->envelope);
     add_payload(verb, options->payload);
     add_router_options(verb, options->router);
     verb.add_flag("--json", options->json, "print the whole answer as JSON");
+    verb.add_flag("--stream", options->stream, "make a streamed call")
+        ->excludes("--json", "--reply-to", "--count");
     verb.callback([options, &context] { context.exit_code = run_request(*options, context); });
 }
 

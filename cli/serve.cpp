@@ -12,8 +12,10 @@
 #include "cli/output.h"
 #include "cli/payload.h"
 #include "cli/queued_output.h"
+#include "cli/streamed_command.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "faces/console/text.h"
 #include "runtime/client/client.h"
 #include "runtime/io/signals.h"
@@ -27,7 +29,7 @@ class Service {
 public:
     struct Options {
         const RouterOptions& router;
-        std::string name;
+        envelope::ServiceEntry entry;
         std::string doing;  // "serving"
         int concurrency = 1;
         base::Duration time_limit{};  // zero: none
@@ -42,6 +44,10 @@ public:
 
     io::Loop& loop() { return runtime_.loop(); }
     client::Client& client() { return *client_; }
+
+    void on_cancelled(std::function<void(std::uint64_t job)> callback) {
+        on_cancelled_ = std::move(callback);
+    }
 
     // Finishes what has come, and then lets run() return.
     void stop() {
@@ -97,9 +103,8 @@ private:
 
     // Waits until the router has the name. Fails if waiting wouldn't help.
     base::Result<void> attach(const transport::Target& router, client::Client::Handler handler) {
-        envelope::ServiceEntry service;
-        service.name = options_.name;
-        client_->serve(service, options_.concurrency, std::move(handler),
+        client_->on_cancelled(on_cancelled_);
+        client_->serve(options_.entry, options_.concurrency, std::move(handler),
                        [this](const base::Result<void>& result) { on_attached(result); });
         const base::Error& failure = client_->why_closed();
         const auto is_decided = [&] {
@@ -118,7 +123,7 @@ private:
         attached_.emplace(result);
         if (result) {
             complain(options_.doing + " as " +
-                     envelope::make_address(options_.name, client_->machine_id()));
+                     envelope::make_address(options_.entry.name, client_->machine_id()));
             client_->set_events({.connected = [] { complain("connected again"); },
                                  .refused = [](const base::Error& why) { fail("refused", why); },
                                  .warning = complain});
@@ -129,10 +134,15 @@ private:
     client::Runtime runtime_;
     const base::Instant deadline_;
     io::Signals signals_;
+    std::function<void(std::uint64_t job)> on_cancelled_;
     bool stopping_ = false;
     std::optional<base::Result<void>> attached_;
     std::optional<client::Client> client_;
 };
+
+base::Error no_streams(const std::string& command) {
+    return {"unsupported", "`" + command + "` takes no streamed calls"};
+}
 
 struct ListenOptions {
     RouterOptions router;
@@ -160,13 +170,18 @@ std::string line_of(const envelope::EnvelopeView& view, bool json) {
 
 int run_listen(const ListenOptions& options) {
     Service service({.router = options.router,
-                     .name = options.name,
+                     .entry = {.name = options.name, .capabilities = {}, .version = {}},
                      .doing = "listening",
                      .time_limit = options.time_limit});
     std::uint64_t seen = 0;
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
         if (++seen > options.count && options.count != 0) {
             service.client().answer(job, base::Error{"no-instance", "the service ends"});
+            return;
+        }
+        if (!view.stream.empty()) {
+            --seen;
+            service.client().answer(job, no_streams("jetway listen"));
             return;
         }
         service.client().skip(job);
@@ -201,7 +216,9 @@ namespace {
 
 struct ServeOptions {
     RouterOptions router;
-    std::string name;
+    envelope::ServiceEntry entry;
+    std::vector<std::string> headers;
+    std::vector<std::string> kept_headers;
     bool echo = false;
     ExecOptions exec;
     int jobs = 1;
@@ -219,56 +236,129 @@ base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOpti
     return data;
 }
 
+// The headers of the answer to an envelope.
+base::Bytes headers_for(const envelope::EnvelopeView& view, const ServeOptions& options) {
+    std::vector<std::string> headers = options.headers;
+    for (const std::string& name : options.kept_headers) {
+        const std::string_view value = envelope::find_header(view.headers, name);
+        if (value.data() != nullptr) {
+            std::erase_if(headers,
+                          [&](const std::string& one) { return one.starts_with(name + "="); });
+            headers.push_back(std::string(name).append("=").append(value));
+        }
+    }
+    return pack_headers(headers);
+}
+
+// `x-frame` becomes JETWAY_HEADER_X_FRAME. Headers that no environment can hold are left out.
+void add_header_variables(base::ByteView headers, ExecPool::Job& job) {
+    std::size_t room = std::size_t{64} << 10U;
+    envelope::Cursor cursor(headers);
+    std::uint32_t count = 0;
+    std::string_view name;
+    std::string_view value;
+    for (cursor.read_map(count); count > 0 && cursor.read_text(name) && cursor.read_text(value);
+         --count) {
+        std::string variable = "JETWAY_HEADER_";
+        for (const char c : name) {
+            const auto byte = static_cast<unsigned char>(c);
+            variable += std::isalnum(byte) != 0 ? static_cast<char>(std::toupper(byte)) : '_';
+        }
+        if (variable.size() + value.size() > room || value.find('\0') != std::string_view::npos) {
+            complain("a header is too long for the environment, or has a NUL: it is left out");
+            continue;
+        }
+        room -= variable.size() + value.size();
+        job.environment.emplace_back(std::move(variable), value);
+    }
+}
+
 // Runs the command for one envelope, and answers with its output. An answer gets no answer.
 ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
                           client::Client& client, const ServeOptions& options) {
     const std::string input = show_exactly(view.data);
     const std::string asker(view.answer_to());
     const bool is_answer = view.is_answer();
-    return {.input = {input.begin(), input.end()},
-            .environment = {{"JETWAY_SOURCE", std::string(view.source)},
-                            {"JETWAY_DESTINATION", std::string(view.destination)},
-                            {"JETWAY_REPLY_TO", asker}},
-            .on_done = [&client, &options, job, asker,
-                        is_answer](const base::Result<base::Bytes>& output) {
-                if (is_answer) {
-                    if (!output) {
-                        fail("the command for an answer from " + asker, output.error());
-                    }
-                    client.skip(job);
-                    return;
+    const bool is_streamed = !view.stream.empty();
+    const bool has_input =
+        !is_streamed || envelope::Cursor(view.data).type() != envelope::Cursor::Type::nil;
+    ExecPool::Job command{
+        .input = has_input ? base::Bytes(input.begin(), input.end()) : base::Bytes(),
+        .environment = {{"JETWAY_SOURCE", std::string(view.source)},
+                        {"JETWAY_DESTINATION", std::string(view.destination)},
+                        {"JETWAY_REPLY_TO", asker}},
+        .on_done = [&client, &options, job, asker, is_answer, is_streamed,
+                    headers = headers_for(view, options)](const base::Result<base::Bytes>& output) {
+            if (is_streamed) {
+                if (!output) {
+                    fail("the command for a streamed call from " + asker, output.error());
                 }
-                const auto data = output ? pack_output(*output, options) : output;
-                if (data) {
-                    client.answer(job, base::ByteView(*data));
-                    return;
+                return;
+            }
+            if (is_answer) {
+                if (!output) {
+                    fail("the command for an answer from " + asker, output.error());
                 }
-                const base::Error& error = data.error();
-                complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
-                client.answer(job, error);
-            }};
+                client.skip(job);
+                return;
+            }
+            const auto data = output ? pack_output(*output, options) : output;
+            if (data) {
+                client.answer(job, base::ByteView(*data), headers);
+                return;
+            }
+            const base::Error& error = data.error();
+            complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
+            client.answer(job, error);
+        }};
+    add_header_variables(view.headers, command);
+    if (view.timeout_at != 0 && !is_answer && !is_streamed) {
+        command.deadline =
+            client.runtime().loop().now() + std::chrono::milliseconds(view.timeout_ms);
+    }
+    return command;
 }
 
 int run_serve(const ServeOptions& options) {
     Service service({.router = options.router,
-                     .name = options.name,
+                     .entry = options.entry,
                      .doing = "serving",
                      .concurrency = options.jobs});
     QueuedOutput output(service.loop());
+    std::map<std::uint64_t, StreamedCommand> streams;  // their commands end before they do
     ExecPool pool(service.loop(), options.exec);
+    service.on_cancelled([&](std::uint64_t job) {
+        const auto stream = streams.find(job);
+        stream != streams.end() ? stream->second.cancel()
+                                : pool.cancel(job, {"cancelled", "the caller has cancelled"});
+    });
+    const auto start_stream = [&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        client::Client& client = service.client();
+        streams.try_emplace(job, service.loop(), client.access(), std::string(view.stream), pool,
+                            job, command_for(view, job, client, options),
+                            [&streams, &client, job](const base::Result<void>& joined) {
+                                client.answer(
+                                    job, joined ? base::Result(base::ByteView()) : joined.error());
+                                streams.erase(job);
+                            });
+    };
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
         if (!view.error.empty()) {
             fail("an error came from " + std::string(view.source), envelope::error_of(view));
         }
         if (!view.error.empty() || (options.echo && view.is_answer())) {
             service.client().skip(job);
+        } else if (options.echo && !view.stream.empty()) {
+            service.client().answer(job, no_streams("jetway serve --echo"));
         } else if (options.echo) {
-            service.client().answer(job, view.data);
+            service.client().answer(job, view.data, headers_for(view, options));
         } else if (const base::Result<void> showable = check_showable(view.data); !showable) {
             fail("data from " + std::string(view.source), showable.error());
             service.client().answer(job, showable.error());
+        } else if (!view.stream.empty()) {
+            start_stream(view, job);
         } else {
-            pool.start(command_for(view, job, service.client(), options));
+            pool.start(job, command_for(view, job, service.client(), options));
         }
     });
 }
@@ -282,6 +372,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
         "the sender gets the error failed. The command also runs for an answer that comes by\n"
         "--reply-to; its output is then discarded.\n\n"
+        "The header x-frame is in JETWAY_HEADER_X_FRAME. A streamed call is piped through the\n"
+        "command. When the caller cancels or times out, the command gets SIGTERM.\n\n"
         "The service waits for its router, and reconnects when the router restarts.\n"
         "After SIGTERM or Ctrl-C, it first answers the pending requests.\n\n"
         "Examples:\n"
@@ -289,7 +381,7 @@ void add_serve(CLI::App& verb, Context& context) {
         "  jetway serve upper --exec 'tr a-z A-Z'\n"
         "  jetway serve sums --exec 'jq add' --json-data --jobs 8 --limit 2s");
     const auto options = std::make_shared<ServeOptions>();
-    verb.add_option("NAME", options->name, "the name of the service")
+    verb.add_option("NAME", options->entry.name, "the name of the service")
         ->required()
         ->check(service_name_check());
     CLI::Option_group* how = verb.add_option_group("Answer");
@@ -301,11 +393,29 @@ void add_serve(CLI::App& verb, Context& context) {
         ->type_name("N")
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000));
-    add_duration(verb, "--limit", options->exec.time_limit, "how long a command may run");
+    const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
+                                            "how long a command may run; for streams: no limit");
+    verb.add_option("--version", options->entry.version, "the version, for split and rollout")
+        ->type_name("VERSION");
+    verb.add_option("--capabilities", options->entry.capabilities,
+                    "what it can do, such as gpu,h264")
+        ->type_name("LIST")
+        ->delimiter(',')
+        ->allow_extra_args(false);
+    verb.add_option("--weight", options->entry.weight, "its share, for the policy weighted")
+        ->type_name("N")
+        ->check(CLI::Range(1U, envelope::max_weight));
+    add_headers(verb, options->headers);
+    verb.add_option("--keep-header", options->kept_headers, "copy this header into the answer")
+        ->type_name("KEY")
+        ->allow_extra_args(false);
     CLI::Option* json = verb.add_flag("--json-data", options->json, "the command prints JSON");
     verb.add_flag("--raw", options->raw, "the command prints bytes")->excludes(json);
     add_router_options(verb, options->router);
-    verb.callback([options, &context] { context.exit_code = run_serve(*options); });
+    verb.callback([options, limit, &context] {
+        options->exec.limits_streams = limit->count() > 0;
+        context.exit_code = run_serve(*options);
+    });
 }
 
 }  // namespace jetway::cli

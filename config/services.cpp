@@ -136,8 +136,16 @@ void read_policy(const Section& section, router::ConfiguredService& service) {
         if (const auto done = policy.set(option.name, option_text(option, *node, problems));
             !done) {
             problems.add(node->place, std::string(option.name) + ": " + done.error().detail);
+        } else if (const auto fits = policy.check(); !fits) {
+            problems.add(node->place, std::string(option.name) + ": " + fits.error().detail);
         }
         service.policy = std::move(policy);
+    }
+    if (service.policy && service.policy->kind == services::Policy::Kind::pool &&
+        !service.addresses.empty()) {
+        problems.add(section.find("policy")->place,
+                     "policy: a pool is for programs that attach, and not for a server at an "
+                     "`address`: use `least-conn`");
     }
 }
 

@@ -1,5 +1,5 @@
-// Address: `service`, `service@machine`, `service@*` or `?capability` (docs/protocol.md,
-// "Addresses").
+// Address: `service`, `service@machine`, `service@*`, `service@**` or `?capability`
+// (docs/protocol.md, "Addresses").
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,8 @@ struct Address {
     std::string_view service;
     std::string_view machine;  // empty if there is none; "*" means every machine
 
-    bool everywhere() const { return machine == "*"; }
+    bool everywhere() const { return machine == "*" || every_instance(); }
+    bool every_instance() const { return machine == "**"; }
 };
 
 // Splits at the first '@'. The machine is empty for `name`, and also for `name@`, which

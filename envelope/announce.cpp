@@ -21,9 +21,9 @@ constexpr std::array<std::string_view, 4> health_names = {"up", "detached", "unh
 constexpr std::array<std::string_view, 10> announce_keys = {
     "machineId", "incarnation", "full",     "more",        "wantFull",
     "digest",    "routes",      "catalogs", "catalogPart", "requests"};
-constexpr std::array<std::string_view, 8> catalog_keys = {"machineId", "incarnation", "revision",
+constexpr std::array<std::string_view, 9> catalog_keys = {"machineId", "incarnation", "revision",
                                                           "addresses", "stopping",    "services",
-                                                          "started",   "uptimeMs"};
+                                                          "started",   "uptimeMs",    "calls"};
 
 bool read_name(Cursor& cursor, std::string& to) {
     std::string_view name;
@@ -186,6 +186,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "started"     ? cursor.read_unsigned(catalog.started)
             : key == "uptimeMs"    ? cursor.read_unsigned(catalog.uptime_ms)
             : key == "stopping"    ? cursor.read_boolean(catalog.stopping)
+            : key == "calls"       ? cursor.read_boolean(catalog.calls)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
             : key == "addresses"
                 ? read_list(cursor, catalog.addresses,
@@ -375,13 +376,16 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
     packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U) +
-               (catalog.started != 0 ? 2U : 0U));
+               (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
     if (catalog.started != 0) {
         packer.text("started").number(catalog.started);
         packer.text("uptimeMs").number(catalog.uptime_ms);
+    }
+    if (catalog.calls) {
+        packer.text("calls").boolean(true);
     }
     if (catalog.stopping) {
         packer.text("stopping").boolean(true);

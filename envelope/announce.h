@@ -70,6 +70,7 @@ struct Catalog {
     // Only after its router has raised `incarnation`: the one in its HELLO, and how long it has run.
     std::uint64_t started = 0;
     std::uint64_t uptime_ms = 0;
+    bool calls = false;  // its router knows streamed calls, worker pools and `service@**`
     base::Bytes raw;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "envelope/call.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 
@@ -83,6 +84,12 @@ const char* read_error_map(Cursor& cursor, base::ByteView& to) {
                                                                      : "`error` must be a map";
 }
 
+// Programs may have used the key `stream` for something of their own.
+bool is_ticket(Cursor cursor) {
+    std::string_view text;
+    return cursor.read_text(text) && text.starts_with(ticket_prefix);
+}
+
 const char* read_entry(Cursor& cursor, EnvelopeView& view, bool last, bool& ends_in_data) {
     std::string_view key;
     if (!cursor.read_text(key)) {
@@ -109,6 +116,9 @@ const char* read_entry(Cursor& cursor, EnvelopeView& view, bool last, bool& ends
             if (key == "source") {
                 return read_address(cursor, view.source, "`source` stands twice",
                                     "`source` must be an address");
+            }
+            if (key == "stream" && is_ticket(cursor)) {
+                return read_address(cursor, view.stream, "`stream` stands twice", "");
             }
             break;
         case 7:
@@ -188,10 +198,11 @@ void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by) {
 
 void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
     Packer packer(to);
-    const bool has[] = {
-        !fields.source.empty(),  !fields.destination.empty(), !fields.reply_to.empty(),
-        !fields.id.empty(),      !fields.in_reply_to.empty(), !fields.headers.empty(),
-        fields.error != nullptr, fields.timeout_ms != 0,      !fields.data.empty()};
+    const bool has[] = {!fields.source.empty(),      !fields.destination.empty(),
+                        !fields.reply_to.empty(),    !fields.id.empty(),
+                        !fields.in_reply_to.empty(), !fields.headers.empty(),
+                        fields.error != nullptr,     fields.timeout_ms != 0,
+                        !fields.data.empty(),        !fields.stream.empty()};
     std::size_t entries = 0;
     for (const bool one : has) {
         entries += one ? 1 : 0;
@@ -210,6 +221,7 @@ void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
     text("source", fields.source);
     text("destination", fields.destination);
     text("replyTo", fields.reply_to);
+    text("stream", fields.stream);
     raw("id", fields.id);
     raw("inReplyTo", fields.in_reply_to);
     raw("headers", fields.headers);

@@ -17,6 +17,7 @@ struct EnvelopeView {
     std::string_view source;
     std::string_view destination;
     std::string_view reply_to;
+    std::string_view stream;  // the ticket of a streamed call
     base::ByteView id;
     base::ByteView in_reply_to;
     base::ByteView headers;
@@ -71,6 +72,7 @@ struct EnvelopeFields {
     const ErrorFields* error = nullptr;
     base::ByteView data;
     std::uint32_t timeout_ms = 0;
+    std::string_view stream{};
 };
 
 // Appends the body of an envelope, with `data` last.

@@ -33,6 +33,8 @@ enum class Kind : std::uint8_t {
     piece = 15,
     records = 16,
     enroll = 17,
+    cancel = 18,
+    value = 19,
 };
 
 namespace flag {

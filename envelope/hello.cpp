@@ -16,10 +16,10 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 19> hello_keys = {
+constexpr std::array<std::string_view, 21> hello_keys = {
     "protocol",     "role",    "machineId", "incarnation",  "services", "token",   "session",
     "received",     "address", "limits",    "catalogParts", "streams",  "carries", "connect",
-    "introduction", "to",      "pieces",    "idlePings",    "records"};
+    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",   "accept"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -124,6 +124,12 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "records") {
         return cursor.read_boolean(hello.records);
+    }
+    if (key == "calls") {
+        return cursor.read_boolean(hello.calls);
+    }
+    if (key == "accept") {
+        return read_short_text(cursor, hello.accept);
     }
     if (key == "introduction") {
         return cursor.read_boolean(hello.introduction);
@@ -263,7 +269,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.catalog_parts ? 1U : 0U) + (hello.streams ? 1U : 0U) +
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
                (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
-               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U));
+               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U) +
+               (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -307,6 +314,12 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.records) {
         packer.text("records").boolean(true);
+    }
+    if (hello.calls) {
+        packer.text("calls").boolean(true);
+    }
+    if (!hello.accept.empty()) {
+        packer.text("accept").text(hello.accept);
     }
     if (hello.for_streams) {
         packer.text("carries").text("streams");

@@ -44,6 +44,8 @@ struct Hello {
     bool pieces = false;          // this router understands PIECE
     bool idle_pings = false;      // this router needs no fast PINGs while the link is idle
     bool records = false;         // this router understands RECORDS
+    bool calls = false;           // the sender understands CANCEL and streamed calls
+    std::string accept{};         // the destination whose handler shall join this connection
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

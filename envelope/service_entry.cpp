@@ -1,5 +1,7 @@
 #include "envelope/service_entry.h"
 
+#include <algorithm>
+
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
@@ -15,6 +17,15 @@ Error bad(std::string detail) {
     return {"bad-hello", std::move(detail)};
 }
 
+// Reads a key that stays on this machine, or skips an unknown one.
+bool read_local_key(Cursor& cursor, std::string_view key, ServiceEntry& entry) {
+    std::uint64_t slots = 0;
+    if (Cursor number = cursor; key == "concurrency" && number.read_unsigned(slots)) {
+        entry.concurrency = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(slots, 1, 65'535));
+    }
+    return cursor.skip();
+}
+
 Result<ServiceEntry> read_service(Cursor& cursor) {
     ServiceEntry entry;
     std::string_view name;
@@ -26,7 +37,7 @@ Result<ServiceEntry> read_service(Cursor& cursor) {
             std::string_view key;
             bool known = false;
             if (!cursor.read_text(key) || !read_service_key(cursor, key, entry, known) ||
-                (!known && !cursor.skip())) {
+                (!known && !read_local_key(cursor, key, entry))) {
                 return bad("a service's `" + std::string(key.substr(0, max_name)) +
                            "` is of the wrong type or out of its range");
             }
@@ -134,8 +145,11 @@ void append_service_keys(Packer& packer, const ServiceEntry& entry) {
 void append_services(Packer& packer, const std::vector<ServiceEntry>& services) {
     packer.array(services.size());
     for (const ServiceEntry& service : services) {
-        packer.map(1 + optional_service_keys(service));
+        packer.map(1 + optional_service_keys(service) + (service.concurrency == 1 ? 0U : 1U));
         append_service_keys(packer, service);
+        if (service.concurrency != 1) {
+            packer.text("concurrency").number(service.concurrency);
+        }
     }
 }
 

@@ -23,6 +23,7 @@ struct ServiceEntry {
     std::vector<std::string> capabilities;
     std::string version;       // may be empty
     std::uint32_t weight = 1;  // 1 to max_weight
+    std::uint32_t concurrency = 1;  // its slots in a worker pool; catalogs leave it out
 
     friend bool operator==(const ServiceEntry&, const ServiceEntry&) = default;
 };

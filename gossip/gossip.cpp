@@ -178,6 +178,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->services = std::move(services);
     catalog->addresses = own_addresses_;
     catalog->stopping = stopping_;
+    catalog->calls = true;
     if (incarnation != incarnation_) {
         catalog->started = incarnation_;
         catalog->uptime_ms = uptime_ms();

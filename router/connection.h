@@ -59,6 +59,7 @@ struct ForwardingState {
     RateLimit errors;                 // error envelopes and trace reports that it causes
     ProtectedCallers protected_callers;  // its answers to them take a tunnel
     bool has_called_protected = false;   // see ProtectedCalls
+    RateLimit cancels;                   // notices to other routers that it causes
 };
 
 struct Connection {
@@ -103,6 +104,8 @@ struct Connection {
     base::Bytes source_entry;              // `source` and this address, as msgpack
     const TerminalRules* rules = nullptr;  // of its local terminal, or null if it has none
     std::string connect;                   // the service that its connection shall lead to
+    std::string accept;                    // the destination whose handler shall join it
+    bool knows_calls = false;              // it takes CANCEL and streamed calls
     bool unhealthy = false;                // it attached services and does not answer PINGs
 
     ForwardingState forwarding;

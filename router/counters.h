@@ -29,11 +29,12 @@ enum class Refusal : std::uint8_t {
     bad_envelope,
     link_lost,
     timeout,
+    unsupported,
 };
 
-inline constexpr std::array<std::string_view, 10> refusal_codes = {
-    "no-route",  "no-instance", "hop-limit",    "overloaded", "forbidden-source",
-    "forbidden", "too-large",   "bad-envelope", "link-lost",  "timeout"};
+inline constexpr std::array<std::string_view, 11> refusal_codes = {
+    "no-route",  "no-instance",  "hop-limit", "overloaded", "forbidden-source", "forbidden",
+    "too-large", "bad-envelope", "link-lost", "timeout",    "unsupported"};
 
 inline std::string_view refusal_code(Refusal refusal) {
     return refusal_codes[static_cast<std::size_t>(refusal)];

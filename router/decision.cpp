@@ -23,8 +23,8 @@ Decision unknown(std::string_view text, std::string_view message) {
     return envelope::valid_address(text)
                ? refused(Refusal::no_route, message)
                : refused(Refusal::bad_envelope,
-                         "`destination` must be `service`, `service@machine`, `service@*` or "
-                         "`?capability`");
+                         "`destination` must be `service`, `service@machine`, `service@*`, "
+                         "`service@**` or `?capability`");
 }
 
 constexpr std::string_view not_listed = "no machine that can be reached lists this service";

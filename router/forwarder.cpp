@@ -28,7 +28,8 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
       addresses_(options, table),
-      access_(options, connections) {}
+      access_(options, connections),
+      pools_(options, connections, destinations_, *this) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.
@@ -112,7 +113,8 @@ void Forwarder::from_router(Transit& transit, base::Instant now) {
     follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
 }
 
-void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now) {
+void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                          bool is_protected) {
     const std::string own_address =
         fields.source.empty() ? envelope::make_address("router", options_.machine) : std::string();
     if (fields.source.empty()) {
@@ -128,8 +130,9 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.body = *body;
     transit.owner = &body;
     transit.arrived = now;
-    transit.is_protected = !transit.dry() && access_.own_callers().contains(fields.destination) &&
-                           envelope::split_address(fields.source).machine == options_.machine;
+    transit.is_protected =
+        is_protected || (!transit.dry() && access_.own_callers().contains(fields.destination) &&
+                         envelope::split_address(fields.source).machine == options_.machine);
     if (parse(transit, now)) {
         bind(transit, now);
     }
@@ -140,6 +143,7 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
 // Binds an envelope at its first router.
 void Forwarder::bind(Transit& transit, base::Instant now) {
     in_flight_.note_answer(transit.view, now);
+    pools_.note_answer(transit);
     const Destination to = find(transit);
     const Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
     if (!to.address.machine.empty()) {
@@ -150,7 +154,9 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
             return;
         }
     }
-    carry_out(transit, to, decision, now);
+    if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+        carry_out(transit, to, decision, now);
+    }
 }
 
 // Binds an envelope to another machine, because the one that it was bound to can't be reached.
@@ -189,6 +195,7 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     in_flight_.note_answer(transit.view, now);
+    pools_.note_answer(transit);
     const Destination to = find(transit);
     // Other routers don't see our breakers. If theirs are open, too, they send the envelope back.
     // So stop early enough for the caller to learn that reason, and not `hop-limit`.
@@ -201,7 +208,11 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
         --transit.hops;
         transit.origin = Origin::self;
     }
-    carry_out(transit, to, decision, now);
+    if (to.address.every_instance()) {
+        copy_to_instances(transit, to, decision, now);
+    } else if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+        carry_out(transit, to, decision, now);
+    }
 }
 
 Destination Forwarder::resolve(std::string_view destination,
@@ -238,6 +249,10 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
                           base::Instant now) {
     if ((transit.is_protected || !options_.access.empty()) &&
         !pass_access(transit, to, decision, now)) {
+        return;
+    }
+    if ((!transit.view.stream.empty() || to.address.every_instance()) &&
+        !is_supported(transit, to, decision, now)) {
         return;
     }
     if (decision.turns > 0) {
@@ -335,10 +350,14 @@ void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Insta
         copy.flags &= static_cast<std::uint8_t>(~flag::reroutable);
         copy.pin = machine.name;
         const std::string_view text = transit.view.destination;
-        carry_out(copy, to,
-                  machine.self ? decider(transit.view, now).here(to, text, false, 0)
-                               : decider(transit.view, now).on_the_way(&machine, text),
-                  now);
+        const Decision decision = machine.self
+                                      ? decider(transit.view, now).here(to, text, false, 0)
+                                      : decider(transit.view, now).on_the_way(&machine, text);
+        if (to.address.every_instance()) {
+            copy_to_instances(copy, to, decision, now);
+        } else {
+            carry_out(copy, to, decision, now);
+        }
     }
 }
 
@@ -421,7 +440,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
 }
 
 void Forwarder::deliver_to_router(Transit& transit, base::Instant now) {
-    if (!transit.dry()) {
+    if (!transit.dry() && !take_notice(transit, now)) {
         if (const std::optional<NotTaken> refused = on_request_(transit.view, transit)) {
             refuse(transit, refused->code, refused->why, now);
             return;

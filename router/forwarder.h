@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "envelope/call.h"
 #include "router/access_check.h"
 #include "router/address_check.h"
 #include "router/answer_watch.h"
@@ -37,12 +38,13 @@
 #include "router/route_table.h"
 #include "router/transit.h"
 #include "router/transmitter.h"
+#include "router/worker_pools.h"
 
 namespace jetway::router {
 
 class Tunnels;
 
-class Forwarder {
+class Forwarder final : private WorkerPools::Actions {
 public:
     // Takes a request to `router@` this machine, which is answered later. Returns why it isn't
     // taken, if it isn't.
@@ -68,7 +70,8 @@ public:
 
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
     // `flags` are those of a trace.
-    void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now);
+    void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                   bool is_protected = false);
 
     // Without this, envelopes to services at http:// addresses are refused.
     void on_http(OnHttp callback) { on_http_ = std::move(callback); }
@@ -115,9 +118,19 @@ public:
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min(
-            {waiting_.next_expiry(), flow_.next_deadline(), in_flight_.next_deadline()});
+        return std::min({waiting_.next_expiry(), flow_.next_deadline(), in_flight_.next_deadline(),
+                         pools_.next_deadline()});
     }
+
+    // A client no longer wants the answer to a request.
+    void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);
+
+    // Worker pools: see WorkerPools. While there are any, call pool_turn() at the end of each turn.
+    bool has_pools() const { return !pools_.empty(); }
+    void pool_turn(base::Instant now) { pools_.turn(now); }
+    void stop_pools(base::Instant now) { pools_.stop(now); }
+    void on_client_ended(const Connection& client) { pools_.on_client_ended(client); }
+    std::size_t waiting_jobs() const { return pools_.waiting(); }
 
     // Flow control: see FlowControl.
     void on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
@@ -142,8 +155,8 @@ public:
     // Asks a client to send no more requests on this connection.
     void hold_all(TerminalId client, base::Instant now) { flow_.hold_all(client, now); }
 
-    // Envelopes that wait for a route or a held destination.
-    std::size_t waiting() const { return waiting_.size() + flow_.waiting(); }
+    // Envelopes that wait for a route, a held destination or a worker.
+    std::size_t waiting() const { return waiting_.size() + flow_.waiting() + pools_.waiting(); }
     const InFlight& in_flight() const { return in_flight_; }
     std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
     const Counters& counters() const { return counters_; }
@@ -204,6 +217,26 @@ private:
     void deliver_to_echo(Transit& transit, base::Instant now);
     void count_delivered(const Transit& transit, std::string_view to, base::Instant now);
 
+    // forwarder_calls.cpp
+    bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
+                      base::Instant now);
+    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                           base::Instant now);
+    bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
+                       base::Instant now);
+    bool take_notice(const Transit& transit, base::Instant now);
+    void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
+                     base::Instant now);
+    void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
+                  base::Instant now) override;
+    void refuse_job(Transit& job, Refusal refusal, std::string_view why,
+                    base::Instant now) override;
+    void send_notice(const PoolNotice& notice, base::Instant now) override;
+    void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
+    void cancel_job(const PoolJob& job, base::Instant now) override;
+    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
+                    base::Instant now);
+
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
     void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
@@ -249,6 +282,7 @@ private:
     DuplicateWatch duplicates_;
     AddressCheck addresses_;
     AccessCheck access_;
+    WorkerPools pools_;
     Tunnels* tunnels_ = nullptr;
     std::function<base::Instant()> clock_;
 };

@@ -74,6 +74,7 @@ bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
 void Forwarder::on_table_changed(base::Instant now) {
     destinations_.forget();
     flow_.on_table_changed(now);
+    pools_.on_table_changed();
     for (WaitingQueue::Entry& entry : waiting_.take_all()) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();

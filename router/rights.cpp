@@ -21,6 +21,9 @@ Refused Router::why_not_connect(const Arrival& who, std::string_view token,
     destination = envelope::split_port(destination).address;
     const TerminalRules* rules = rules_for(options_.locals, who);
     Refused why = rules != nullptr ? router::why_not_connect(*rules, who, token) : std::nullopt;
+    if (!why && envelope::read_ticket(destination)) {
+        return std::nullopt;  // whoever has it was called
+    }
     if (!why && rules != nullptr && !may_send(*rules, destination, options_.machine)) {
         why = not_sent_to(destination);
     }

@@ -276,6 +276,7 @@ void RouteTable::set_own_service(std::string_view name, const std::vector<Catalo
         Offer& offer =
             service.service->offers.emplace_back(offer_of(entries[i], own_index, self().name));
         offer.here = i < attached.size() ? attached[i].client : 0;
+        offer.slots = i < attached.size() ? attached[i].service.concurrency : 1;
     }
 }
 

@@ -46,6 +46,7 @@ struct MachineEntry {
     std::shared_ptr<const envelope::Catalog> catalog{};
 
     bool reachable() const { return self || next != 0; }
+    bool knows_calls() const { return catalog == nullptr || catalog->calls; }
     // True if it has a route that crosses no suspect link.
     bool is_sound() const { return !gossip::is_suspect(cost); }
 };
@@ -63,6 +64,7 @@ struct Offer {
 
     std::uint32_t machine = 0;  // its index
     std::uint32_t weight = 1;
+    std::uint32_t slots = 1;  // of an instance that is attached here
     std::uint64_t instance = 0;
     TerminalId here = 0;  // the connection of an instance that is attached to this router, or 0
     envelope::Health health = envelope::Health::up;

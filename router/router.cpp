@@ -20,6 +20,7 @@ envelope::Hello hello_to_client(const Options& options) {
     envelope::Hello hello = our_hello(options);
     // Only routers want to know.
     hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = hello.records = false;
+    hello.calls = true;
     return hello;
 }
 
@@ -163,6 +164,7 @@ void Router::on_ended(Connection& connection) {
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.forget_sender({.service = terminal.id(), .link = 0});
+    forwarder_.on_client_ended(connection);
     if (connection.is_tunnel) {
         tunnels_.on_ended(connection, now_);
         return;
@@ -204,12 +206,13 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
               "services attach at a local terminal; this one is for routers");
         return;
     }
-    if (!hello.connect.empty()) {
-        if (const Refused why = why_not_connect(connection.arrival, hello.token, hello.connect,
+    if (!hello.connect.empty() || !hello.accept.empty()) {
+        const std::string& destination = hello.connect.empty() ? hello.accept : hello.connect;
+        if (const Refused why = why_not_connect(connection.arrival, hello.token, destination,
                                                 connection.terminal.name(), now_)) {
             close(connection, "forbidden", *why);
         } else {
-            connection.connect = hello.connect;
+            (hello.connect.empty() ? connection.accept : connection.connect) = destination;
             connections_.list_for_connect(connection);
         }
         return;
@@ -235,6 +238,7 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
     connection.address = envelope::make_address(connection.client, options_.machine);
     envelope::Packer(connection.source_entry).text("source").text(connection.address);
     connection.terminal.accept(connection.client, hello);
+    connection.knows_calls = hello.calls;
     envelope::Hello ours = hello_to_client(options_);
     ours.address = connection.address;
     connection.terminal.say_hello(ours, now_);
@@ -354,6 +358,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::resume:
             on_hold(connection, frame);
             break;
+        case Kind::cancel:
+            on_cancel(connection, frame.body);
+            break;
         case Kind::attach:
             on_attach(connection, frame.body);
             break;
@@ -392,6 +399,15 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         forwarder_.on_hold(*neighbour, *destination, now_);
     } else {
         forwarder_.on_resume(*neighbour, *destination, now_);
+    }
+}
+
+void Router::on_cancel(Connection& connection, base::ByteView body) {
+    if (const std::optional<envelope::Cancel> cancel = envelope::read_cancel_of_client(body)) {
+        refresh();
+        forwarder_.on_cancel(connection, *cancel, now_);
+    } else {
+        ++connection.terminal.counters().skipped;
     }
 }
 
@@ -498,7 +514,7 @@ void Router::on_deadline(base::Instant now) {
     tunnels_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
-    if (forwarder_.waiting() > 0) {
+    if (forwarder_.waiting() > 0 || forwarder_.has_pools()) {
         refresh();
     }
     forwarder_.on_deadline(now);
@@ -551,6 +567,10 @@ void Router::collect_events() {
 void Router::end_turn(base::Instant now) {
     now_ = now;
     announce_services();
+    if (forwarder_.has_pools()) {
+        refresh();
+        forwarder_.pool_turn(now);
+    }
     // A link takes the next announcement when the one before it has been written. So a slow link
     // never has more than one in its queue.
     const auto carrier = [this](LinkId link) {
@@ -594,7 +614,9 @@ std::vector<Router::Connect> Router::take_connects() {
         if (client->terminal.unfinished() > 0) {
             close(*client, "bad-frame", "a frame came before HELLO was answered");
         } else {
-            all.push_back({id, client->owner, client->connect, hello_to_client(options_)});
+            const bool is_accepting = client->connect.empty();
+            all.push_back({id, client->owner, is_accepting ? client->accept : client->connect,
+                           hello_to_client(options_), is_accepting});
         }
     }
     return all;

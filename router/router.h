@@ -74,6 +74,7 @@ public:
         std::string owner;  // see owner_of()
         std::string service;
         envelope::Hello hello;
+        bool is_accepting = false;  // `accept`: the handler of `service` will join it
     };
     struct Effects {
         std::vector<std::size_t> dials;        // configured links to dial, by index
@@ -297,6 +298,7 @@ private:
     void on_attach(Connection& connection, base::ByteView body);
     void on_announce(Connection& connection, base::ByteView body);
     void on_hold(Connection& connection, const envelope::Frame& frame);
+    void on_cancel(Connection& connection, base::ByteView body);
     void collect_events();
     void on_ended(Connection& connection);
     void record(const Cause& cause);

@@ -48,27 +48,34 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_some(std::size_t bytes) {
         const std::size_t cost = cost_of(entries_.front().body->size());
         size += cost;
         bytes_ -= cost;
+        if (next_expiry_ == entries_.front().transit.expires) {
+            next_expiry_.reset();
+        }
         taken.push_back(std::move(entries_.front()));
         entries_.pop_front();
     }
-    next_expiry_.reset();
     return taken;
 }
 
 std::deque<WaitingQueue::Entry> WaitingQueue::take_expired(base::Instant now) {
-    std::deque<Entry> expired;
     if (now < next_expiry()) {
-        return expired;
+        return {};
     }
+    return take_if([now](const Entry& entry) { return entry.transit.expires <= now; });
+}
+
+std::deque<WaitingQueue::Entry> WaitingQueue::take_if(
+    const std::function<bool(const Entry&)>& is_wanted) {
     next_expiry_.reset();
+    std::deque<Entry> taken;
     std::deque<Entry> rest;
     for (Entry& entry : entries_) {
-        const bool over = entry.transit.expires <= now;
-        bytes_ -= over ? cost_of(entry.body->size()) : 0;
-        (over ? expired : rest).push_back(std::move(entry));
+        const bool wanted = is_wanted(entry);
+        bytes_ -= wanted ? cost_of(entry.body->size()) : 0;
+        (wanted ? taken : rest).push_back(std::move(entry));
     }
     entries_ = std::move(rest);
-    return expired;
+    return taken;
 }
 
 base::Instant WaitingQueue::next_expiry() const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -89,6 +90,7 @@ public:
     std::deque<Entry> take_some(std::size_t bytes);
     std::deque<Entry> take_all();
     std::deque<Entry> take_expired(base::Instant now);
+    std::deque<Entry> take_if(const std::function<bool(const Entry&)>& is_wanted);
 
     base::Instant next_expiry() const;
     std::size_t size() const { return entries_.size(); }

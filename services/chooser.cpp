@@ -152,6 +152,7 @@ std::optional<std::size_t> Chooser::peek(std::span<const Candidate> candidates,
     const auto all = [](const Candidate&) { return true; };
     switch (policy_.kind) {
         case Policy::Kind::round_robin:
+        case Policy::Kind::pool:  // for one-way messages
             return next_in_turn(candidates, all);
         case Policy::Kind::fastest:  // its load is the time until an answer
         case Policy::Kind::least_conn: {

@@ -123,6 +123,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                                             : instance.healthy ? envelope::Health::up
                                                                : envelope::Health::unhealthy;
             to.push_back({instance.service, instance.number, health});
+            to.back().service.concurrency = 1;
         }
     } else if (listed != nullptr && listed->addresses.empty()) {
         to.push_back({envelope::ServiceEntry{.name = listed->name,

@@ -14,8 +14,8 @@ namespace {
 
 using base::Result;
 
-constexpr std::array<std::string_view, 7> names = {
-    "round-robin", "least-conn", "random", "weighted", "nearest", "sticky", "fastest"};
+constexpr std::array<std::string_view, 8> names = {
+    "round-robin", "least-conn", "random", "weighted", "nearest", "sticky", "fastest", "pool"};
 constexpr std::string_view header_prefix = "header:";
 constexpr std::string_view cookie_prefix = "cookie:";
 constexpr std::array<std::string_view, 3> retry_conditions = {"connect-failure", "gateway-error",
@@ -25,13 +25,14 @@ constexpr base::Duration least_timeout = std::chrono::milliseconds(10);
 constexpr base::Duration greatest_timeout = std::chrono::hours(1);
 
 base::Error bad(std::string_view text) {
-    return {"EINVAL",
-            "a policy is round-robin, least-conn, random, weighted, nearest, fastest, or sticky "
-            "with uname, "
-            "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
-            "timeout=… or "
-            "domain=…, not " +
-                base::in_quotes(text)};
+    return {
+        "EINVAL",
+        "a policy is round-robin, least-conn, random, weighted, nearest, fastest, pool, or sticky "
+        "with uname, "
+        "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
+        "timeout=… or "
+        "domain=…, not " +
+            base::in_quotes(text)};
 }
 
 bool is_domain(std::string_view text) {
@@ -140,6 +141,15 @@ std::string Policy::text() const {
     return text;
 }
 
+Result<void> Policy::check() const {
+    if (kind == Kind::pool && (!split.empty() || !rules.empty() || breaker.on())) {
+        return base::Error{"EINVAL",
+                           "a pool gives each job to whichever worker is free, so it can't have "
+                           "`split`, `rules` or `breaker`"};
+    }
+    return {};
+}
+
 Result<void> Policy::set(std::string_view option, std::string_view value) {
     if (option == "split") {
         const Result<Split> read = parse_split(value);
@@ -212,6 +222,9 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         if (const Result<void> done = otherwise.set(option, value); !done) {
             return done.error();
         }
+    }
+    if (const Result<void> fits = otherwise.check(); !fits) {
+        return fits.error();
     }
     return otherwise;
 }

@@ -8,6 +8,7 @@
 //                    times one more than the requests in flight there
 //   weighted         in turn, an instance of weight 3 three times as often as one of weight 1
 //   nearest          the one with the lowest cost; if several have it, one after the other
+//   pool             a request waits in the router until any instance has a free slot
 //   sticky KEY       always the same one for the same key. If it leaves, only its own keys move.
 //
 // KEY says where a request's key comes from: `uname`, the user of a 9P client; `source`, the
@@ -67,7 +68,8 @@ struct Policy {
         weighted,
         nearest,
         sticky,
-        fastest
+        fastest,
+        pool
     };
     enum class Key : std::uint8_t { none, uname, source, header, cookie };
 
@@ -105,6 +107,8 @@ struct Policy {
     // The text that deployments and announcements use, at most envelope::max_policy bytes.
     // parse_policy() reads it.
     std::string text() const;
+    // Refuses options that its kind can't apply.
+    base::Result<void> check() const;
     // Sets one of these options. An empty value brings back the default.
     base::Result<void> set(std::string_view option, std::string_view value);
 

@@ -148,6 +148,7 @@ bool Terminal::wants(Kind kind) const {
             return is_router();
         case Kind::attach:
         case Kind::detach:
+        case Kind::cancel:
             return !is_router();
         default:
             return false;

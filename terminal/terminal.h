@@ -53,7 +53,7 @@ public:
     // The peer's HELLO, which is well formed. Answer with accept() or close(), now or later.
     virtual void on_hello(TerminalId from, envelope::Hello hello) = 0;
     // A frame from a terminal that is up: ENVELOPE; ANNOUNCE, ACK, HOLD, RESUME, PIECE, RECORDS
-    // and STREAM from a router; ATTACH and DETACH from a service. A connection for byte streams gives only STREAM.
+    // and STREAM from a router; ATTACH, DETACH and CANCEL from a service. A connection for byte streams gives only STREAM.
     virtual void on_frame(TerminalId from, const envelope::Frame& frame) = 0;
     // The peer said GOODBYE.
     virtual void on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) = 0;

@@ -13,6 +13,7 @@ POSSIBLE_DUPLICATE = 4
 # What the driver can be told, and the arguments that need no name.
 ORDERS = {"connect": (), "request": ("call", "to", "data"), "request_all": ("call", "to", "data"),
           "send": ("call", "to", "data"), "serve": ("call", "name", "handler"), "finish": ("name", "data"),
+          "stream": ("call", "to", "data"),
           "cancel": ("call",), "close": ("call",), "run": ("call",), "threads": ("call", "to", "threads", "requests")}
 
 # What can come of a call: the arguments that need no name, and what else the driver must say.
@@ -174,6 +175,9 @@ class Play:
             self.router.answer_pings(answers)
         else:
             raise ScriptError(f"the router ignores and answers HELLO and PING, but not {kind}")
+
+    async def _router_knows(self, _, feature):
+        self.router.features[feature] = True
 
     async def _router_takes(self, _, longest):
         self.router.max_frame = int(longest)

@@ -78,6 +78,7 @@ class Router:
         self.dismisses = None       # the code that new connections get after the HELLO
         self.greets = self.answers_pings = True
         self.max_frame = 16 << 20
+        self.features = {}          # further keys of its HELLO
         self._scripted, self._note = scripted, note
         self._connections, self._clients, self._listeners = [], 0, {}
 
@@ -193,7 +194,8 @@ class Router:
         elif self.greets:
             connection.greeted, connection.names = True, names
             connection.send("HELLO", {"protocol": [1], "role": "router", "machineId": MACHINE, "incarnation": 1,
-                                      "address": connection.address, "limits": {"maxFrame": self.max_frame}})
+                                      "address": connection.address, "limits": {"maxFrame": self.max_frame},
+                                      **self.features})
             if self.dismisses:
                 connection.dismiss(self.dismisses)
             else:

@@ -16,6 +16,10 @@ class Script:
     def needs_made_up_router(self):
         return "router" in self.words
 
+    def needs_real_router(self):
+        """The mock router carries no streamed calls."""
+        return "stream" in self.words and not self.needs_made_up_router()
+
 
 def split(line):
     """The words of a line. JSON is one word, whatever is in it."""

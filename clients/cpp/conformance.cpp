@@ -1,7 +1,7 @@
 // The driver for clients/conformance, which describes the lines that this program reads and writes.
 //
 //     cmake -S clients/cpp -B build -DJETWAY_CLIENT_CONFORMANCE=ON && cmake --build build
-//     clients/conformance/run --without cancel build/jetway-conformance
+//     clients/conformance/run build/jetway-conformance
 #include <jetway/client.h>
 #include <poll.h>
 
@@ -201,6 +201,8 @@ public:
         } else if (what ==
                    "request") {  // here and not on a thread, so that requests leave in order
             request(order);
+        } else if (what == "cancel") {
+            client_->cancel(requests_.at(order.at("call").dump()));
         } else if (what == "finish") {
             finish(order);
         } else if (what == "run") {
@@ -272,7 +274,7 @@ private:
 
     void request(const json& order) {
         attempt(order, [&] {
-            client_->request(
+            requests_[order.at("call").dump()] = client_->request(
                 order.at("to"), from_json(order.value("data", json())),
                 [call = order.at("call")](const Envelope& answer) {
                     json line{{"data", to_json(answer.data)},
@@ -297,6 +299,8 @@ private:
                 line["answers"].push_back(
                     {{"source", answer.source}, {"data", to_json(answer.data)}});
             }
+        } else if (what == "stream") {
+            line = stream(order);
         } else if (what == "send") {
             client_->send(order.at("to"), from_json(order.value("data", json())),
                           order.value("reply_to", ""), from_json(order.value("id", json())),
@@ -314,6 +318,58 @@ private:
                     {"message", "this driver can't " + what}};
         }
         say(line);
+    }
+
+    static void write_parts(jetway::Stream& call, const json& order) {
+        try {
+            for (const json& size : order.value("bytes", json::array())) {
+                call.write(Bytes(size.get<std::size_t>()));
+            }
+            for (const json& part : order.value("parts", json::array())) {
+                call.write(from_json(part));
+            }
+            call.finish();
+        } catch (const JetwayError&) {  // the reader hears of it
+        }
+    }
+
+    json stream(const json& order) {
+        jetway::Stream call = client_->stream(
+            order.at("to"), from_json(order.value("data", json())), duration(order));
+        std::thread writer([&] { write_parts(call, order); });
+        json line = json::object();
+        json got = json::array();
+        try {
+            while (const std::optional<Value> part = call.read()) {
+                const Bytes* bytes = part->get_if<Bytes>();
+                got.push_back(bytes != nullptr ? json(bytes->size()) : to_json(*part));
+                if (got.size() == order.value("take", std::size_t{0})) {
+                    break;
+                }
+            }
+        } catch (const JetwayError& error) {
+            line = failure(error);
+        }
+        writer.join();
+        line.update({{"call", order.at("call")}, {"data", got}});
+        return line;
+    }
+
+    static Value answer_in_parts(const std::string& kind, const Value& data, jetway::Stream& call) {
+        if (kind == "parts" || kind == "size") {
+            std::size_t size = 0;
+            while (const std::optional<Value> part = call.read()) {
+                kind == "parts" ? call.write(*part) : void(size += part->as<Bytes>().size());
+            }
+            return kind == "size" ? Value(size) : Value();
+        }
+        for (std::int64_t number = 0; number < data.as<std::int64_t>(); ++number) {
+            call.write(number);
+        }
+        if (kind == "count-and-refuse") {
+            throw JetwayError("no-stock", "none left");
+        }
+        return {};
     }
 
     int ask_on_threads(const json& order) {
@@ -352,6 +408,20 @@ private:
                                begin(asked);
                            },
                            {concurrency});
+        } else if (kind == "parts" || kind == "size" || kind.rfind("count", 0) == 0) {
+            client_->serve(name, [kind](const Envelope& asked, jetway::Stream& call) {
+                return answer_in_parts(kind, asked.data, call);
+            });
+        } else if (kind == "reply") {
+            client_->serve(name, [](const Envelope& asked) {
+                return jetway::Reply{asked.data, asked.headers};
+            });
+        } else if (kind == "until-cancelled") {
+            client_->serve(name, [begin](const Envelope& asked) {
+                begin(asked);
+                asked.cancellation.wait_for(jetway::Duration::max());
+                say({{"event", "cancelled"}, {"data", to_json(asked.data)}});
+            });
         } else if (kind == "nothing") {
             client_->serve(name, begin, {concurrency});
         } else {
@@ -409,6 +479,7 @@ private:
     std::optional<jetway::Client> client_;
     jetway::detail::Signal run_asked_;
     json run_call_;
+    std::map<std::string, std::uint64_t> requests_;  // by call
     std::mutex mutex_;
     std::map<std::string, std::deque<Answer>>
         waiting_;  // handlers that wait for `finish`, by service

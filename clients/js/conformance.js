@@ -7,7 +7,7 @@
 import { createInterface } from "node:readline";
 
 import { frame, FrameReader } from "./dist/frames.js";
-import { Client, JetwayError } from "./dist/index.js";
+import { Client, JetwayError, Reply } from "./dist/index.js";
 import { decode } from "./dist/msgpack.js";
 
 const KINDS = [, "HELLO", "ENVELOPE", "ANNOUNCE", "ACK", "PING", "PONG", "ATTACH", "DETACH", "HOLD", "RESUME", "GOODBYE", "STREAM", "DATA", "END"];
@@ -39,6 +39,30 @@ const handlers = {
     return data;
   },
   ask: async ({ data }) => (await client.request(data.to, data.data)).data,
+  reply: ({ data, headers }) => new Reply(data, headers),
+  async "until-cancelled"({ data, signal }) {
+    await new Promise((resolve) => signal.addEventListener("abort", resolve));
+    say({ event: "cancelled", data });
+  },
+  *count({ data }) {
+    for (let number = 0; number < data; ++number) {
+      yield number;
+    }
+  },
+  *"count-and-refuse"(envelope) {
+    yield* handlers.count(envelope);
+    handlers.refuse();
+  },
+  async *parts({ parts }) {
+    yield* parts;
+  },
+  async size({ parts }) {
+    let size = 0;
+    for await (const part of parts) {
+      size += part.length;
+    }
+    return size;
+  },
 };
 
 const orders = {
@@ -56,6 +80,20 @@ const orders = {
   async request_all({ to, data, timeout, signal }) {
     const answers = await client.requestAll(to, data, { timeout: ms(timeout), signal });
     return { answers: answers.map(({ source, data, error }) => ({ source, data: toJson(data), error: error?.code })) };
+  },
+  async stream({ to, data, parts, bytes, take, timeout, signal }) {
+    const got = [];
+    try {
+      const options = { parts: bytes?.map((size) => new Uint8Array(size)) ?? parts, timeout: ms(timeout), signal };
+      for await (const part of client.stream(to, data, options)) {
+        if (got.push(part instanceof Uint8Array ? part.length : part) === take) {
+          break;
+        }
+      }
+    } catch ({ code, message }) {
+      return { error: code, message, data: got };
+    }
+    return { data: got };
   },
   send: ({ to, data, reply_to: replyTo, id, headers, timeout, signal }) =>
     client.send(to, data, { replyTo, id, headers, timeout: ms(timeout), signal }),

@@ -116,13 +116,36 @@ class Driver:
                                                 timeout=order.get("timeout"))
         return {"answers": [{"source": answer.source, "data": answer.data} for answer in answers]}
 
+    async def do_stream(self, order):
+        parts = [bytes(size) for size in order["bytes"]] if "bytes" in order else order.get("parts")
+        client = self.client.client if self.blocking else self.client
+        call = client.stream(order["to"], order.get("data"), parts=parts, timeout=order.get("timeout"))
+        got = []
+
+        def has_enough(part):
+            got.append(len(part) if isinstance(part, bytes) else part)
+            return len(got) == order.get("take")
+        try:
+            if self.blocking:
+                await asyncio.to_thread(any, map(has_enough, call))
+                call.close()
+            else:
+                async for part in call:
+                    if has_enough(part):
+                        break
+                await call.aclose()
+        except jetway.JetwayError as error:
+            return {"error": error.code, "message": error.message, "data": got}
+        return {"data": got}
+
     async def do_send(self, order):
         await self.client.send(order["to"], order.get("data"), reply_to=order.get("reply_to"), id=order.get("id"),
                                headers=order.get("headers"), timeout=order.get("timeout"))
 
     async def do_serve(self, order):
+        options = {"interrupt": True} if order["handler"] == "until-cancelled" and not self.blocking else {}
         await self.client.serve(order["name"], self.handler(order["name"], order["handler"]),
-                                concurrency=order.get("concurrency", 1), timeout=order.get("timeout"))
+                                concurrency=order.get("concurrency", 1), timeout=order.get("timeout"), **options)
 
     async def do_finish(self, order):
         self.waiting[order["name"]].popleft().put(order.get("data"))
@@ -175,7 +198,33 @@ class Driver:
         def ask_blocking(envelope):
             begins(envelope)
             return self.client.client.request(envelope.data["to"], envelope.data.get("data")).data
-        return {"wait": wait, "ask": ask_blocking if self.blocking else ask}.get(kind, handle)
+
+        async def until_cancelled(envelope):
+            begins(envelope)
+            try:
+                await asyncio.Event().wait()
+            finally:
+                say(event="cancelled", data=envelope.data)
+
+        def until_cancelled_blocking(envelope):
+            begins(envelope)
+            envelope.cancelled.wait()
+            say(event="cancelled", data=envelope.data)
+
+        def count(envelope):
+            yield from range(envelope.data)
+            if kind == "count-and-refuse":
+                HANDLERS["refuse"](None)
+
+        async def parts(envelope):
+            async for part in envelope.parts:
+                yield part
+
+        return {"wait": wait, "ask": ask_blocking if self.blocking else ask, "count": count, "count-and-refuse": count,
+                "until-cancelled": until_cancelled_blocking if self.blocking else until_cancelled,
+                "parts": (lambda envelope: (part for part in envelope.parts)) if self.blocking else parts,
+                "size": lambda envelope: sum(map(len, envelope.parts)),
+                "reply": lambda envelope: jetway.Reply(envelope.data, envelope.headers)}.get(kind, handle)
 
 
 class Unprintable(Exception):

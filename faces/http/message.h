@@ -31,7 +31,7 @@ struct MessageRequest {
     base::Duration timeout{};
     bool packed = false;  // the client speaks msgpack
 
-    bool everywhere() const { return destination.ends_with("@*"); }
+    bool everywhere() const { return destination.ends_with("@*") || destination.ends_with("@**"); }
 };
 
 // Only `services` can be asked. Returns the refusal if that isn't possible.

@@ -50,6 +50,10 @@ Call call_of(Call::Kind kind, const envelope::EnvelopeFields& fields, base::Dura
         envelope::Packer(call.rest).text("replyTo").text(fields.reply_to);
         ++call.fields;
     }
+    if (!fields.stream.empty()) {
+        envelope::Packer(call.rest).text("stream").text(fields.stream);
+        ++call.fields;
+    }
     add_field(call, "id", fields.id);
     add_field(call, "headers", fields.headers);
     add_field(call, "data", fields.data);
@@ -75,6 +79,14 @@ struct Client::Core {
                     [&client](int level, const std::string& text) {
                         if (level <= warning && client.events_.warning) {
                             client.events_.warning(text);
+                        }
+                    },
+                .cancelled =
+                    [this, &client](const std::string& source, const Value& id) {
+                        for (const std::uint64_t job : services.cancel(source, id, now())) {
+                            if (client.on_cancelled_) {
+                                client.later([&client, job] { client.on_cancelled_(job); });
+                            }
                         }
                     }};
     }
@@ -158,7 +170,13 @@ void Client::call_what_is_due() {
     }
     while (core_->services.has_job(detail::Runner::any)) {
         const detail::Job job = core_->services.inbox().take(detail::Runner::any);
-        const base::Result<EnvelopeView> view = view_of(job.incoming);
+        const std::optional<JetwayError> late = job.why_not_start();
+        base::Result<EnvelopeView> view = late ? error_from(*late) : view_of(job.incoming);
+        if (const detail::Time deadline = job.incoming.envelope.cancellation.deadline();
+            view && deadline != detail::Time::max()) {
+            view->timeout_ms = static_cast<std::uint32_t>(
+                std::max<std::int64_t>(1, timeout_of(deadline - core_->now()).count()));
+        }
         view ? handler_(*view, job.number) : answer(job.number, view.error());
     }
 }
@@ -321,6 +339,18 @@ void Client::forget(std::uint64_t id) {
     core_->protocol.calls().cancel(id);
 }
 
+void Client::cancel_handlers() {
+    for (const auto& [id, callback] : std::exchange(requests_, {})) {
+        core_->protocol.cancel(id);
+    }
+    wake();
+}
+
+void Client::cancel_handler(const std::string& destination, std::uint64_t id) {
+    core_->protocol.cancel_handler(destination, id);
+    wake();
+}
+
 // --- The service
 
 void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handler handler,
@@ -329,16 +359,19 @@ void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handl
     core_->services.inbox().add(service.name, {}, concurrency, detail::Runner::main,
                                 service.capabilities);
     core_->protocol.attach(
-        {service.name, static_cast<int>(service.weight), service.version, service.capabilities},
+        {service.name, static_cast<int>(service.weight), service.version, service.capabilities,
+         concurrency},
         [this, done = std::move(done)](const std::optional<JetwayError>& error) {
             later([done, error] { done(error ? error_from(*error) : base::Result<void>()); });
         });
     wake();
 }
 
-void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data) {
+void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
+                    base::ByteView headers) {
     Call call;
     if (data) {
+        add_field(call, "headers", headers);
         add_field(call, "data", *data);
     } else {
         const JetwayError error(data.error().code, data.error().detail);

@@ -49,6 +49,7 @@ public:
     // answers (`@*`, traces). The last call then has the error `timeout`.
     using OnAnswer = std::function<bool(const base::Result<envelope::EnvelopeView>&)>;
     // Handles an envelope. answer() or skip() must follow with `job`, now or later.
+    // `timeout_ms` is what is left of it. Expired envelopes don't come.
     using Handler = std::function<void(const envelope::EnvelopeView&, std::uint64_t job)>;
 
     struct Events {
@@ -87,13 +88,23 @@ public:
     bool waits_for(std::uint64_t id) const { return requests_.contains(id); }
     // Drops a request: late answers are ignored.
     void forget(std::uint64_t id);
+    // Tells the handlers of all open requests that nobody waits. No callback follows for them.
+    void cancel_handlers();
+    // The same for the handler of one request, even if it was forgotten.
+    void cancel_handler(const std::string& destination, std::uint64_t id);
+    // Hears of jobs whose caller has cancelled. They still need an answer.
+    void on_cancelled(std::function<void(std::uint64_t job)> callback) {
+        on_cancelled_ = std::move(callback);
+    }
+    RouterAccess access() const { return {router_, options_}; }
 
     // Attaches this client's one service, now and after each reconnect. Call it again to change its
     // version. `done` hears when the router has taken or refused the name.
     void serve(const envelope::ServiceEntry& service, int concurrency, Handler handler,
                std::function<void(const base::Result<void>&)> done);
     // Ends a job. The answer is sent if the envelope asked for one. Data is raw msgpack.
-    void answer(std::uint64_t job, const base::Result<base::ByteView>& data);
+    void answer(std::uint64_t job, const base::Result<base::ByteView>& data,
+                base::ByteView headers = {});
     // Ends a job without an answer.
     void skip(std::uint64_t job);
     // The first call finishes all jobs and then ends the client. The second one ends it at once.
@@ -138,6 +149,7 @@ private:
     const std::unique_ptr<Core> core_;
     Events events_;
     Handler handler_;
+    std::function<void(std::uint64_t job)> on_cancelled_;
     // Shared, because an OnAnswer may forget its own request while it runs.
     std::map<std::uint64_t, std::shared_ptr<OnAnswer>> requests_;
     std::deque<std::function<void()>> due_;  // callbacks; the core must not call them itself

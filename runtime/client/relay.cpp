@@ -50,7 +50,17 @@ void Relay::Side::on_writable() {
 }
 
 bool Relay::Side::on_end() {
+    if (this == &relay.one_ && relay.check_) {
+        if (const base::Result<void> whole = relay.check_(); !whole) {
+            on_closed(whole.error());
+            return true;
+        }
+    }
     ended = true;
+    if (this == &relay.other_ && relay.ends_with_second_ && !std::exchange(to.ended, true)) {
+        to.stream->stop_reading();
+        write();
+    }
     to.write();
     return true;
 }

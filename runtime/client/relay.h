@@ -22,6 +22,11 @@ public:
     Relay(const Relay&) = delete;
     Relay& operator=(const Relay&) = delete;
 
+    // When the second stream has ended, the rest of the first one is dropped.
+    void end_with_second() { ends_with_second_ = true; }
+    // Called at the end of the first stream. An error makes it a break.
+    void check_first_end(std::function<base::Result<void>()> check) { check_ = std::move(check); }
+
     // Bytes that the first stream has sent and received.
     std::uint64_t sent() const { return one_.read; }
     std::uint64_t received() const { return other_.read; }
@@ -48,6 +53,8 @@ private:
     void finish(const base::Error* why);
 
     Done on_done_;
+    bool ends_with_second_ = false;
+    std::function<base::Result<void>()> check_;
     Side one_;
     Side other_;
 };

@@ -41,15 +41,21 @@ void ServiceDialler::on_connected(base::Result<std::unique_ptr<io::Stream>> stre
                    : stream.error());
         return;
     }
-    stream_ =
-        std::make_unique<transport::DataStream>(std::move(*stream), [this](const envelope::Hello&) {
+    stream_ = std::make_unique<transport::DataStream>(
+        std::move(*stream), [this](const envelope::Hello& router) {
+            if (is_accepting_ && !router.calls) {
+                stream_->close();
+                return finish(base::Error{"unsupported",
+                                          "this machine's router is too old for streamed calls"});
+            }
+            ticket_ = router.address;
             finish(std::unique_ptr<io::Stream>(std::move(stream_)));
         });
     stream_->set_handler(this);
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.token = options_.token;
-    hello.connect = service_;
+    (is_accepting_ ? hello.accept : hello.connect) = service_;
     stream_->say_hello(hello);
     stream_->start_reading();
 }

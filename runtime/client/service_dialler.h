@@ -24,6 +24,18 @@ public:
     // `options`.
     ServiceDialler(io::Loop& loop, transport::Target router, Options options, std::string service,
                    Done on_done);
+    // For the caller of a streamed call: the Stream comes when the router has given it a ticket.
+    // The error is `unsupported` if the router is too old.
+    struct Accepting {
+        std::string destination;
+    };
+    ServiceDialler(io::Loop& loop, transport::Target router, Options options, Accepting accepting,
+                   Done on_done)
+        : ServiceDialler(loop, std::move(router), std::move(options),
+                         std::move(accepting.destination), std::move(on_done)) {
+        is_accepting_ = true;
+    }
+    const std::string& ticket() const { return ticket_; }
     ServiceDialler(const ServiceDialler&) = delete;
     ServiceDialler& operator=(const ServiceDialler&) = delete;
 
@@ -40,6 +52,8 @@ private:
     transport::Target router_;
     Options options_;
     std::string service_;
+    bool is_accepting_ = false;
+    std::string ticket_;
     Done on_done_;
     io::Timer redial_;
     io::Timer deadline_;

@@ -26,6 +26,7 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options,
     : carriers_(carriers),
       most_(options.most),
       timer_(carriers.loop(), [] {}),  // the turn that follows does the work
+      waiting_callers_(carriers.loop()),
       streams_(options, carriers.router().options().machine, *this, queue_asked(false),
                random_of_streams()),
       protected_(options, carriers.router().options().machine, tunnel_carrier_, queue_asked(true),
@@ -79,9 +80,15 @@ streams::Streams& ByteStreams::streams_of(StreamId stream) {
 void ByteStreams::connect(const router::Router::Connect& asked,
                           std::unique_ptr<io::Stream> client) {
     auto bytes = std::make_unique<transport::DataStream>(std::move(client));
+    if (asked.is_accepting) {
+        return await_handler(asked, std::move(bytes));
+    }
     transport::DataStream* const to = bytes.get();
     auto program = std::make_unique<StreamSocket>(
         *this, streams_, std::move(bytes), [to, hello = asked.hello] { to->say_hello(hello); });
+    if (const std::optional<envelope::Ticket> ticket = envelope::read_ticket(asked.service)) {
+        return join_caller(std::move(program), *ticket, asked.owner);
+    }
     const Caller caller{.owner = asked.owner, .peer = program->peer_name()};
     static_cast<void>(join(std::move(program), asked.service, caller));  // reports a refusal
 }
@@ -215,14 +222,20 @@ base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
                                                   const envelope::StreamRequest& instance,
                                                   streams::Handler& handler, bool is_authorized) {
     const bool is_proxied = is_for_proxy(machine, instance);
-    Program program{.service = instance.service,
-                    .owner = instance.from,
-                    .machine = machine,
-                    .opened_here = true,
-                    .is_protected = is_proxied ||
-                                    carriers_.router().options().access.protects(instance.service),
-                    .is_authorized = is_authorized,
-                    .is_proxied = is_proxied};
+    return open({.service = instance.service,
+                 .owner = instance.from,
+                 .machine = machine,
+                 .opened_here = true,
+                 .is_protected =
+                     is_proxied || carriers_.router().options().access.protects(instance.service),
+                 .is_authorized = is_authorized,
+                 .is_proxied = is_proxied},
+                instance, handler);
+}
+
+base::Result<streams::StreamId> ByteStreams::open(Program program,
+                                                  const envelope::StreamRequest& instance,
+                                                  streams::Handler& handler) {
     if (const router::Refused why = why_forbidden(program)) {
         return base::Error{"forbidden", *why};
     }
@@ -233,7 +246,8 @@ base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
     base::Bytes request;
     envelope::append_stream_request(request, instance);
     const base::Result<StreamId> stream =
-        streams_for(program.is_protected).open(machine, request, handler, carriers_.loop().now());
+        streams_for(program.is_protected)
+            .open(program.machine, request, handler, carriers_.loop().now());
     if (stream) {
         programs_.emplace(*stream, std::move(program));
         ++owners_[instance.from];
@@ -246,8 +260,9 @@ base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
 // still free.
 std::optional<base::Error> ByteStreams::why_no_place(const std::string& owner) {
     const auto found = owners_.find(owner);
-    const std::size_t has = found == owners_.end() ? 0 : found->second;
-    if (has + opened_ < most_ / 2) {
+    const std::size_t has =
+        (found == owners_.end() ? 0 : found->second) + waiting_callers_.count(owner);
+    if (has + opened_ + waiting_callers_.size() < most_ / 2) {
         return std::nullopt;
     }
     const std::string why = owner + " has " + std::to_string(has) +
@@ -469,6 +484,7 @@ void ByteStreams::reset_protected() {
 }
 
 void ByteStreams::reset_all() {
+    waiting_callers_.reset_all(shutting_down());
     reset_if([this](const Program&) { return shutting_down(); });
 }
 

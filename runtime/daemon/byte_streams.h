@@ -21,13 +21,16 @@
 #include <vector>
 
 #include "base/failure_log.h"
+#include "envelope/call.h"
 #include "envelope/stream_request.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/mesh_sockets.h"
 #include "runtime/daemon/service_proxy.h"
 #include "runtime/daemon/stream_socket.h"
+#include "runtime/daemon/waiting_callers.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/local_peers.h"
+#include "runtime/transport/data_stream.h"
 #include "services/http_watch.h"
 
 namespace jetway::daemon {
@@ -107,6 +110,7 @@ private:
         std::shared_ptr<const void> chosen{};  // see router::Router::ChosenInstance
         bool is_protected = false;
         bool is_authorized = false;           // see join()
+        bool is_call = false;                 // a streamed call, which its handler has opened
         bool is_proxied = false;              // it leads to HAProxy, and not to an instance
         std::string address{};                // of the instance, at its own machine
         streams::Handler* handler = nullptr;  // of a program inside this router
@@ -153,6 +157,8 @@ private:
                                   StreamSocket& socket, std::vector<std::uint64_t> tried = {});
     base::Result<StreamId> open(const std::string& machine, const envelope::StreamRequest& instance,
                                 streams::Handler& handler, bool is_authorized);
+    base::Result<StreamId> open(Program program, const envelope::StreamRequest& instance,
+                                streams::Handler& handler);
     streams::Streams& streams_for(bool is_protected) {
         return is_protected ? protected_ : streams_;
     }
@@ -171,6 +177,12 @@ private:
     void on_dialled(StreamId stream, const services::InstanceKey& instance, bool is_checked,
                     base::Result<std::unique_ptr<io::Stream>> socket);
     void accept(StreamId stream, std::unique_ptr<io::Stream> socket);
+    // byte_streams_calls.cpp
+    void await_handler(const router::Router::Connect& asked,
+                       std::unique_ptr<transport::DataStream> caller);
+    void join_caller(std::unique_ptr<StreamSocket> handler, const envelope::Ticket& ticket,
+                     const std::string& owner);
+    void accept_handler(const Asked& asked, const envelope::Ticket& ticket);
     // byte_streams_http.cpp
     const router::ServiceEntry* proxied_service(const StreamTarget& target) const;
     base::Result<StreamId> open_to_proxy(const std::string& service, const Caller& caller,
@@ -202,6 +214,7 @@ private:
     std::deque<Local> local_;
     std::vector<Program> ended_;  // until the end of the turn
     io::Timer timer_;
+    WaitingCallers waiting_callers_;
     OnRouterStream on_router_stream_;
     bool uses_protected_ = false;  // until then, `protected_` needs no turns
     TunnelCarrier tunnel_carrier_{*this};

@@ -14,8 +14,9 @@ router::Refused ByteStreams::why_forbidden(const Program& program) const {
     if (!program.is_protected && options.access.protects(program.service)) {
         return envelope::needs_tunnel(program.service, options.machine);
     }
-    const std::string& caller = program.opened_here ? options.machine : program.machine;
-    const std::string& provider = program.opened_here ? program.machine : options.machine;
+    const bool is_caller = program.opened_here != program.is_call;
+    const std::string& caller = is_caller ? options.machine : program.machine;
+    const std::string& provider = is_caller ? program.machine : options.machine;
     const router::Refused why = program.is_authorized && caller == provider
                                     ? std::nullopt
                                     : options.access.why_not_call(program.service, caller);

@@ -26,6 +26,9 @@ void ByteStreams::dial(const Asked& asked) {
     if (!request) {
         return mesh.reset(asked.stream, request.error());
     }
+    if (const std::optional<envelope::Ticket> ticket = envelope::read_ticket(request->address)) {
+        return accept_handler(asked, *ticket);
+    }
     if (request->service == "router" && !asked.is_protected && on_router_stream_) {
         return on_router_stream_(asked.stream, asked.machine, request->address);
     }
@@ -114,7 +117,7 @@ void ByteStreams::accept(StreamId stream, std::unique_ptr<io::Stream> socket) {
 
 void ByteStreams::log_finished(const Program& program, const base::Error* why) {
     const services::ConfiguredService* listed =
-        program.opened_here || program.is_proxied
+        program.opened_here || program.is_proxied || program.is_call
             ? nullptr
             : carriers_.router().services().configured(program.service);
     if (listed == nullptr || !listed->logs_connections) {

@@ -148,7 +148,11 @@ private:
             stdio[i].flags = UV_INHERIT_FD;
             stdio[i].data.fd = static_cast<int>(i);
         }
-        if (options_.stdio == Stdio::inherit) {
+        if (options_.stdio == Stdio::sockets) {
+            stdio[0].data.fd = options_.input_socket;
+            stdio[1].data.fd = options_.output_socket;
+        }
+        if (options_.stdio == Stdio::inherit || options_.stdio == Stdio::sockets) {
             return;
         }
         const auto pipe_to = [&](std::size_t i, Handle<uv_pipe_s>& pipe, int direction) {

@@ -5,6 +5,7 @@
 //                  newline; lines over 64 KiB come in pieces
 // Stdio::exchange  stdin gets `input`; stdout is collected up to `output_limit` bytes; if there is
 //                  more, the child is killed and output_exceeded() is true; stderr is ours
+// Stdio::sockets   stdin and stdout are `input_socket` and `output_socket`; stderr is ours
 //
 // `on_exit` is called exactly once, after everything that the child has written. Both callbacks may
 // destroy the Process. The destructor kills a child that still runs.
@@ -27,7 +28,7 @@
 namespace jetway::io {
 
 struct SpawnOptions {
-    enum class Stdio { inherit, lines, exchange };
+    enum class Stdio { inherit, lines, exchange, sockets };
     enum class From { out, err };
 
     std::vector<std::string> args;  // args[0] is the command, looked up in PATH
@@ -36,6 +37,8 @@ struct SpawnOptions {
     std::function<void(std::string_view line, From from)> on_line;  // lines
     base::Bytes input;                                              // exchange
     std::size_t output_limit = std::size_t{16} << 20U;              // exchange
+    int input_socket = -1;                                          // sockets
+    int output_socket = -1;                                         // sockets
     bool own_group = false;  // the child's own children are killed with it
 };
 

@@ -9,6 +9,7 @@
 // of the Stream ends, stdout is closed.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <thread>
 
@@ -28,6 +29,8 @@ public:
     StandardStream& operator=(const StandardStream&) = delete;
 
     std::unique_ptr<Stream> take() { return std::move(stream_); }
+    // Call it at the end of the Stream. Fails unless that is the true end of stdin.
+    base::Result<void> check_input() const;
     // Waits as the destructor does. The error says why stdout has not taken everything.
     base::Result<void> finish();
 
@@ -35,7 +38,8 @@ private:
     StandardStream(std::unique_ptr<Stream> stream, int socket);
 
     std::unique_ptr<Stream> stream_;
-    int write_error_ = 0;  // belongs to `writer_` until that has ended
+    std::atomic<int> write_error_ = 0;
+    std::shared_ptr<std::atomic<int>> read_error_ = std::make_shared<std::atomic<int>>(0);
     std::thread writer_;
 };
 

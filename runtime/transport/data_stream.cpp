@@ -11,6 +11,7 @@ namespace {
 
 constexpr auto last_words_time = std::chrono::seconds(2);
 constexpr std::size_t length_size = 4;  // a frame's `length` doesn't count its own bytes
+constexpr std::uint32_t part_length_max = (8U << 20U) + envelope::least_length;
 
 base::Bytes frame_of(Kind kind, base::ByteView body) {
     base::Bytes frame;
@@ -78,13 +79,26 @@ void DataStream::on_writable() {
 
 void DataStream::end_writing() {
     said_end_ = true;
+    if (bytes_of_) {
+        return below_->end_writing();
+    }
     to_end_ = busy();
     if (!to_end_) {
         below_->write(chunks_of(end_frame()));
     }
 }
 
+void DataStream::end_parts_with(const base::Error& why) {
+    base::Bytes body;
+    envelope::append_goodbye(body, {why.code, why.detail});
+    below_->write(chunks_of(frame_of(Kind::goodbye, body)));
+    end_writing();
+}
+
 void DataStream::reset_after(base::ByteView last_words, const base::Error& why) {
+    if (bytes_of_) {
+        return below_->reset(why);
+    }
     base::Bytes frames = last_words.empty() ? base::Bytes() : frame_of(Kind::data, last_words);
     if (to_end_) {
         base::append(frames, end_frame());
@@ -97,7 +111,7 @@ void DataStream::reset_after(base::ByteView last_words, const base::Error& why) 
 
 void DataStream::end_with(base::Bytes last_words, base::Duration at_most) {
     base::Bytes frames = last_words.empty() ? base::Bytes() : frame_of(Kind::data, last_words);
-    if (!said_end_ || to_end_) {
+    if (!bytes_of_ && (!said_end_ || to_end_)) {
         base::append(frames, end_frame());
     }
     below_->end_with(std::move(frames), at_most);
@@ -138,7 +152,7 @@ base::ByteView DataStream::read_other(base::ByteView bytes) {
     }
     const bool pinned = unfinished_[7] != 0;
     if (pinned || length() <= envelope::least_length ||
-        (kind != Kind::data && length() > envelope::max_hello)) {
+        (kind != Kind::data && length() > (bytes_of_ ? part_length_max : envelope::max_hello))) {
         fail({"bad-frame", peer_name() + " does not speak Jetway's protocol"});
     } else if (kind == Kind::data) {
         data_ = length() - envelope::least_length;
@@ -150,6 +164,7 @@ base::ByteView DataStream::read_other(base::ByteView bytes) {
 void DataStream::on_frame(Kind kind, base::ByteView body) {
     if (kind == Kind::goodbye) {
         const envelope::Goodbye goodbye = envelope::read_goodbye(body);
+        heard_goodbye_ = true;
         fail({goodbye.code.empty() ? "closed" : goodbye.code, goodbye.message});
     } else if (kind == Kind::hello && on_hello_) {
         const base::Result<envelope::Hello> hello = envelope::read_hello(body, 0);
@@ -157,9 +172,24 @@ void DataStream::on_frame(Kind kind, base::ByteView body) {
             return fail(hello.error());
         }
         std::exchange(on_hello_, {})(*hello);
-    } else if (kind == Kind::end && !std::exchange(heard_end_, true) && !handler()->on_end()) {
+    } else if (kind == Kind::value && bytes_of_) {
+        const base::Result<std::string> text = bytes_of_(body);
+        if (!text) {
+            return fail(text.error());
+        }
+        const auto bytes = std::make_shared<base::Bytes>(text->begin(), text->end());
+        if (!bytes->empty()) {
+            handler()->on_read(*bytes, bytes);
+        }
+    } else if (kind == Kind::end && !bytes_of_ && !std::exchange(heard_end_, true) &&
+               !handler()->on_end()) {
         fail({"EOF", peer_name() + " closed the connection"});
     }
+}
+
+bool DataStream::on_end() {
+    heard_end_ = heard_end_ || (bytes_of_ && data_ == 0 && unfinished_.empty());
+    return bytes_of_ && heard_end_ && handler()->on_end();
 }
 
 void DataStream::on_closed(const base::Error& why) {

@@ -30,6 +30,15 @@ public:
     explicit DataStream(std::unique_ptr<io::Stream> below, OnHello on_hello = {});
     ~DataStream() override;
 
+    // Makes it the parts of a streamed call, inside another DataStream. It ends and breaks with
+    // that one. `bytes_of` says what the handler gets for a part that is no bytes.
+    using BytesOf = std::function<base::Result<std::string>(base::ByteView value)>;
+    void carry_parts(BytesOf bytes_of) { bytes_of_ = std::move(bytes_of); }
+    // Ends our parts with an error. Call it only while !busy().
+    void end_parts_with(const base::Error& why);
+    // True if it was closed by the peer's GOODBYE.
+    bool has_heard_goodbye() const { return heard_goodbye_; }
+
     void say_hello(const envelope::Hello& ours);
 
     void start_reading() override { below_->start_reading(); }
@@ -53,6 +62,7 @@ public:
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
     void on_writable() override;
+    bool on_end() override;
     bool takes_last_bytes() const override {
         return handler() != nullptr && handler()->takes_last_bytes();
     }
@@ -64,6 +74,8 @@ private:
 
     std::unique_ptr<io::Stream> below_;
     OnHello on_hello_;
+    BytesOf bytes_of_;
+    bool heard_goodbye_ = false;
     std::size_t data_ = 0;    // bytes that the present DATA frame still has
     base::Bytes unfinished_;  // a header, or a frame of another kind
     bool to_end_ = false;     // END is sent after the unfinished write

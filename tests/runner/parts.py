@@ -108,7 +108,7 @@ def conformance():
         "Python": ["clients/python/conformance.py"],
         "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
         "JavaScript": ["--without", "compute", "node", "clients/js/conformance.js"],
-        "C++": ["--without", "cancel", "build/release/clients/cpp/jetway-conformance"],
+        "C++": ["build/release/clients/cpp/jetway-conformance"],
     }
     for name, driver in drivers.items():
         for router, options in (("mock", []), ("real", ["--real", JETWAY])):

@@ -1,13 +1,16 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { type Arrived, type Envelope, type Id } from "./envelope.js";
+import { Channel } from "./channel.js";
+import { type Arrived, type Asked, type Envelope, type Id, Reply } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job, Service } from "./inbox.js";
 import { Log } from "./log.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import type { Fields } from "./outbox.js";
 import { type Answer, type Call as ProtocolCall, Protocol } from "./protocol.js";
+import * as streams from "./streams.js";
 import type { Listener, Platform, Transport } from "./transport.js";
+import { Work } from "./work.js";
 
 const TIMEOUT = 5000;
 const TO_CLOSE = 8000;
@@ -46,7 +49,7 @@ export interface Serving {
   signal?: AbortSignal;
 }
 
-export type Handler = (envelope: Envelope) => unknown;
+export type Handler = (envelope: Asked) => unknown;
 
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -56,6 +59,7 @@ export class BaseClient {
   readonly #options: Options;
   readonly #protocol: Protocol;
   readonly #log = new Log();
+  readonly #channels = new Set<Channel>(); // of streamed calls
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
   #writing = false;
@@ -76,7 +80,10 @@ export class BaseClient {
         this.#log.warn("refused", `refused: ${error.code}: ${error.message}`);
         this.#tell(() => options.onError?.(error));
       },
-      closed: () => this.#ended(),
+      closed: () => {
+        this.#channels.forEach((channel) => channel.close(new JetwayError("closed", "the client was closed")));
+        this.#ended();
+      },
       warn: (kind, text) => this.#log.warn(kind, text),
     }, { where: platform.where, network: platform.network, token: platform.token, random: Math.random });
   }
@@ -113,6 +120,42 @@ export class BaseClient {
   async request<T = any>(destination: string, data?: unknown, options: Call = {}): Promise<Envelope<T>> {
     const [answer] = await traced(this.#call("request", destination, data, options));
     return open(answer!);
+  }
+
+  /**
+   * Makes a streamed call, and yields the parts of the answer. Throws a JetwayError unless all of them came.
+   * The handler gets `parts`. `timeout` is for the handler to begin. Leaving the loop early cancels the call.
+   */
+  async *stream<T = any>(destination: string, data?: unknown, options: Call & { parts?: streams.Parts } = {}): AsyncGenerator<T, void> {
+    const { headers, parts = [], signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const deadline = performance.now() + timeout;
+    const fields = { headers: headers && new Packed(encode(headers)), data: new Packed(encode(data)) };
+    await this.#call("connect", "", undefined, options);
+    const channel = new Channel(this.#platform, { accept: destination });
+    const invite = (stream: string): streams.Invitation => {
+      const now = performance.now();
+      const message = this.#protocol.call({
+        kind: "request", destination, fields: { ...fields, stream }, timeout: Math.ceil(deadline - now),
+        done: () => {},
+        failed: (error) => void (channel.joined || channel.close(error)),
+      }, now);
+      this.#turn();
+      return {
+        joined: () => message && this.#protocol.forget(message),
+        cancel: () => {
+          if (message !== undefined) {
+            channel.joined ? this.#protocol.cancelHandler(message) : this.#protocol.cancel(message);
+            this.#turn();
+          }
+        },
+      };
+    };
+    this.#channels.add(channel);
+    try {
+      yield* streams.call(channel, invite, parts, deadline, signal);
+    } finally {
+      this.#channels.delete(channel);
+    }
   }
 
   /**
@@ -229,24 +272,55 @@ export class BaseClient {
     this.#turn();
   }
 
-  async #answer(handler: Handler, { arrived, at: { service } }: Job): Promise<Answer> {
+  async #answer(handler: Handler, job: Job): Promise<Answer> {
+    const { arrived, at: { service } } = job;
+    const work = new Work(job);
     const began = performance.now();
     try {
-      const result = handler(open(arrived));
+      if (job.cancelled || began >= (job.deadline ?? Infinity)) {
+        throw new JetwayError(job.cancelled ? "cancelled" : "timeout", "it has not started");
+      }
+      const asked = work.attach(open(arrived));
+      if (arrived.ticket !== undefined) {
+        await this.#answerInParts(() => handler(asked), work, arrived.ticket);
+        return { data: new Packed(encode(null)) };
+      }
+      const returned = handler(asked);
       const took = performance.now() - began;
       if (took >= BLOCKED) {
         this.#log.warn("blocked", `a handler of ${service.name} computed for ${(took / 1000).toFixed(1)} s without a pause. ` +
           "Meanwhile, the router gets no sign of life. Move such work to a worker");
       }
-      return { data: new Packed(encode(await result)) };
-    } catch (error) {
-      if (error instanceof JetwayError) {
-        const { code, message, at } = error;
-        return { error: { code, message, ...(at !== "" && { at }) } };
+      const result = await returned;
+      if (streams.isGenerator(result)) {
+        throw new JetwayError("unsupported", `${service.name} answers in parts: use a streamed call`);
       }
-      this.#log.error("handler", `a handler of ${service.name} failed`, error);
-      return { error: { code: "failed", message: typeName(error) } }; // the rest is nobody else's business
+      return result instanceof Reply ? packReply(result) : { data: new Packed(encode(result)) };
+    } catch (error) {
+      return { error: this.#errorOf(error, work) };
+    } finally {
+      work.end();
     }
+  }
+
+  async #answerInParts(run: () => unknown, work: Work, ticket: string): Promise<void> {
+    const channel = new Channel(this.#platform, { connect: ticket });
+    work.job.deadline = undefined; // it was for the beginning
+    work.parts = channel.read();
+    work.onCancel = () => channel.close(new JetwayError("cancelled", "the caller has cancelled"));
+    channel.onBroken = () => work.cancel();
+    this.#channels.add(channel);
+    await streams.answer(channel, run, (error) => this.#errorOf(error, work)).finally(() => this.#channels.delete(channel));
+  }
+
+  #errorOf(thrown: unknown, work: Work): { code: string; message: string; at?: string } {
+    const error = work.reason !== undefined && thrown instanceof Error && thrown.name === "AbortError" ? work.reason : thrown;
+    if (error instanceof JetwayError) {
+      const { code, message, at } = error;
+      return { code, message, ...(at !== "" && { at }) };
+    }
+    this.#log.error("handler", `a handler of ${work.job.at.service.name} failed`, error);
+    return { code: "failed", message: typeName(error) }; // the rest is nobody else's business
   }
 
   // Calls a function of the program. Its errors are its own.
@@ -345,6 +419,13 @@ class Sent extends Promise<void> {
 /** The envelope with its data. Throws JetwayError `bad-data`. */
 function open({ envelope, data }: Arrived): Envelope {
   return { ...envelope, data: decode(data) };
+}
+
+function packReply({ data, headers }: Reply): Answer {
+  if (!Object.values(headers).every((value) => typeof value === "string")) {
+    throw new TypeError("the values of headers must be strings");
+  }
+  return { headers: new Packed(encode({ ...headers })), data: new Packed(encode(data)) };
 }
 
 // An error from the wire has the stack of the socket. This gives it the stack of the program's call.

@@ -23,6 +23,21 @@ export interface Envelope<T = any> {
   duplicate: boolean;
 }
 
+/** What a handler gets. These fields aren't enumerable. */
+export interface Asked<T = any> extends Envelope<T> {
+  /** Aborts when the caller cancels, or at the deadline. */
+  readonly signal: AbortSignal;
+  /** When the caller stops waiting, by performance.now(). */
+  readonly deadline: number | undefined;
+  /** What the caller of a streamed call sends. */
+  readonly parts: AsyncIterable<any>;
+}
+
+/** Return this from a handler to give the answer headers. */
+export class Reply {
+  constructor(readonly data: unknown, readonly headers: Record<string, string> = {}) {}
+}
+
 /** An envelope as it came: `data` isn't unpacked yet. */
 export interface Arrived {
   readonly envelope: Envelope<undefined>;
@@ -30,6 +45,9 @@ export interface Arrived {
   readonly data: Uint8Array;
   /** In an error: where the refused envelope was to go. */
   readonly refused: string;
+  readonly timeout: number | undefined;
+  /** Of a streamed call: where its caller waits. */
+  readonly ticket: string | undefined;
 }
 
 const NIL = new Uint8Array([0xc0]);
@@ -83,5 +101,8 @@ export function readEnvelope(frame: Frame): Arrived {
     envelope.error = new JetwayError(String(told.code ?? "failed"), String(told.message ?? ""), String(told.at || source));
     refused = String(told.destination ?? "");
   }
-  return { envelope, id, data, refused };
+  const { timeoutMs, stream } = fields;
+  const timeout = typeof timeoutMs === "number" && inReplyTo == null ? timeoutMs : undefined;
+  const ticket = typeof stream === "string" && stream.startsWith("client-call-") ? stream : undefined;
+  return { envelope, id, data, refused, timeout, ticket };
 }

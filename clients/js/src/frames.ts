@@ -12,6 +12,10 @@ export const DETACH = 8;
 export const HOLD = 9;
 export const RESUME = 10;
 export const GOODBYE = 11;
+export const DATA = 13;
+export const END = 14;
+export const CANCEL = 18;
+export const VALUE = 19;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
 

@@ -26,6 +26,11 @@ export interface Job {
   readonly since: number;
   /** It has run for so long that the log says so. */
   slow: boolean;
+  /** When its caller stops waiting. */
+  deadline: number | undefined;
+  cancelled: boolean;
+  /** Called when it is cancelled. It must not call the protocol at once. */
+  onCancel?: () => void;
 }
 
 /** What is known of one service. */
@@ -86,9 +91,13 @@ export class Inbox {
   shift(attachment: Attachment): Waiting | undefined {
     const [first] = attachment.waiting;
     if (first !== undefined) {
-      attachment.waiting.delete(first);
-      this.bytes -= first.size;
+      this.remove(attachment, first);
     }
     return first;
+  }
+
+  remove(attachment: Attachment, waiting: Waiting): void {
+    attachment.waiting.delete(waiting);
+    this.bytes -= waiting.size;
   }
 }

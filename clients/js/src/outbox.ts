@@ -3,6 +3,7 @@ import { Packed } from "./msgpack.js";
 /** The fields of an envelope that its sender chooses, besides the destination. */
 export interface Fields {
   replyTo?: string | undefined;
+  stream?: string | undefined;
   id?: Packed | undefined;
   inReplyTo?: Packed | number;
   headers?: Packed | undefined;
@@ -22,7 +23,7 @@ const size = (value: unknown) => (value instanceof Packed ? value.bytes.length :
 export function mostBytes(destination: string, fields: Fields): number {
   const { replyTo = "", id, inReplyTo, headers, error, data } = fields;
   const texts = destination.length + replyTo.length + (error === undefined ? 0 : error.code.length + error.message.length);
-  return 512 + 3 * texts + size(id) + size(inReplyTo) + size(headers) + size(data);
+  return 512 + (fields.stream?.length ?? 0) + 3 * texts + size(id) + size(inReplyTo) + size(headers) + size(data);
 }
 
 /**

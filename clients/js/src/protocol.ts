@@ -12,7 +12,7 @@
 import { type Arrived, readEnvelope } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ATTACH, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, PING, PONG, RESUME,
+  ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, PING, PONG, RESUME,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
 import { decode, Packed } from "./msgpack.js";
@@ -62,8 +62,9 @@ export interface Host {
 
 /** Something that the program sends. It ends with done() or failed(), unless it is cancelled. */
 export interface Call {
-  /** `request` ends with the first answer. `requestAll` ends when its time is up, with all answers. */
-  readonly kind: "send" | "request" | "requestAll";
+  /** `request` ends with the first answer. `requestAll` ends when its time is up, with all answers.
+   * `connect` sends nothing, and ends when there is a connection. */
+  readonly kind: "send" | "request" | "requestAll" | "connect";
   readonly destination: string;
   readonly fields: Fields;
   readonly timeout: number;
@@ -84,7 +85,7 @@ export interface Message {
   written: boolean; // that has begun
 }
 
-export type Answer = Pick<Fields, "data" | "error">;
+export type Answer = Pick<Fields, "data" | "error" | "headers">;
 
 type Phase = "idle" | "waiting" | "opening" | "greeting" | "attaching" | "up" | "leaving" | "closed";
 
@@ -117,6 +118,7 @@ export class Protocol {
 
   #reader = new FrameReader();
   #longest = 0; // the highest length of a frame that the router accepts
+  #hasCalls = false; // the router takes CANCEL and `concurrency`
   #heard = 0; // when something came last, or a sign of life was sent instead
   #pings: { number: number; attachment?: Attachment }[] = []; // a PING with an attachment follows its ATTACH
   #lastPing = 0;
@@ -163,6 +165,20 @@ export class Protocol {
 
   /** Forgets a call. If it isn't being written yet, it never will be. */
   cancel(message: Message): void {
+    if (this.#forget(message)) {
+      this.cancelHandler(message);
+    }
+  }
+
+  /** Tells whoever works on a request. */
+  cancelHandler({ destination, number, written }: Message): void {
+    if (written && number !== 0 && this.#hasCalls && this.#phase === "up") {
+      this.#urgent.push(frame(CANCEL, { destination, id: number }));
+    }
+  }
+
+  /** The same as cancel(), but its handler goes on. */
+  forget(message: Message): void {
     this.#forget(message);
   }
 
@@ -248,7 +264,7 @@ export class Protocol {
   opened(now: number): void {
     const { token } = this.#settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token }));
+    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true }));
     this.#enter("greeting", now + TO_CONNECT);
   }
 
@@ -469,7 +485,7 @@ export class Protocol {
       this.#urgent.push(frame(PONG, new Packed(body)));
     } else if (kind === ENVELOPE) {
       this.#arrive({ kind, flags, hops, body }, now);
-    } else if ([HELLO, PONG, HOLD, RESUME, GOODBYE].includes(kind)) {
+    } else if ([HELLO, PONG, HOLD, RESUME, GOODBYE, CANCEL].includes(kind)) {
       const value = decode(body) as any;
       if (kind === HELLO && this.#phase === "greeting") {
         this.#greeted(value, now);
@@ -479,6 +495,8 @@ export class Protocol {
         this.#outbox.hold(String(value?.destination));
       } else if (kind === RESUME) {
         this.#outbox.resume(String(value?.destination));
+      } else if (kind === CANCEL) {
+        this.#cancelled(value?.source, value?.id, now);
       } else if (kind === GOODBYE) {
         this.#dismissed(new JetwayError(String(value?.code), String(value?.message ?? ""), this.#settings.where), now);
       }
@@ -487,6 +505,7 @@ export class Protocol {
 
   #greeted(hello: any, now: number): void {
     this.address = String(hello?.address);
+    this.#hasCalls = hello?.calls === true;
     this.#longest = Number(hello?.limits?.maxFrame ?? LONGEST_FRAME);
     this.#reader.longest = Math.max(this.#longest, LONGEST_FRAME) + ROOM_FOR_ROUTERS;
     if (this.#why !== "") {
@@ -514,7 +533,9 @@ export class Protocol {
   // Each name has an ATTACH of its own, so that a forbidden one doesn't take the others along.
   #attach(attachment: Attachment): void {
     attachment.refusal = undefined;
-    this.#urgent.push(frame(ATTACH, { services: [attachment.service.entry] }));
+    const { concurrency, entry, name } = attachment.service;
+    const slots = { name, ...(typeof entry === "object" && entry), concurrency: Math.min(Math.ceil(concurrency), 65_535) };
+    this.#urgent.push(frame(ATTACH, { services: [this.#hasCalls && concurrency > 1 ? slots : entry] }));
     this.#ping(attachment);
   }
 
@@ -589,6 +610,7 @@ export class Protocol {
     }
     for (const job of this.#inbox.jobs) {
       this.#refuse(job.arrived, "failed", `${job.at.service.name} ended before this was done`, now);
+      cancelJob(job);
     }
     this.#inbox.jobs.clear();
   }
@@ -641,11 +663,16 @@ export class Protocol {
 
   // Makes the frame. Returns nothing if the router wouldn't take it.
   #pack(message: Message, now: number): Uint8Array | undefined {
-    const { call, deadline, destination, fields: { replyTo, id, inReplyTo, headers, error, data }, from, number } = message;
+    const { call, deadline, destination, fields: { replyTo, stream, id, inReplyTo, headers, error, data }, from, number } = message;
     const asks = call !== undefined && call.kind !== "send";
+    if (call?.kind === "connect") {
+      this.#forget(message);
+      call.done([]);
+      return undefined;
+    }
     const bytes = frame(ENVELOPE, {
       source: from?.live ? `${from.service.name}${this.address.slice(this.address.indexOf("@"))}` : undefined,
-      destination, replyTo, inReplyTo, headers, error,
+      destination, replyTo, stream, inReplyTo, headers, error,
       id: asks ? number : id,
       timeoutMs: asks ? Math.max(1, Math.ceil(deadline - now)) : undefined,
       data, // the last one: routers stop reading there
@@ -774,14 +801,30 @@ export class Protocol {
       if (next === undefined) {
         return;
       }
+      const deadline = next.arrived.timeout === undefined ? undefined : next.since + next.arrived.timeout;
+      if (deadline !== undefined && deadline <= now) {
+        this.#answer(next.arrived, { error: { code: "timeout", message: "it expired before it started" } }, now, attachment);
+        continue;
+      }
       if (now - next.since >= LONG_WAIT) {
         this.#host.warn("late", `an envelope to ${service.name} waited ${Math.round((now - next.since) / 1000)} s for its handler`);
       }
-      const job: Job = { at: attachment, arrived: next.arrived, since: now, slow: false };
+      const job: Job = { at: attachment, arrived: next.arrived, since: now, slow: false, deadline, cancelled: false };
       ++attachment.running;
       this.#inbox.jobs.add(job);
       this.#due(now + LONG_WORK);
       service.handle(job);
+    }
+  }
+
+  #cancelled(source: unknown, id: unknown, now: number): void {
+    const isIt = ({ arrived: { envelope } }: { arrived: Arrived }) => envelope.source === source && String(envelope.id) === String(id);
+    [...this.#inbox.jobs].filter(isIt).forEach(cancelJob);
+    for (const attachment of this.#inbox.attachments.values()) {
+      for (const waiting of [...attachment.waiting].filter(isIt)) {
+        this.#inbox.remove(attachment, waiting);
+        this.#answer(waiting.arrived, { error: { code: "cancelled", message: "it has not started" } }, now, attachment);
+      }
     }
   }
 
@@ -810,6 +853,11 @@ export class Protocol {
       written: false,
     };
   }
+}
+
+function cancelJob(job: Job): void {
+  job.cancelled = true;
+  job.onCancel?.();
 }
 
 function ended(): JetwayError {

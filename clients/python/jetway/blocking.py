@@ -11,14 +11,14 @@ import signal
 import ssl
 import threading
 from types import TracebackType
-from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple, Type
+from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
-from . import forks
+from . import forks, streams
 from .engine import Engine, in_main_thread
-from .protocol import Call, Envelope, JetwayError
+from .protocol import Call, Envelope, JetwayError, Reply
 
-__all__ = ["Client", "Envelope", "JetwayError"]
+__all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 
 
 class Client:
@@ -63,6 +63,20 @@ class Client:
         """Asks, and returns the answer. Raises JetwayError if there is none."""
         answer: Envelope = self._ask(destination, data, headers, timeout, False)
         return answer
+
+    def stream(self, destination: str, data: Any = None, *, parts: Any = None,
+               headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None) -> Iterator[Any]:
+        """Makes a streamed call, and yields the parts of the answer. Raises JetwayError unless all of them came.
+
+        The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
+        `timeout` is for the handler to begin. Leaving the loop early cancels the call.
+        """
+        self._start()
+        loop = self._loop
+        if loop is None:
+            raise JetwayError("closed", "this client was closed")
+        return streams.call_from_thread(
+            loop, lambda: self._client.stream(destination, data, parts=parts, headers=headers, timeout=timeout))
 
     def request_all(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                     timeout: Optional[float] = None) -> List[Envelope]:

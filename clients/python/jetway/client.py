@@ -9,9 +9,9 @@ import signal
 import ssl
 import weakref
 from types import TracebackType
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Type
+from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Sequence, Type
 
-from . import forks
+from . import forks, streams
 from .engine import Engine, in_main_thread
 from .find_router import named_router
 from .protocol import Call, Envelope, JetwayError
@@ -49,17 +49,17 @@ class Client:
 
     async def serve(self, name: str, handler: Handler, *, concurrency: int = 1, weight: int = 1,
                     version: Optional[str] = None, capabilities: Sequence[str] = (),
-                    timeout: Optional[float] = None) -> None:
+                    timeout: Optional[float] = None, interrupt: bool = False) -> None:
         """Serves a name. What handler(envelope) returns is the answer.
 
         Returns when the router has the name. Without a `timeout`, it waits for the router as long as it takes.
         The handler gets one envelope at a time, or up to `concurrency`. If it is an `async def`, it runs on the loop,
-        and otherwise in a thread.
+        and otherwise in a thread. With `interrupt`, its task is cancelled when the caller cancels or times out.
         """
         engine = self.engine()
         waiter = engine.loop.create_future()
-        await self._end(engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter),
-                        waiter)
+        await self._end(engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter,
+                                     interrupt), waiter)
 
     async def request(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                       timeout: Optional[float] = None) -> Envelope:
@@ -71,6 +71,16 @@ class Client:
                                    now + (self.timeout if timeout is None else timeout), waiter)
         answer: Envelope = await self._end(call, waiter)
         return answer
+
+    def stream(self, destination: str, data: Any = None, *, parts: Any = None, headers: Optional[Headers] = None,
+               timeout: Optional[float] = None) -> AsyncIterator[Any]:
+        """Makes a streamed call, and yields the parts of the answer. Raises JetwayError unless all of them came.
+
+        The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
+        `timeout` is for the handler to begin. Leaving the loop early cancels the call.
+        """
+        return streams.call(self.engine(), destination, data, parts, headers,
+                            self.timeout if timeout is None else timeout)
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                           timeout: Optional[float] = None) -> List[Envelope]:

@@ -9,12 +9,16 @@ import queue
 import socket
 import ssl
 import threading
+import weakref
 from collections import deque
-from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Tuple
+from types import AsyncGeneratorType, GeneratorType
+from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Set, Tuple
 
-from . import forks
+from . import forks, streams
+from .channel import Channel
 from .find_router import Address, local_router
-from .protocol import Call, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem, Service
+from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
+                       Service)
 
 logger = logging.getLogger("jetway")
 
@@ -36,7 +40,10 @@ class Engine:
         self.core = Core(token, network=router is not None and not router.path)
         self.loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = self.loop.create_future()
-        self._router, self._tls, self._tls_name = router, tls, tls_name
+        self._router, self._tls, self._tls_name, self._token = router, tls, tls_name, token
+        self._channels: weakref.WeakSet[Channel] = weakref.WeakSet()
+        self._job_channels: Dict[Any, Channel] = {}  # by the task of a streamed call's handler
+        self._in_threads: Set[Any] = set()  # tasks of handlers that wait for a thread, which nothing can interrupt
         self._on_connect = _Function.of(on_connect) if on_connect else None
         self._on_error = _Function.of(on_error) if on_error else None
         self._log = _Log()
@@ -60,9 +67,10 @@ class Engine:
         """The program is a forked child now. This copy lets go of the connection, and does nothing more."""
         self._inherited = True
         forks.keep_alive(self)
-        connection = self._stream.transport.get_extra_info("socket") if self._stream else None
-        if connection is not None and connection.fileno() >= 0:
-            forks.release_socket(connection.fileno())
+        transports = [self._stream.transport if self._stream else None, *(one.transport for one in self._channels)]
+        for connection in [transport.get_extra_info("socket") for transport in transports if transport is not None]:
+            if connection is not None and connection.fileno() >= 0:
+                forks.release_socket(connection.fileno())
 
     def proceed(self) -> None:
         """Carries out what the core wants. Call it after each call to the core."""
@@ -119,7 +127,10 @@ class Engine:
             self._log(logging.ERROR if event.level == "error" else logging.WARNING, event.kind, event.text)
         elif isinstance(event, HangUp):
             self.lose(self._stream, event.reason)
+        elif isinstance(event, Cancelled):
+            self._interrupt(event.job)
         elif isinstance(event, GiveUp):
+            event.job.envelope.cancelled.set()
             task = self._tasks.get(event.job)
             if task is not None:
                 task.cancel()
@@ -145,9 +156,11 @@ class Engine:
 
     async def _open(self) -> None:
         self._where = "this machine's router"
+        self._where = str(self._router or local_router())
+        await self.dial(_Stream(self))
+
+    async def dial(self, stream: asyncio.BaseProtocol) -> None:
         router = self._router or local_router()
-        self._where = str(router)
-        stream = _Stream(self)
         if router.path:
             local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             try:
@@ -162,6 +175,22 @@ class Engine:
         name = (self._tls_name or router.host) if router.tls else None
         await asyncio.wait_for(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
                                                            server_hostname=name), DIALLING)
+
+    def channel(self, hello: Dict[str, Any], broken_code: str) -> Channel:
+        """A further connection, for a streamed call. It ends with the client."""
+        channel = Channel({**hello, "token": self._token} if self._token else hello, broken_code)
+        self._channels.add(channel)
+        if "connect" in hello:
+            self._job_channels[asyncio.current_task()] = channel
+        return channel
+
+    async def connected(self, deadline: float) -> None:
+        """Waits for the router as a request does."""
+        if not self.core.address:
+            waiter = self.loop.create_future()
+            self.core.wait_for_router(deadline, waiter)
+            self.proceed()
+            await waiter
 
     def opened(self, stream: _Stream) -> None:
         self._stream = stream
@@ -208,6 +237,8 @@ class Engine:
     def _end(self) -> None:
         self.ended.set_result(None)
         self._connecting.cancel()
+        for channel in list(self._channels):
+            channel.close(JetwayError("closed", "the client was closed"))
         if self._stream is not None:
             self._stream.transport.abort()
         if self._timer is not None:
@@ -221,7 +252,8 @@ class Engine:
     # The program's functions.
 
     def serve(self, name: str, handler: Callable[[Envelope], Any], concurrency: int, weight: int,
-              version: Optional[str], capabilities: Sequence[str], timeout: Optional[float], waiter: Any) -> Call:
+              version: Optional[str], capabilities: Sequence[str], timeout: Optional[float], waiter: Any,
+              interrupt: bool = False) -> Call:
         if not callable(handler):
             raise TypeError(f"the handler of {name} must be a function, not {type(handler).__name__}")
         if concurrency < 1:
@@ -234,27 +266,62 @@ class Engine:
         if capabilities:
             entry["capabilities"] = list(capabilities)
         deadline = float("inf") if timeout is None else self.loop.time() + timeout
-        return self.core.serve(name, _Function.of(handler), entry, concurrency, deadline, waiter)
+        return self.core.serve(name, _Function.of(handler)._replace(interrupt=interrupt), entry, concurrency, deadline, waiter)
 
     async def _handle(self, job: Job) -> None:
-        function = job.service.handler
-        result, problem = None, None
+        function, envelope = job.service.handler, job.envelope
+        result, problem, timer = None, None, None
         try:
-            result = await self._run(function, job.envelope)
-        except JetwayError as error:
-            problem = error
+            if hasattr(envelope, "_ticket"):
+                await streams.answer(self, envelope, lambda asked: self._run(function, asked),
+                                     lambda error: self._error_of(job, error), lambda: self._interrupt(job))
+                return
+            if function.interrupt:
+                if envelope.cancelled:
+                    raise JetwayError("cancelled", "it has not started")
+                if envelope.deadline is not None:
+                    timer = self.loop.call_at(envelope.deadline, self._interrupt, job)
+            result = await self._run(function, envelope)
+            if isinstance(result, (GeneratorType, AsyncGeneratorType)):
+                raise JetwayError("unsupported", f"{job.service.name} answers in parts: use a streamed call")
         except BaseException as error:  # also CancelledError: whoever asked must hear of it
-            name = type(error).__name__
-            problem = JetwayError("failed", name)
-            if job in job.service.running and not self._inherited:  # else it was given up, and cancelled
-                self._log(logging.ERROR, f"failed {job.service.name} {name}",
-                          f"the handler of {job.service.name} raised {name}", error)
+            problem = self._error_of(job, error)
             if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
                 raise  # this ends the program
         finally:
-            del self._tasks[job]
+            if timer is not None:
+                timer.cancel()
+            self._job_channels.pop(self._tasks.pop(job), None)
             self.core.finish(job, self.loop.time(), result, problem)
             self.proceed()
+
+    def _error_of(self, job: Job, error: BaseException) -> JetwayError:
+        if isinstance(error, JetwayError):
+            return error
+        is_given_up = job not in job.service.running or self._inherited
+        if isinstance(error, asyncio.CancelledError) and job.envelope.cancelled and not is_given_up:
+            deadline = job.envelope.deadline
+            is_late = deadline is not None and self.loop.time() >= deadline - 0.001
+            return JetwayError("timeout" if is_late else "cancelled", "the handler was interrupted")
+        name = type(error).__name__
+        if not is_given_up:
+            self._log(logging.ERROR, f"failed {job.service.name} {name}",
+                      f"the handler of {job.service.name} raised {name}", error)
+        return JetwayError("failed", name)
+
+    def _interrupt(self, job: Job) -> None:
+        job.envelope.cancelled.set()
+        task = self._tasks.get(job)
+        channel = self._job_channels.get(task)
+        if channel is not None:
+            channel.on_broken = lambda: None
+            channel.close(JetwayError("cancelled", "the caller has cancelled"))
+        if task is not None and (channel is not None or job.service.handler.interrupt):
+            self.loop.call_soon(self._cancel_task, task)  # after its first step
+
+    def _cancel_task(self, task: asyncio.Task[None]) -> None:
+        if task not in self._in_threads:
+            task.cancel()
 
     def _check_beat(self) -> None:
         assert self._beat is not None and self._latest is not None
@@ -287,13 +354,22 @@ class Engine:
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
         self._calling_back = None
 
+    async def in_thread(self, function: Callable[[Any], Any], argument: Any = None) -> Any:
+        task = asyncio.current_task()
+        self._in_threads.add(task)
+        try:
+            result, error = await self._workers.run(function, argument)
+        finally:
+            self._in_threads.discard(task)
+        if error is not None:
+            raise error
+        return result
+
     async def _run(self, function: _Function, argument: Any) -> Any:
         if function.on_loop:
             with forks.ChildExits():
                 return await function.function(argument)
-        result, error = await self._workers.run(function.function, argument)
-        if error is not None:
-            raise error
+        result = await self.in_thread(function.function, argument)
         # A plain function can return an awaitable: such as a lambda that calls a coroutine function.
         if inspect.isawaitable(result):
             with forks.ChildExits():
@@ -346,6 +422,7 @@ class _Function(NamedTuple):
     """A function of the program. Coroutine functions run on the loop, and others in a thread."""
     function: Callable[[Any], Any]
     on_loop: bool
+    interrupt: bool = False
 
     @classmethod
     def of(cls, function: Callable[[Any], Any]) -> _Function:

@@ -8,7 +8,10 @@ from typing import Any, Dict, Iterator, NamedTuple, Optional
 
 import msgpack
 
+from .cancellation import Cancellation
+
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
+CANCEL, VALUE = 18, 19
 POSSIBLE_DUPLICATE = 4            # a flag
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
@@ -38,6 +41,8 @@ class JetwayError(Exception):
 class Envelope:
     """One message. Texts are empty, and other fields are None, where the sender gave nothing."""
 
+    __slots__ = ("_cancelled", "_parts", "_ticket", "__dict__", "__weakref__")  # vars() has only the fields
+
     source: str = ""
     destination: str = ""
     reply_to: str = ""
@@ -47,6 +52,41 @@ class Envelope:
     data: Any = None
     error: Optional[JetwayError] = None
     duplicate: bool = False           # it may have come before
+
+    @property
+    def cancelled(self) -> Cancellation:
+        """In a handler: true once the caller has cancelled, or its deadline has passed."""
+        cancellation: Optional[Cancellation] = getattr(self, "_cancelled", None)
+        return Cancellation() if cancellation is None else cancellation
+
+    @property
+    def deadline(self) -> Optional[float]:
+        """In a handler: when the caller stops waiting, by time.monotonic()."""
+        return self.cancelled.deadline
+
+    @property
+    def parts(self) -> Any:
+        """In a handler: what the caller of a streamed call sends. Use `for`, or `async for` in an `async def`."""
+        return getattr(self, "_parts", _NoParts())
+
+
+class _NoParts:
+    def __iter__(self) -> Iterator[Any]:
+        return iter(())
+
+    def __aiter__(self) -> _NoParts:
+        return self
+
+    async def __anext__(self) -> Any:
+        raise StopAsyncIteration
+
+
+@dataclass
+class Reply:
+    """Return this from a handler to give the answer headers."""
+
+    data: Any = None
+    headers: Dict[str, str] = field(default_factory=dict)
 
 
 class UnreadableData(Exception):
@@ -125,24 +165,31 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
     return error
 
 
-def _envelope(fields: Any, flags: int) -> Envelope:
+def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
     if not isinstance(fields, dict):
         raise ValueError("an envelope must be a map")
     get = fields.get
     source = _text(get("source"))
     headers = get("headers")
-    return Envelope(source, _text(get("destination")), _text(get("replyTo")), get("id"), get("inReplyTo"),
-                    headers if isinstance(headers, dict) else {}, get("data"), _error(get("error"), source),
-                    bool(flags & POSSIBLE_DUPLICATE))
+    envelope = Envelope(source, _text(get("destination")), _text(get("replyTo")), get("id"), get("inReplyTo"),
+                        headers if isinstance(headers, dict) else {}, get("data"), _error(get("error"), source),
+                        bool(flags & POSSIBLE_DUPLICATE))
+    if envelope.in_reply_to is None:
+        timeout, ticket = get("timeoutMs"), get("stream")
+        context: Any = envelope
+        context._cancelled = Cancellation(now + timeout / 1000 if type(timeout) is int else None)
+        if type(ticket) is str and ticket.startswith("client-call-"):
+            context._ticket = ticket
+    return envelope
 
 
-def read_envelope(body: bytes, flags: int = 0) -> Envelope:
+def read_envelope(body: bytes, flags: int = 0, now: float = 0.0) -> Envelope:
     """The envelope in a frame's body. Raises UnreadableData, or ValueError if nothing of it can be read."""
     try:
         fields = unpack(body)
     except ValueError:
         raise UnreadableData(_envelope(_readable_fields(body), flags)) from None
-    return _envelope(fields, flags)
+    return _envelope(fields, flags, now)
 
 
 def _readable_fields(body: bytes) -> Dict[str, Any]:

@@ -22,12 +22,12 @@ from typing import Any, Callable, Deque, Dict, List, NamedTuple, Optional, Seque
 
 import msgpack
 
-from .messages import (ATTACH, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
-                       AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, UnreadableData, frame, read_envelope,
-                       unpack)
+from .messages import (ATTACH, CANCEL, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
+                       AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, frame,
+                       read_envelope, unpack)
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
-           "Note", "Problem", "frame", "read_envelope", "unpack"]
+           "Cancelled", "Note", "Problem", "Reply", "frame", "read_envelope", "unpack"]
 
 GREETING = 5.0              # seconds for the router's HELLO
 SILENCE_ASKS = 5.0          # over a network: PING after so many seconds of silence, and
@@ -126,6 +126,11 @@ class GiveUp(NamedTuple):
     job: Job
 
 
+class Cancelled(NamedTuple):
+    """An event: the caller has cancelled, and this handler still runs. finish() must follow as usual."""
+    job: Job
+
+
 class Problem(NamedTuple):
     """An event: an error that no call waits for."""
     error: JetwayError
@@ -138,7 +143,7 @@ class Note(NamedTuple):
     text: str
 
 
-Event = Union[Call, Job, Connected, HangUp, GiveUp, Problem, Note]
+Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Note]
 
 
 class Core:
@@ -160,6 +165,7 @@ class Core:
         self._timers: List[Tuple[float, int, Callable[[Any, float], None], Any]] = []
 
         self._machine = ""
+        self._has_calls = False         # the router takes CANCEL and `concurrency`
         self._max_frame = MAX_FRAME
         self._reader = FrameReader()
         self._connection = 0            # counts connections
@@ -196,10 +202,12 @@ class Core:
     # What the program wants.
 
     def request(self, destination: str, data: Any, headers: Optional[Dict[str, str]], now: float, deadline: float,
-                waiter: Any = None, gather: bool = False) -> Call:
+                waiter: Any = None, gather: bool = False, ticket: str = "") -> Call:
         """Asks. The result is the answer's envelope, or with `gather` the list of all that came by the deadline."""
         number = next(self._numbers)
         fields: Dict[str, Any] = {"destination": destination, "id": number}
+        if ticket:
+            fields["stream"] = ticket
         if headers:
             fields["headers"] = headers
         return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, self._pack(data), deadline,
@@ -232,8 +240,23 @@ class Core:
             self._attach(service)
         return call
 
+    def wait_for_router(self, deadline: float, waiter: Any = None) -> Call:
+        """A call that sends nothing, and ends when there is a connection."""
+        return self._begin(Call(SEND, next(self._numbers), "", {}, b"", deadline, waiter))
+
     def cancel(self, call: Call) -> None:
         """Nobody waits for this call any more. If it isn't being written yet, it never will be."""
+        if call.number in self._asked:
+            self.cancel_handler(call)
+        self.forget(call)
+
+    def cancel_handler(self, call: Call) -> None:
+        """Tells whoever works on a request that was written."""
+        if self._has_calls and self.address and not self._goodbye:
+            self._control.append(frame(CANCEL, self._pack({"destination": call.destination, "id": call.number})))
+
+    def forget(self, call: Call) -> None:
+        """The same as cancel(), but its handler goes on."""
         if call.open:
             self._forget(call)
             self._end(call)
@@ -287,7 +310,7 @@ class Core:
         self._streaming = True
         self._reader = FrameReader()
         self._heard = now
-        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services)}
+        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services), "calls": True}
         if self._token:
             hello["token"] = self._token
         self._control = [frame(HELLO, self._pack(hello))]
@@ -311,6 +334,8 @@ class Core:
                     self._hold(unpack(body)["destination"])
                 elif kind == RESUME:
                     self._resume(unpack(body)["destination"])
+                elif kind == CANCEL:
+                    self._cancelled(unpack(body), now)
                 elif kind == GOODBYE:
                     self._dismissed(unpack(body))
                     return
@@ -470,6 +495,9 @@ class Core:
 
     def _write(self, call: Call, parts: List[bytes], now: float) -> int:
         fields = call.fields
+        if not fields:  # see wait_for_router()
+            self._end(call)
+            return 0
         if call.kind is ANSWER:
             self._answers -= len(call.data)
             service = call.waiter
@@ -494,6 +522,7 @@ class Core:
             self._end(call)
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
             if "error" not in call.fields:  # not `too-large`: that would say that nothing was done
+                call.fields.pop("headers", None)
                 self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
                                    call.waiter, now)
         else:
@@ -554,6 +583,7 @@ class Core:
 
     def _greeted(self, hello: Any, now: float) -> None:
         self._machine = hello.get("machineId", "")
+        self._has_calls = hello.get("calls") is True
         self._max_frame = hello.get("limits", {}).get("maxFrame", MAX_FRAME)
         self._reader.max_frame = max(MAX_FRAME, self._max_frame)
         self.address = hello["address"]
@@ -633,7 +663,8 @@ class Core:
         """Each name has an ATTACH of its own, so that a refusal is about one name. It comes before the PONG."""
         service.refusal = None
         service.attached = True  # what follows the ATTACH can already use the name
-        self._control.append(frame(ATTACH, self._pack({"services": [service.entry]})))
+        slots = {"concurrency": service.concurrency} if self._has_calls else {}
+        self._control.append(frame(ATTACH, self._pack({"services": [{**service.entry, **slots}]})))
         self._attaching[self._ping()] = service
 
     def _attached(self, service: Service) -> None:
@@ -664,7 +695,7 @@ class Core:
 
     def _envelope(self, body: bytes, flags: int, now: float) -> None:
         try:
-            envelope = read_envelope(body, flags)
+            envelope = read_envelope(body, flags, now)
         except UnreadableData as unreadable:
             envelope = unreadable.envelope
             refusal = JetwayError("bad-data", "the data can't be unpacked")
@@ -729,10 +760,27 @@ class Core:
                 return  # written() starts it
             job = service.waiting.popleft()
             self._inbox -= job.size
+            deadline = job.envelope.deadline
+            if deadline is not None and deadline <= now:
+                self._answer(job.envelope, service, now, None, JetwayError("timeout", "it expired before it started"))
+                continue
             job.since = now
             service.running[job] = None
             self._working += 1
             self.events.append(job)
+
+    def _cancelled(self, cancel: Any, now: float) -> None:
+        request = (cancel["source"], cancel["id"])
+        for service in self._services.values():
+            for job in [job for job in (*service.waiting, *service.running)
+                        if (job.envelope.source, job.envelope.id) == request]:
+                job.envelope.cancelled.set()
+                if job in service.running:
+                    self.events.append(Cancelled(job))
+                else:
+                    service.waiting.remove(job)
+                    self._inbox -= job.size
+                    self._answer(job.envelope, service, now, None, JetwayError("cancelled", "it has not started"))
 
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,
                 error: Optional[JetwayError]) -> None:
@@ -744,6 +792,12 @@ class Core:
         packed = NIL
         if error is None:
             try:
+                if type(data) is Reply:
+                    data, headers = data.data, dict(data.headers)
+                    if not all(isinstance(text, str) for text in (*headers, *headers.values())):
+                        raise TypeError("the names and values of headers must be strings")
+                    self._pack(headers)
+                    fields.update({"headers": headers} if headers else {})
                 packed = self._pack(data)
             except Exception as problem:  # anything can be in `data`, and raise anything
                 error = JetwayError("failed", type(problem).__name__)

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <type_traits>
 #include <utility>
 
 #include "jetway/envelope.h"
@@ -16,15 +17,27 @@ class Answer {
 public:
     using Give = std::function<void(const Value&, const JetwayError*)>;
 
-    explicit Answer(Give give) : request_(std::make_shared<Request>(std::move(give))) {}
+    using GiveWithHeaders = std::function<void(const Value&, const JetwayError*, const Headers&)>;
+
+    explicit Answer(Give give)
+        : request_(std::make_shared<Request>(
+              [give = std::move(give)](const Value& data, const JetwayError* error,
+                                       const Headers&) { give(data, error); })) {}
+    Answer(std::in_place_t, GiveWithHeaders give)
+        : request_(std::make_shared<Request>(std::move(give))) {}
 
     void operator()(const Value& data) const { request_->answer(data, nullptr); }
+    // A template, so that `answer({…})` still means a Value.
+    template <class Given, std::enable_if_t<std::is_same_v<Given, Reply>, int> = 0>
+    void operator()(const Given& reply) const {
+        request_->answer(reply.data, nullptr, reply.headers);
+    }
     void operator()(const JetwayError& error) const { request_->answer({}, &error); }
 
 private:
     class Request {
     public:
-        explicit Request(Give give) : give_(std::move(give)) {}
+        explicit Request(GiveWithHeaders give) : give_(std::move(give)) {}
         Request(const Request&) = delete;
         Request& operator=(const Request&) = delete;
         ~Request() {
@@ -32,14 +45,14 @@ private:
             answer({}, &nothing);
         }
 
-        void answer(const Value& data, const JetwayError* error) {
+        void answer(const Value& data, const JetwayError* error, const Headers& headers = {}) {
             if (!given_.exchange(true)) {
-                give_(data, error);
+                give_(data, error, headers);
             }
         }
 
     private:
-        const Give give_;
+        const GiveWithHeaders give_;
         std::atomic<bool> given_{false};
     };
 

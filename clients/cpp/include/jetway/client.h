@@ -59,6 +59,7 @@ public:
     // `handler` is one of these. What it throws is the answer, too.
     //     Value handler(const Envelope&)          returns the answer. Without a result, the answer is nil
     //     void handler(const Envelope&, Answer)   answers when it likes, and on any thread
+    //     void handler(const Envelope&, Stream&)  answers a streamed call in parts, on a thread of its own
     //
     // run() calls handlers on its own thread. A handler that returns its answer, and has a `concurrency` above 1,
     // gets that many threads of its own.
@@ -69,9 +70,10 @@ public:
                 "usage", "`" + name + "` needs a concurrency from 1, and a weight from 1 to 65535");
         }
         const detail::ServiceEntry entry{name, serving.weight, serving.version,
-                                         serving.capabilities};
+                                         serving.capabilities, serving.concurrency};
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
-        const bool has_threads = !answers_later && serving.concurrency > 1;
+        const bool has_threads =
+            !answers_later && (serving.concurrency > 1 || takes_stream<Function>());
         engine().serve(entry, wrap(std::move(handler)), serving.concurrency,
                        has_threads ? detail::Runner::threads : detail::Runner::main);
     }
@@ -89,13 +91,23 @@ public:
     }
 
     // The same without waiting. run() or process() calls `done` with the answer, or with an envelope that has an
-    // `error`.
-    void request(const std::string& destination, const Value& data,
-                 std::function<void(const Envelope&)> done, Duration timeout = {},
-                 const Headers& headers = {}) {
-        engine().start(
+    // `error`. Returns a number for cancel().
+    std::uint64_t request(const std::string& destination, const Value& data,
+                          std::function<void(const Envelope&)> done, Duration timeout = {},
+                          const Headers& headers = {}) {
+        return engine().start(
             call(detail::Call::Kind::request, destination, data, timeout, headers),
             [done = std::move(done)](const detail::Outcome& outcome) { done(read(outcome)); });
+    }
+
+    // Ends a request with the error `cancelled`, and tells its handler. Does nothing if it has ended.
+    void cancel(std::uint64_t request) { engine().cancel(request); }
+
+    // Makes a streamed call. Returns when the handler has begun; `timeout` is for that.
+    Stream stream(const std::string& destination, const Value& data = {}, Duration timeout = {},
+                  const Headers& headers = {}) {
+        return engine().stream(
+            call(detail::Call::Kind::request, destination, data, timeout, headers));
     }
 
     // Asks every machine that has the service: `name@*`. Waits for the whole `timeout`, since nobody knows how many
@@ -181,22 +193,43 @@ private:
     }
 
     template <class Function>
+    static constexpr bool takes_stream() {
+        return std::conjunction_v<
+            std::negation<std::is_invocable<Function&, const Envelope&, Answer>>,
+            std::negation<std::is_invocable<Function&, const Envelope&>>,
+            std::is_invocable<Function&, const Envelope&, Stream&>>;
+    }
+
+    template <class Function>
     static detail::Handler wrap(Function handler) {
-        if constexpr (std::is_invocable_v<Function&, const Envelope&, Answer>) {
-            return handler;
-        } else {
-            static_assert(std::is_invocable_v<Function&, const Envelope&>,
-                          "a handler takes (const jetway::Envelope&) or (const jetway::Envelope&, "
-                          "jetway::Answer)");
-            return [handler = std::move(handler)](const Envelope& asked,
-                                                  const Answer& answer) mutable {
-                if constexpr (std::is_void_v<std::invoke_result_t<Function&, const Envelope&>>) {
-                    handler(asked);
-                    answer(Value());
-                } else {
-                    answer(Value(handler(asked)));
+        return [handler = std::move(handler)](const Envelope& asked, const Answer& answer,
+                                              [[maybe_unused]] Stream* stream) mutable {
+            if constexpr (std::is_invocable_v<Function&, const Envelope&, Answer>) {
+                handler(asked, answer);
+            } else if constexpr (takes_stream<Function>()) {
+                if (stream == nullptr) {
+                    throw JetwayError("unsupported", "it answers in parts: use a streamed call");
                 }
-            };
+                answer_with(answer, handler, asked, *stream);
+            } else {
+                static_assert(std::is_invocable_v<Function&, const Envelope&>,
+                              "a handler takes a const jetway::Envelope&, and perhaps a "
+                              "jetway::Answer or a jetway::Stream&");
+                answer_with(answer, handler, asked);
+            }
+        };
+    }
+
+    template <class Function, class... Arguments>
+    static void answer_with(const Answer& answer, Function& handler, Arguments&... arguments) {
+        using Result = std::decay_t<std::invoke_result_t<Function&, Arguments&...>>;
+        if constexpr (std::is_void_v<Result>) {
+            handler(arguments...);
+            answer(Value());
+        } else if constexpr (std::is_same_v<Result, Reply>) {
+            answer(handler(arguments...));
+        } else {
+            answer(Value(handler(arguments...)));
         }
     }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "jetway/cancellation.h"
 #include "jetway/value.h"
 
 namespace jetway {
@@ -24,6 +25,13 @@ struct Envelope {
     Value data;
     std::optional<JetwayError> error;  // in an answer: the request failed
     bool duplicate = false;            // it may have come before
+    Cancellation cancellation = {};    // in a handler: whether the caller still waits
+};
+
+// Return this from a handler, or give it to its Answer, to give the answer headers.
+struct Reply {
+    Value data;
+    Headers headers;
 };
 
 }  // namespace jetway

@@ -132,6 +132,18 @@ public:
         }
     }
 
+    // Ends a request with the error `cancelled`. Returns its destination if it was written.
+    std::optional<std::string> abandon(std::uint64_t id) {
+        const auto found = calls_.find(id);
+        if (found == calls_.end() || !found->second.call.asks()) {
+            return std::nullopt;
+        }
+        const bool is_written = found->second.step == Step::written;
+        std::string destination = found->second.call.destination;
+        fail(id, JetwayError("cancelled", "the call was cancelled"));
+        return is_written ? std::optional<std::string>(std::move(destination)) : std::nullopt;
+    }
+
     // The connection is ready for envelopes.
     void opened(std::string machine, std::size_t max_frame) {
         open_ = true;

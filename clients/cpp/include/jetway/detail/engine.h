@@ -18,6 +18,7 @@
 #include "jetway/detail/signals.h"
 #include "jetway/detail/wire.h"
 #include "jetway/options.h"
+#include "jetway/stream.h"
 
 namespace jetway::detail {
 
@@ -27,12 +28,16 @@ class Engine : public std::enable_shared_from_this<Engine> {
 public:
     Engine(std::string router, bool network, const Options& options)
         : options_(options),
+          router_(router),
           log_(options.log != nullptr),
           protocol_({options.token, network},
                     {[this](const std::string& address) { connected(address); },
                      [this](Incoming incoming) { put(std::move(incoming)); },
                      [this](const JetwayError& error) { refused(error); },
-                     [this](int level, const std::string& text) { log(level, text); }}),
+                     [this](int level, const std::string& text) { log(level, text); },
+                     [this](const std::string& source, const Value& id) {
+                         services_.cancel(source, id, Clock::now());
+                     }}),
           wire_(mutex_, protocol_, std::move(router),
                 {[this](Time now) { return turn(now); }, [this] { return services_.reads(); },
                  [this] { end(); }}) {
@@ -70,15 +75,69 @@ public:
         return *std::move(result.outcome);
     }
 
-    // Starts a call. `done` is called when it is due, on a thread of the program.
-    void start(Call call, std::function<void(Outcome)> done) {
+    // Starts a call. `done` is called when it is due, on a thread of the program. Returns its id.
+    std::uint64_t start(Call call, std::function<void(Outcome)> done) {
         call.done = [this, done = std::move(done)](Outcome outcome) {
             // std::function must be copied, and an Outcome can be large.
             auto shared = std::make_shared<Outcome>(std::move(outcome));
             add_due([done, shared] { done(std::move(*shared)); });
         };
         const std::lock_guard<std::mutex> lock(mutex_);
-        begin(std::move(call), Clock::now());
+        return begin(std::move(call), Clock::now());
+    }
+
+    void cancel(std::uint64_t id) {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        protocol_.cancel(id);
+        wire_.flush();
+    }
+
+    // Returns when the handler has begun.
+    Stream stream(Call call) {
+        constexpr Duration answer_grace = std::chrono::seconds(1);  // its error says more
+        const Time deadline = Clock::now() + call.timeout;
+        const std::string destination = call.destination;
+        const auto channel = std::make_shared<Channel>("link-lost");
+        const Value hello = channel->open(router_, options_.token, "accept", destination, deadline);
+        if (hello["calls"] != Value(true)) {
+            throw JetwayError("unsupported", "this machine's router is too old for streamed calls");
+        }
+        Bytes ticket;
+        Packer(ticket).text("stream").value(hello["address"]);
+        call.rest.insert(call.rest.begin(), ticket.begin(), ticket.end());
+        ++call.fields;
+        call.timeout = std::chrono::ceil<Duration>(deadline - Clock::now());
+        const Signal failed;
+        std::optional<JetwayError> failure;
+        call.done = [&](const Outcome& outcome) {
+            failure = outcome.error ? outcome.error : outcome.answers.front().envelope.error;
+            if (failure) {
+                failed.raise();
+            }
+        };
+        std::unique_lock<std::mutex> lock(mutex_);
+        const std::uint64_t id = begin(std::move(call), Clock::now());
+        lock.unlock();
+        std::optional<JetwayError> broken;
+        try {
+            if (!channel->wait_for_handler(deadline + answer_grace, failed.fd())) {
+                broken = JetwayError("timeout", "no handler began in time");
+            }
+        } catch (const JetwayError& error) {
+            broken = error;
+        }
+        lock.lock();
+        protocol_.calls().cancel(id);
+        if (broken) {
+            throw JetwayError(failure.value_or(*broken));
+        }
+        return Stream(channel, [self = shared_from_this(), destination, id] {
+            if (!self->is_foreign()) {
+                const std::lock_guard<std::mutex> guard(self->mutex_);
+                self->protocol_.cancel_handler(destination, id);
+                self->wire_.flush();
+            }
+        });
     }
 
     // Returns when the router has the name.
@@ -223,15 +282,17 @@ private:
         return engine;
     }
 
-    void begin(Call call, Time now) {
+    std::uint64_t begin(Call call, Time now) {
         if (protocol_.has_ended()) {
             throw JetwayError("closed", "the client has been closed");
         }
+        const std::uint64_t id = protocol_.calls().next_id();
         protocol_.calls().start(std::move(call), now);
         wire_.flush();
         if (is_paused_) {
             wire_.wake();
         }
+        return id;
     }
 
     bool has_job(Runner runner) const { return services_.has_job(runner); }
@@ -272,14 +333,65 @@ private:
     }
 
     void handle(const Job& job) {
-        const Answer answer([self = shared_from_this(), number = job.number](
-                                const Value& data, const JetwayError* error) {
-            self->answer(number, data, error);
-        });
+        if (const std::optional<JetwayError> late = job.why_not_start()) {
+            answer(job.number, {}, &*late);
+        } else if (!job.incoming.ticket.empty()) {
+            handle_stream(job);
+        } else {
+            run_handler(job, nullptr,
+                        [self = shared_from_this(), number = job.number](
+                            const Value& data, const JetwayError* error, const Headers& headers) {
+                            self->answer(number, data, error, headers);
+                        });
+        }
+    }
+
+    void run_handler(const Job& job, Stream* stream, Answer::GiveWithHeaders give) {
+        const Answer answer(std::in_place, std::move(give));
         const std::optional<JetwayError> failure =
-            guard("a handler", [&] { (*job.handler)(job.incoming.open(), answer); });
+            guard("a handler", [&] { (*job.handler)(job.incoming.open(), answer, stream); });
         if (failure) {
             answer(*failure);
+        }
+    }
+
+    // What the handler answers is the last part. The request's own answer only frees its slot.
+    void handle_stream(const Job& job) {
+        constexpr Duration join_timeout = std::chrono::seconds(30);
+        const auto channel = std::make_shared<Channel>("cancelled");
+        try {
+            channel->open(router_, options_.token, "connect", job.incoming.ticket,
+                          Clock::now() + join_timeout);
+            channel->greet_caller();
+        } catch (const JetwayError& error) {
+            return answer(job.number, {}, &error);
+        }
+        const Cancellation cancellation = job.incoming.envelope.cancellation;
+        cancellation.follow_stream([channel] { return channel->is_broken(); },
+                                   [channel] { channel->abort(); });
+        Stream stream(channel);
+        run_handler(job, &stream,
+                    [self = shared_from_this(), number = job.number, channel, cancellation](
+                        const Value& data, const JetwayError* error, const Headers&) {
+                        cancellation.follow_stream({}, [channel] { channel->abort(); });
+                        if (!self->is_foreign()) {
+                            end_stream(*channel, data, error);
+                        }
+                        self->answer(number, {}, nullptr);
+                    });
+    }
+
+    // Drops what the caller still sends, so that it gets to read the end.
+    static void end_stream(Channel& channel, const Value& data, const JetwayError* error) {
+        try {
+            if (!data.is_nil()) {
+                channel.write(data);
+            }
+            channel.end(error);
+            while (channel.read()) {
+            }
+        } catch (const JetwayError&) {
+            channel.abort();
         }
     }
 
@@ -315,12 +427,13 @@ private:
         return failure;
     }
 
-    void answer(std::uint64_t job, const Value& data, const JetwayError* error) {
+    void answer(std::uint64_t job, const Value& data, const JetwayError* error,
+                const Headers& headers = {}) {
         if (is_foreign()) {
             return;  // the parent answers
         }
         Call call;
-        pack_fields(call, {}, error, data);
+        pack_fields(call, headers, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);
         services_.answer(job, std::move(call), Clock::now());
         wire_.flush();
@@ -398,6 +511,7 @@ private:
     }
 
     const Options options_;
+    const std::string router_;
     const pid_t process_ = ::getpid();
     std::mutex mutex_;
     std::mutex join_;

@@ -1,6 +1,7 @@
 // Frames, the units of Jetway's protocol, and the envelopes in them. docs/protocol.md describes the bytes.
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -19,6 +20,10 @@ enum class FrameKind : std::uint8_t {
     hold = 9,
     resume = 10,
     goodbye = 11,
+    data = 13,
+    end = 14,
+    cancel = 18,
+    value = 19,
 };
 
 constexpr std::size_t header_size = 8;
@@ -143,6 +148,8 @@ public:
 
     Envelope envelope;              // without `data`
     std::string error_destination;  // in an error: where the refused envelope should have gone
+    std::optional<Duration> timeout;
+    std::string ticket;  // of a streamed call: where its caller waits
 
 private:
     std::size_t position(const Unpacker& reader) const {
@@ -163,6 +170,14 @@ private:
             envelope.in_reply_to = reader.value();
         } else if (key == "headers") {
             envelope.headers = reader.value().as<Headers>();
+        } else if (key == "timeoutMs") {
+            const Value time = reader.value();
+            if (const auto* milliseconds = time.get_if<std::int64_t>()) {
+                timeout = Duration(std::min<std::int64_t>(*milliseconds, UINT32_MAX));
+            }
+        } else if (key == "stream") {
+            ticket = text_of(reader);
+            ticket.resize(ticket.rfind("client-call-", 0) == 0 ? ticket.size() : 0);
         } else if (key == "error") {
             read_error(reader);
         } else {

@@ -13,9 +13,14 @@
 #include "jetway/answer.h"
 #include "jetway/detail/calls.h"
 
+namespace jetway {
+class Stream;
+}  // namespace jetway
+
 namespace jetway::detail {
 
-using Handler = std::function<void(const Envelope&, const Answer&)>;
+// `stream` is null unless the call is a streamed one.
+using Handler = std::function<void(const Envelope&, const Answer&, Stream* stream)>;
 
 // Who runs a handler. One that wants several threads has threads of its own in Client::run().
 enum class Runner { main, threads, any };
@@ -26,12 +31,25 @@ struct Asked {
     std::string asker;  // where the answer goes. Empty: nobody wants one
     Value id;
     Time since;
+    std::string source;
+    Cancellation cancellation;
 };
 
 struct Job {
     std::uint64_t number = 0;
     Incoming incoming;
     std::shared_ptr<const Handler> handler;
+
+    // The answer to a job that nobody waits for any more. Its handler must not start.
+    std::optional<JetwayError> why_not_start() const {
+        const Cancellation& cancellation = incoming.envelope.cancellation;
+        if (!cancellation.requested()) {
+            return std::nullopt;
+        }
+        return cancellation.deadline() <= Clock::now()
+                   ? JetwayError("timeout", "it expired before it started")
+                   : JetwayError("cancelled", "it has not started");
+    }
 };
 
 // Keeps envelopes in order until a handler is free for them. Each service handles `concurrency` envelopes at
@@ -62,6 +80,11 @@ public:
             return JetwayError("overloaded", "too much waits for `" + found->first + "` already");
         }
         bytes_ += incoming.size();
+        if (incoming.envelope.in_reply_to.is_nil() &&
+            (!incoming.envelope.id.is_nil() || !incoming.ticket.empty())) {
+            incoming.envelope.cancellation =
+                Cancellation(incoming.timeout ? now + *incoming.timeout : Time::max());
+        }
         Service& service = found->second;
         service.waiting.push_back({std::move(incoming), now});
         offer(found->first, service);
@@ -101,6 +124,31 @@ public:
         return asked;
     }
 
+    // Removes and returns the request if it waits. Otherwise its job is told, and added to `jobs`.
+    std::vector<Asked> cancel(const std::string& source, const Value& id,
+                              std::vector<std::uint64_t>& jobs) {
+        for (const auto& [number, one] : asked_) {
+            if (one.source == source && one.id == id) {
+                one.cancellation.request();
+                jobs.push_back(number);
+            }
+        }
+        std::vector<Asked> removed;
+        for (auto& [name, service] : services_) {
+            for (auto one = service.waiting.begin(); one != service.waiting.end();) {
+                const Envelope& envelope = one->incoming.envelope;
+                if (envelope.source != source || envelope.id != id) {
+                    ++one;
+                    continue;
+                }
+                removed.push_back(asked(name, envelope, one->since));
+                bytes_ -= one->incoming.size();
+                one = service.waiting.erase(one);
+            }
+        }
+        return removed;
+    }
+
     // Gives up everything. Returns what no handler has begun, and what handlers are still at.
     std::pair<std::vector<Asked>, std::vector<Asked>> give_up() {
         std::pair<std::vector<Asked>, std::vector<Asked>> all;
@@ -117,6 +165,7 @@ public:
             }
         }
         for (auto& entry : asked_) {
+            entry.second.cancellation.request();
             all.second.push_back(std::move(entry.second));
         }
         services_.clear();
@@ -134,8 +183,12 @@ public:
         const bool is_request = !envelope.error && envelope.in_reply_to.is_nil() &&
                                 !(envelope.id.is_nil() && envelope.reply_to.empty());
         const std::string& asker = envelope.reply_to.empty() ? envelope.source : envelope.reply_to;
-        return {service, is_request ? asker : std::string(),
-                envelope.id.is_nil() ? Value(0) : envelope.id, since};
+        return {service,
+                is_request ? asker : std::string(),
+                envelope.id.is_nil() ? Value(0) : envelope.id,
+                since,
+                envelope.source,
+                envelope.cancellation};
     }
 
 private:

@@ -14,6 +14,7 @@ struct ServiceEntry {
     int weight = 1;
     std::string version;
     std::vector<std::string> capabilities;
+    int concurrency = 1;
 };
 
 // One client's connection to its router, over all reconnects.
@@ -33,6 +34,7 @@ public:
         std::function<void(Incoming)> envelope;                  // for one of the services
         std::function<void(const JetwayError&)> refused;         // something that no call waits for
         std::function<void(int level, const std::string&)> log;  // levels as in syslog
+        std::function<void(const std::string& source, const Value& id)> cancelled = {};
     };
 
     struct Options {
@@ -62,6 +64,9 @@ public:
         if (!service.capabilities.empty()) {
             entry.emplace_back("capabilities", service.capabilities);
         }
+        if (service.concurrency != 1) {
+            entry.emplace_back("concurrency", service.concurrency);
+        }
         Service& added = services_[service.name];
         added.entry = Value(std::move(entry));
         added.done = std::move(done);
@@ -69,6 +74,18 @@ public:
             attach(service.name);
         } else if (refusal_) {
             fail_services(*refusal_);
+        }
+    }
+
+    // Ends a request with the error `cancelled`, and tells its handler.
+    void cancel(std::uint64_t id) {
+        if (const std::optional<std::string> destination = calls_.abandon(id)) {
+            cancel_handler(*destination, id);
+        }
+    }
+    void cancel_handler(const std::string& destination, std::uint64_t id) {
+        if (state_ == State::up && has_calls_) {
+            write(FrameKind::cancel, Value::Map{{"destination", destination}, {"id", id}});
         }
     }
 
@@ -112,8 +129,10 @@ public:
         output_.clear();
         written_ = 0;
         connected_ = heard_ = now;
-        Value::Map hello{
-            {"protocol", Value::Array{1}}, {"role", "service"}, {"services", Value::Array{}}};
+        Value::Map hello{{"protocol", Value::Array{1}},
+                         {"role", "service"},
+                         {"services", Value::Array{}},
+                         {"calls", true}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
         }
@@ -286,6 +305,13 @@ private:
             case FrameKind::resume:
                 calls_.resume(Unpacker(frame.body).value()["destination"].as<std::string>());
                 break;
+            case FrameKind::cancel: {
+                const Value request = Unpacker(frame.body).value();
+                if (events_.cancelled) {
+                    events_.cancelled(request["source"].as<std::string>(), request["id"]);
+                }
+                break;
+            }
             case FrameKind::goodbye: {
                 const Value why = Unpacker(frame.body).value();
                 throw JetwayError(why["code"].as<std::string>(), why["message"].as<std::string>());
@@ -301,6 +327,7 @@ private:
         }
         const auto max_frame = hello["limits"]["maxFrame"].as<std::size_t>();
         address_ = hello["address"].as<std::string>();
+        has_calls_ = hello["calls"] == Value(true);
         state_ = State::up;
         refusal_.reset();
         last_failure_.clear();
@@ -406,6 +433,7 @@ private:
 
     State state_ = State::away;
     std::string address_;
+    bool has_calls_ = false;  // the router takes CANCEL
     FrameReader reader_;
     std::deque<Ping> pings_;  // those that the router hasn't answered
     Bytes control_;           // frames other than envelopes. They go before all envelopes

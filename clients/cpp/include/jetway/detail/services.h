@@ -33,6 +33,15 @@ public:
         }
     }
 
+    // A caller has cancelled. Returns the jobs that have this request, which still need an answer.
+    std::vector<std::uint64_t> cancel(const std::string& source, const Value& id, Time now) {
+        std::vector<std::uint64_t> jobs;
+        for (const Asked& asked : inbox_.cancel(source, id, jobs)) {
+            refuse(asked, JetwayError("cancelled", "it has not started"), now);
+        }
+        return jobs;
+    }
+
     // Handlers wait while the router reads their answers too slowly.
     bool has_job(Runner runner) const {
         return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();

@@ -1,0 +1,62 @@
+// One end of a streamed call.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "jetway/detail/channel.h"
+
+namespace jetway {
+
+// Carries parts in both directions. Its methods block, and throw JetwayError if the call has failed.
+// One thread may read while another writes. Do that if the handler answers before it has read
+// everything: otherwise both ends can wait for each other.
+class Stream {
+public:
+    // For the library. `on_cancel` is empty at the handler's end.
+    explicit Stream(std::shared_ptr<detail::Channel> channel, std::function<void()> on_cancel = {})
+        : channel_(std::move(channel)), on_cancel_(std::move(on_cancel)) {}
+    Stream(Stream&&) = default;
+    Stream& operator=(Stream&&) = delete;
+
+    // A caller that has not read to the end cancels the call.
+    ~Stream() {
+        if (!channel_ || !on_cancel_) {
+            return;
+        }
+        try {
+            channel_->has_heard_end() ? channel_->end() : cancel();
+        } catch (const std::exception&) {
+            channel_->abort();
+        }
+    }
+
+    // The next part, or nothing after the last one.
+    std::optional<Value> read() { return channel_->read(); }
+
+    // Sends a part. Bytes that are longer than 8 MiB arrive in several parts.
+    void write(const Value& part) { channel_->write(part); }
+
+    // The caller has no more parts. A handler's parts end when it returns.
+    void finish() {
+        if (on_cancel_) {
+            channel_->end();
+        }
+    }
+
+    // Breaks the call, from any thread.
+    void cancel() {
+        channel_->abort();
+        if (on_cancel_) {
+            on_cancel_();
+        }
+    }
+
+private:
+    std::shared_ptr<detail::Channel> channel_;
+    std::function<void()> on_cancel_;
+};
+
+}  // namespace jetway

@@ -1,0 +1,222 @@
+// The connection of one streamed call, at either end (docs/protocol.md, "Streamed calls").
+
+import { describe, JetwayError } from "./error.js";
+import { DATA, END, frame, type Frame, FrameReader, GOODBYE, HELLO, VALUE } from "./frames.js";
+import { decode, encode } from "./msgpack.js";
+import type { Listener, Platform, Transport } from "./transport.js";
+
+const MiB = 1 << 20;
+const PART_SIZE_MAX = 8 * MiB; // longer bytes are cut into pieces of 1 MiB
+const BUFFER_SIZE = MiB; // of parts that wait to be read: then the sender has to wait
+const BUFFER_SIZE_MAX = 64 * MiB; // a browser can't make the sender wait
+const PART_OVERHEAD = 64;
+const WRITES_IN_A_TURN = 64;
+const HEADER = 8;
+
+/** Carries parts in both directions. Parts that came before an error can still be read. */
+export class Channel implements Listener {
+  /** The router's HELLO. */
+  router: Record<string, unknown> | undefined;
+  /** The other end is there. */
+  joined: boolean;
+  heardEnd = false;
+  failure: { readonly error: unknown } | undefined;
+  onBroken: () => void = () => {};
+
+  readonly #platform: Platform;
+  readonly #hello: object;
+  readonly #brokenCode: string;
+  readonly #outer = new FrameReader();
+  readonly #inner = new FrameReader();
+  readonly #parts: Frame[] = [];
+  readonly #unwritten: Uint8Array[] = [];
+  #transport: Transport | undefined;
+  #buffered = 0;
+  #writes = 0;
+  #writing = false;
+  #saidEnd = false;
+  #discards = false;
+  #waiters: (() => void)[] = [];
+
+  constructor(platform: Platform, hello: { accept: string } | { connect: string }) {
+    this.#platform = platform;
+    this.joined = "connect" in hello;
+    this.#brokenCode = this.joined ? "cancelled" : "link-lost";
+    this.#hello = { protocol: [1], role: "service", token: platform.token, ...hello };
+    try {
+      this.#transport = platform.connect(this);
+    } catch (error) {
+      this.lost((error as Error).message);
+    }
+  }
+
+  /** Rejects if an error comes first. */
+  async until(condition: () => unknown): Promise<void> {
+    while (!condition()) {
+      if (this.failure !== undefined) {
+        throw this.failure.error;
+      }
+      await new Promise<void>((resolve) => this.#waiters.push(resolve));
+    }
+  }
+
+  async *read(): AsyncGenerator<any, void> {
+    for (;;) {
+      await this.until(() => this.#parts.length > 0 || this.heardEnd);
+      const part = this.#parts.shift();
+      if (part === undefined) {
+        return;
+      }
+      this.#buffered -= part.body.length + PART_OVERHEAD;
+      this.#transport?.read(this.#buffered < BUFFER_SIZE);
+      yield part.kind === DATA ? part.body : decode(part.body);
+    }
+  }
+
+  async write(part: unknown): Promise<void> {
+    if (part instanceof Uint8Array && part.length > 0) {
+      const step = part.length > PART_SIZE_MAX ? MiB : part.length;
+      for (let at = 0; at < part.length; at += step) {
+        await this.#writePart(DATA, part.subarray(at, at + step));
+      }
+      return;
+    }
+    const packed = encode(part);
+    if (packed.length > PART_SIZE_MAX) {
+      throw new JetwayError("failed", `a part has ${packed.length} bytes. Only bytes can be longer than 8 MiB`);
+    }
+    await this.#writePart(VALUE, packed);
+  }
+
+  greetCaller(): void {
+    this.#write(nested(HELLO, encode({ protocol: [1], role: "service" })));
+  }
+
+  /** No more parts follow from this end. */
+  end(error?: { code: string; message: string }): void {
+    if (error !== undefined) {
+      this.#write(nested(GOODBYE, encode({ code: error.code, message: error.message })));
+    }
+    this.#write(frame(END, null));
+    this.#saidEnd = true;
+  }
+
+  /** After end(): drops what the caller still sends, so that it gets to read our end. */
+  finish(): Promise<void> {
+    this.#discards = true;
+    this.#transport?.read(true);
+    return this.until(() => this.heardEnd && !this.#writing);
+  }
+
+  /** Unless both ends have ended, the other one sees a broken call. */
+  close(error: unknown = new JetwayError("closed", "the call was closed")): void {
+    this.failure ??= { error };
+    this.#transport?.drop();
+    this.#transport = undefined;
+    this.#changed();
+  }
+
+  opened(): void {
+    this.#write(frame(HELLO, this.#hello));
+  }
+
+  received(bytes: Uint8Array): void {
+    try {
+      for (const one of this.#outer.read(bytes)) {
+        if (this.failure === undefined) {
+          this.#take(one);
+        }
+      }
+    } catch (error) {
+      this.lost((error as Error).message);
+    }
+    if (this.#buffered > BUFFER_SIZE_MAX) {
+      this.lost("its parts come faster than they are read");
+    }
+    this.#transport?.read(this.#buffered < BUFFER_SIZE || this.#discards);
+    this.#changed();
+  }
+
+  written(): void {
+    const next = this.#unwritten.shift();
+    this.#writing = next !== undefined;
+    if (next !== undefined) {
+      this.#transport?.write(next);
+    }
+    this.#changed();
+  }
+
+  lost(why: string): void {
+    if (this.failure === undefined) {
+      this.close(new JetwayError(this.router === undefined ? "no-router" : this.#brokenCode, `the stream broke: ${why}`));
+      if (!this.heardEnd || !this.#saidEnd) {
+        this.onBroken();
+      }
+    }
+  }
+
+  #take({ kind, body }: Frame): void {
+    if (kind === HELLO) {
+      this.router = { ...(decode(body) as object) };
+    } else if (kind === END) {
+      this.heardEnd = true;
+    } else if (kind === GOODBYE && this.router === undefined) {
+      this.close(errorIn(body));
+    } else if (kind === GOODBYE) {
+      this.lost(describe(errorIn(body)));
+    } else if (kind === DATA && !this.#discards) {
+      for (const part of this.#inner.read(body)) {
+        if (part.kind === HELLO) {
+          this.joined = true;
+        } else if (part.kind === GOODBYE) {
+          this.end();
+          this.close(errorIn(part.body));
+        } else if (part.kind === DATA || part.kind === VALUE) {
+          this.#parts.push(part);
+          this.#buffered += part.body.length + PART_OVERHEAD;
+        }
+      }
+    }
+  }
+
+  async #writePart(kind: number, body: Uint8Array): Promise<void> {
+    await this.until(() => !this.#writing && this.failure === undefined);
+    this.#write(nested(kind, body));
+    if (++this.#writes % WRITES_IN_A_TURN === 0) { // a sender that never waits must not keep the client from reading
+      await new Promise<void>((resolve) => this.#platform.soon(resolve));
+    }
+  }
+
+  #write(bytes: Uint8Array): void {
+    if (this.#saidEnd) {
+      return;
+    }
+    if (this.#writing) {
+      this.#unwritten.push(bytes);
+    } else {
+      this.#writing = true;
+      this.#transport?.write(bytes);
+    }
+  }
+
+  #changed(): void {
+    this.#waiters.splice(0).forEach((resolve) => resolve());
+  }
+}
+
+/** A frame inside a DATA frame. */
+function nested(kind: number, body: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(2 * HEADER + body.length);
+  const view = new DataView(bytes.buffer);
+  view.setUint32(0, bytes.length - 4);
+  view.setUint8(4, DATA);
+  view.setUint32(HEADER, bytes.length - HEADER - 4);
+  view.setUint8(HEADER + 4, kind);
+  bytes.set(body, 2 * HEADER);
+  return bytes;
+}
+
+function errorIn(goodbye: Uint8Array): JetwayError {
+  const { code = "failed", message = "" } = decode(goodbye) as Record<string, unknown>;
+  return new JetwayError(String(code), String(message));
+}

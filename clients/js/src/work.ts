@@ -1,0 +1,87 @@
+// What a handler gets besides the envelope: its signal, its deadline, and the caller's parts.
+
+import type { Asked, Envelope } from "./envelope.js";
+import { JetwayError } from "./error.js";
+import type { Job } from "./inbox.js";
+
+const TIMER_MAX = 2 ** 31 - 1;
+const WORK = Symbol("work");
+
+/** Calls `action` at a time of performance.now(). Returns how to prevent that. */
+export function setDeadline(deadline: number, action: () => void): () => void {
+  const timer = setTimeout(action, Math.min(Math.max(0, deadline - performance.now()), TIMER_MAX));
+  return () => clearTimeout(timer);
+}
+
+async function* noParts(): AsyncGenerator<never, void> {}
+
+/** One run of a handler. The signal is made only if the handler looks at it, because that takes long. */
+export class Work {
+  parts: AsyncIterable<unknown> | undefined;
+  onCancel: (() => void) | undefined;
+  readonly job: Job;
+  #controller: AbortController | undefined;
+  #stopTimer: (() => void) | undefined;
+  #ended = false;
+
+  constructor(job: Job) {
+    this.job = job;
+    job.onCancel = () => queueMicrotask(() => this.cancel());
+  }
+
+  /** Adds the fields of `Asked`. */
+  attach(envelope: Envelope): Asked {
+    return Object.defineProperties(Object.defineProperty(envelope, WORK, { value: this }), FIELDS) as Asked;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      const controller = this.#controller = new AbortController();
+      const { cancelled, deadline } = this.job;
+      const expire = () => controller.abort(new JetwayError("timeout", "the caller no longer waits"));
+      if (cancelled) {
+        this.cancel();
+      } else if (deadline !== undefined && deadline <= performance.now()) {
+        expire();
+      } else if (deadline !== undefined && !this.#ended) {
+        this.#stopTimer = setDeadline(deadline, expire);
+      }
+    }
+    return this.#controller.signal;
+  }
+
+  /** Why the signal has aborted, if it has. */
+  get reason(): JetwayError | undefined {
+    return this.#controller?.signal.reason;
+  }
+
+  cancel(): void {
+    this.job.cancelled = true;
+    this.onCancel?.();
+    this.#controller?.abort(new JetwayError("cancelled", "the caller has cancelled"));
+  }
+
+  end(): void {
+    this.#ended = true;
+    this.#stopTimer?.();
+  }
+}
+
+// A program may set a field of its own with such a name.
+function field(name: string, get: (work: Work) => unknown): PropertyDescriptor {
+  return {
+    configurable: true,
+    get(this: { [WORK]: Work }) {
+      return get(this[WORK]);
+    },
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
+    },
+  };
+}
+
+const FIELDS = {
+  signal: field("signal", (work) => work.signal),
+  deadline: field("deadline", (work) => work.job.deadline),
+  parts: field("parts", (work) => work.parts ?? noParts()),
+};

@@ -1,0 +1,45 @@
+#include "envelope/call.h"
+
+#include "envelope/address.h"
+#include "envelope/envelope.h"
+#include "envelope/packer.h"
+
+namespace jetway::envelope {
+
+std::string Ticket::text() const {
+    std::string name(ticket_prefix);
+    name.append(is_protected ? "p" : "o").append(secret).append("-").append(service);
+    return make_address(name, machine);
+}
+
+std::optional<Ticket> read_ticket(std::string_view text) {
+    if (!text.starts_with(ticket_prefix)) {
+        return std::nullopt;
+    }
+    const Address address = split_address(text.substr(ticket_prefix.size()));
+    const std::size_t dash = address.service.find('-');
+    if (dash == std::string_view::npos || dash < 2 || !valid_name(address.machine)) {
+        return std::nullopt;
+    }
+    const Ticket ticket{.is_protected = address.service.front() == 'p',
+                        .secret = address.service.substr(1, dash - 1),
+                        .service = address.service.substr(dash + 1),
+                        .machine = address.machine};
+    return valid_name(ticket.service) ? std::optional(ticket) : std::nullopt;
+}
+
+// Its keys are those of the request.
+std::optional<Cancel> read_cancel_of_client(base::ByteView body) {
+    constexpr std::size_t size_max = 1'024;
+    EnvelopeView view;
+    if (body.size() > size_max || read_envelope(body, view) != nullptr || view.id.empty()) {
+        return std::nullopt;
+    }
+    return Cancel{view.destination, view.id};
+}
+
+void append_cancel_for_service(base::Bytes& to, const Cancel& cancel) {
+    Packer(to).map(2).text("source").text(cancel.address).text("id").raw(cancel.id);
+}
+
+}  // namespace jetway::envelope

@@ -1,0 +1,49 @@
+// PoolJobs: the jobs of worker pools that have left this router and have no answer yet.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/time.h"
+#include "terminal/terminal.h"
+
+namespace jetway::router {
+
+struct PoolJob {
+    std::string source{};
+    std::string answer_to{};
+    base::Bytes id{};  // raw msgpack
+    std::string service{};
+    std::string machine{};            // of its worker
+    std::uint64_t incarnation = 0;    // of the router there
+    terminal::TerminalId worker = 0;  // if that is on this machine
+    bool is_protected = false;
+    base::Instant expires = base::never;  // then it is forgotten, and its slot is free
+};
+
+class PoolJobs {
+public:
+    static constexpr std::size_t size_max = 65'536;
+
+    void add(PoolJob job);
+    // Removes a job that this answer is for. `worker` has sent it, or is 0 if it comes from afar.
+    bool end(std::string_view answer_to, base::ByteView id, terminal::TerminalId worker);
+    const PoolJob* find(std::string_view answer_to, base::ByteView id) const;
+    std::vector<PoolJob> take_if(const std::function<bool(const PoolJob&)>& is_wanted);
+
+    // How many slots of a worker are in use.
+    std::size_t running(terminal::TerminalId worker, const std::string& service) const;
+    std::size_t size() const { return jobs_.size(); }
+
+private:
+    using Jobs = std::multimap<std::string, PoolJob>;  // by `answer_to` and `id`
+    void release(const PoolJob& job);
+
+    Jobs jobs_;
+    std::map<std::pair<terminal::TerminalId, std::string>, std::size_t> running_;
+};
+
+}  // namespace jetway::router
