@@ -71,6 +71,9 @@ int check_ledger(const std::string& file, const Context& context) {
 }
 
 std::string footer(const Verb& verb) {
+    if (verb.examples.empty()) {
+        return verb.more;
+    }
     std::string text = verb.more + (verb.more.empty() ? "" : "\n") + "Examples:";
     for (const std::string_view example : verb.examples) {
         text += "\n  jetway " + std::string(example);

@@ -89,6 +89,11 @@ std::string read_path(const config::Section& section, std::string_view key) {
                                std::string(key) + ": a path begins with `/`");
         return {};
     }
+    for (std::size_t at = path.find('%'); at != std::string::npos; at = path.find('%', at + 1)) {
+        for (std::size_t digit = at + 1; digit < std::min(at + 3, path.size()); ++digit) {
+            path[digit] = static_cast<char>(std::toupper(static_cast<unsigned char>(path[digit])));
+        }
+    }
     return path;
 }
 

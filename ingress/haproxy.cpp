@@ -66,6 +66,7 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
     http-request set-var(txn.query) query if { query -m sub % }
     http-request set-query - if { var(txn.query) -m found }
     http-request normalize-uri percent-decode-unreserved strict
+    http-request normalize-uri percent-to-uppercase strict
     http-request set-query %[var(txn.query)] if { var(txn.query) -m found }
     http-request normalize-uri path-strip-dot
     http-request normalize-uri path-strip-dotdot full

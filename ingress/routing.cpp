@@ -93,7 +93,9 @@ std::vector<Rule> read_rules(const Section& section, std::string_view key, DeadR
             problems.add(item.place,
                          "a rule needs `host`, `path`, or a `header` such as `x-beta=yes`");
         }
-        const auto end = rules.size() <= compared_max ? rules.end() : rules.begin();
+        // A condition that was refused reads as if it were missing.
+        const auto end =
+            rules.size() <= compared_max && problems.empty() ? rules.end() : rules.begin();
         const auto earlier = std::find_if(rules.begin(), end, [&rule](const Rule& one) {
             return shadows(one, rule) && why_never_matches(one).empty();
         });
@@ -264,7 +266,11 @@ private:
             return routing_.placements.emplace(as_name(name), std::move(placement)).first->first;
         }
         if (!routing_.placements.contains(text)) {
-            problems().add(at, "no placement is named " + in_quotes(text));
+            problems().add(at, "no placement is named " + in_quotes(text) +
+                                   (text.find(':') == std::string::npos
+                                        ? ""
+                                        : ". An endpoint is `http://HOST:PORT` without a path, or "
+                                          "`mesh:SERVICE`"));
         }
         return text;
     }

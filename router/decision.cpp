@@ -65,7 +65,7 @@ bool needs_candidates(const Destination& to) {
 
 // No instance of a listed service can take an envelope.
 Decision without_instance(const Destination& to) {
-    if (!to.service->is_asked_by_http() || to.wanted.capability != 0) {
+    if (!to.service->is_asked_by_http() || to.address.service.starts_with('?')) {
         return refused(Refusal::no_instance, why_no_instance(to));
     }
     Decision decision;

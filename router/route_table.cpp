@@ -424,6 +424,9 @@ void RouteTable::settle_policy(ServiceEntry& service) {
             service.connecting = std::make_shared<ConnectBalance>(*service.policy, random());
         }
         service.connecting->chooser.set_policy(*service.policy);
+        if (!service.policy->breaker.on()) {
+            service.connecting->breakers.close_all();
+        }
         service.connecting->instead = instead_of_envelopes(service);
     }
     const bool chooses = service.policy->needs_state() || service.mixed;
@@ -434,6 +437,10 @@ void RouteTable::settle_policy(ServiceEntry& service) {
     if (service.balancing == nullptr) {
         service.balancing = std::make_shared<ServiceBalance>(*service.policy, random());
         service.balancing->service = service.name;
+    }
+    if (!service.policy->breaker.on()) {
+        service.balancing->breakers.close_all();
+        service.balancing->breakers_here.close_all();
     }
     service.balancing->among.set_policy(*service.policy);
     service.balancing->here.set_policy(*service.policy);
@@ -501,18 +508,19 @@ bool Destinations::apply_rules(Destination& to, base::ByteView headers) const {
         return false;
     }
     const services::Rule* rule = to.service->policy->rules.find(headers);
-    if (rule == nullptr) {
-        return false;
-    }
-    switch (rule->chooses) {
+    return rule != nullptr && apply_rule(to, *rule);
+}
+
+bool Destinations::apply_rule(Destination& to, const services::Rule& rule) const {
+    switch (rule.chooses) {
         case services::Rule::Chooses::version:
-            to.wanted.version = services::version_number(rule->what);
+            to.wanted.version = services::version_number(rule.what);
             return false;
         case services::Rule::Chooses::capability:
-            to.wanted.capability = services::capability_number(rule->what);
+            to.wanted.capability = services::capability_number(rule.what);
             return false;
         case services::Rule::Chooses::service:
-            to.service = table_.service(rule->what);
+            to.service = table_.service(rule.what);
             return true;
     }
     return false;

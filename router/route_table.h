@@ -296,6 +296,7 @@ public:
     // Applies the rules of the service (services/rules.h) to an envelope with these headers. Returns
     // true if it goes to another service.
     bool apply_rules(Destination& to, base::ByteView headers) const;
+    bool apply_rule(Destination& to, const services::Rule& rule) const;
 
 private:
     struct Slot {

@@ -196,8 +196,8 @@ void WorkerPools::serve(const std::string& name, Pool& pool, base::Instant now) 
                    "no worker had a free slot in time; the job has not started", now);
     }
     use_grants(name, pool, to, now);
-    fill_slots(name, pool, to, now);
     refuse_orphans(pool, to, now);
+    fill_slots(name, pool, to, now);
     ask(name, pool, to, now);
     wake_at(std::min(pool.unbound.next_expiry(), pool.bound.next_expiry()));
 }

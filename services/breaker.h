@@ -52,6 +52,7 @@ class Breakers {
 public:
     enum class State : std::uint8_t { closed, open, half_open };
 
+    void close_all() { instances_.clear(); }
     bool empty() const { return instances_.empty(); }
     State state(std::uint64_t instance, base::Instant now) const;
     bool is_open(std::uint64_t instance, base::Instant now) const {

@@ -120,7 +120,7 @@ bool Plan::rides_out() const {
 }
 
 services::Policy any_policy(base::Random& policies) {
-    static constexpr std::array<std::string_view, 11> all = {
+    static constexpr std::array<std::string_view, 12> all = {
         "round-robin",
         "least-conn",
         "random",
@@ -129,6 +129,7 @@ services::Policy any_policy(base::Random& policies) {
         "sticky source",
         "sticky header:none",
         "fastest",
+        "pool",
         "nearest breaker=errors:1,interval:1s,eject:500ms",
         "round-robin breaker=errors:2,eject:2s,max_ejected:100%,requests:3",
         "nearest split=v1:50,v2:50"};

@@ -132,9 +132,9 @@ const std::vector<Verb>& own_verbs() {
          .make = make_graph},
         {.name = "policy",
          .words = "[SERVICE [POLICY] [OPTION=VALUE]...]",
-         .more = "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, or\n"
-                 "sticky with uname, source or header:NAME. The options are split, rules,\n"
-                 "breaker, retry, timeout and domain; an empty value restores the default.\n"
+         .more = "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, pool, or\n"
+                 "sticky with uname, source, header:NAME or cookie:NAME. The options are split,\n"
+                 "rules, breaker, retry, timeout and domain; an empty value restores the default.\n"
                  "What you don't name stays as it is. It holds in the whole mesh until\n"
                  "`decisions --clear`, or until the service's policy in the file changes.\n",
          .examples = {"policy", "policy web least-conn", "policy gpu-server sticky header:user",

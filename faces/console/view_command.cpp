@@ -67,12 +67,19 @@ Made make_view(View view) {
 
 using Text = std::string (*)(const Json& answer, bool colour);
 
+std::string lookup_text(const Json& answer, bool colour) {
+    return list_at(answer, "instances").empty()
+               ? printable("no instance of " + text_at(answer, "service") + " is up and fits") +
+                     "\n"
+               : answer_text(answer, colour);
+}
+
 const std::map<std::string_view, Text> texts = {
-    {"status", status_text},           {"services", services_text},
-    {"streams", streams_text},         {"terminals", terminals_text},
-    {"neighbours", neighbours_text},   {"explain", explain_text},
-    {"refusals", refusals_text},       {"register", registration_text},
-    {"deregister", registration_text},
+    {"lookup", lookup_text},         {"status", status_text},
+    {"services", services_text},     {"streams", streams_text},
+    {"terminals", terminals_text},   {"neighbours", neighbours_text},
+    {"explain", explain_text},       {"refusals", refusals_text},
+    {"register", registration_text}, {"deregister", registration_text},
 };
 
 Result<void> check_argument(const RequestKind& kind, const RequestArgument& argument,

@@ -324,6 +324,12 @@ std::string explain_text(const Json& answer, bool colour) {
     for (const Json& row : list_at(answer, "cutOff")) {
         cut_off += printable(joined_at(row, "machines") + " " + cut_off_text(row)) + "\n";
     }
+    if (!list_at(answer, "openBreakers").empty()) {
+        cut_off += printable("the breaker is open for " + joined_at(answer, "openBreakers")) + "\n";
+    }
+    if (flag_at(answer, "byHaproxy")) {
+        cut_off += "HAProxy chooses for each request, and may take another instance that fits\n";
+    }
     const std::string rule = text_at(answer, "access");
     const std::string access =
         !flag_at(answer, "endToEnd") || text_at(answer, "code") == "forbidden"

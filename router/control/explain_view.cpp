@@ -4,9 +4,11 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/spelling.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/control/answers.h"
+#include "services/words.h"
 
 namespace jetway::router {
 
@@ -141,6 +143,33 @@ std::string not_chosen(const ServiceEntry& service, const Decision& decision,
     }
 }
 
+// The rule that HAProxy would apply to a request with that header, or with that `:path`.
+const services::Rule* http_rule(const Destination& to, const ControlRequest& request) {
+    const auto [name, value] = services::pair_of(request.text("header"), '=');
+    const std::string path = std::string(value.substr(0, value.find('?'))) + "/";
+    for (const services::Rule& rule : to.service->policy->rules.all()) {
+        if (rule.is_for_path()
+                ? name == ":path" &&
+                      path.starts_with(rule.value + (rule.value.ends_with('/') ? "" : "/"))
+                : base::lower_case(name) == base::lower_case(rule.header) && value == rule.value) {
+            return &rule;
+        }
+    }
+    return nullptr;
+}
+
+Json open_breakers(const RouteTable& table, const ServiceEntry* service, base::Instant now) {
+    Json open = Json::array();
+    for (std::size_t i = 0; service != nullptr && i < service->offers.size(); ++i) {
+        const Offer& offer = service->offers[i];
+        if (offer.reach != nullptr && service->connecting->breakers.blocks(offer.reach->id, now)) {
+            open.push_back(offer.reach->address.text() + " at " +
+                           table.machine_at(offer.machine).name);
+        }
+    }
+    return open;
+}
+
 // Bytes that wait to be written to that terminal.
 std::size_t queued_at(const ConnectionTable& connections, TerminalId id) {
     const Connection* connection = connections.find(id);
@@ -166,11 +195,18 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     if (what == Takes::envelopes) {
         to = router.forwarder.resolve(destination, &asked_for);
     }
+    const bool has_http_rules = what == Takes::streams && to.service->http &&
+                                address.machine.empty() && to.service->policy->has_http_rules();
+    std::string target = destination;
+    if (const services::Rule* rule = has_http_rules ? http_rule(to, request) : nullptr) {
+        target = rule->chooses == services::Rule::Chooses::service ? rule->what : target;
+        Destinations(table).apply_rule(to, *rule);
+    }
     const ServiceEntry* service = to.service;
     Decision decision =
         what == Takes::envelopes
             ? router.forwarder.decide(destination, router.now, &asked_for)
-            : router.forwarder.decide_stream(destination, what, asked_for, router.now);
+            : router.forwarder.decide_stream(target, what, asked_for, router.now, {}, to.wanted);
     const Refused denial = why_not_reach(
         router.options, to, decision.machine != nullptr ? decision.machine->name : std::string());
     if (denial) {
@@ -197,6 +233,8 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         service != nullptr && service->policy->kind != services::Policy::Kind::nearest;
     const std::string policy = service != nullptr ? service->policy->text() : std::string();
     answer["policy"] = policy;
+    answer["byHaproxy"] = has_http_rules;
+    answer["openBreakers"] = open_breakers(table, service, router.now);
     const envelope::AccessRules& access = router.options.access;
     const envelope::AccessRule* rule = access.find(service != nullptr ? service->name : "");
     rule = rule != nullptr ? rule : access.find(address.service);

@@ -153,23 +153,25 @@ namespace {
 // What `lookup` and `subscribe` ask for.
 struct LookupQuery {
     std::string_view service;  // empty: any
-    std::string_view capabilities;
+    std::string capabilities;
     bool with_policy = false;
 
     explicit LookupQuery(const ControlRequest& request)
         : service(request.text("service")),
           capabilities(request.text("capabilities")),
           with_policy(request.flag("withPolicy")) {
-        if (service.starts_with('?') && service.size() > 1 && capabilities.empty()) {
-            capabilities = std::exchange(service, {}).substr(1);
+        if (service.starts_with('?') && service.size() > 1) {
+            capabilities.append(capabilities.empty() ? "" : ",")
+                .append(std::exchange(service, {}).substr(1));
         }
     }
 
     // Commas separate them, but one capability can have a comma, too.
     bool is_met_by(const std::vector<std::string>& offered) const {
-        std::string_view rest = std::ranges::count(offered, capabilities) > 0 ? "" : capabilities;
-        for (auto one = services::next_part(rest, ","); !one.empty();
-             one = services::next_part(rest, ",")) {
+        std::string_view rest =
+            std::ranges::count(offered, capabilities) > 0 ? std::string_view() : capabilities;
+        for (auto one = services::next_part(rest, ", "); !one.empty();
+             one = services::next_part(rest, ", ")) {
             if (std::ranges::count(offered, one) == 0) {
                 return false;
             }

@@ -116,9 +116,9 @@ void EndpointResolver::look_up(Followed& one) {
             }
             one.found = std::move(*found);
             const std::string& present = resolved_[one.endpoint.text()].address;
-            std::ranges::stable_partition(one.found, [&present](const io::Endpoint& address) {
-                return address.text() == present;
-            });
+            std::stable_partition(
+                one.found.begin(), one.found.end(),
+                [&present](const io::Endpoint& address) { return address.text() == present; });
             try_address(one, one.found.size() == 1 ? 1 : 0);
         });
 }

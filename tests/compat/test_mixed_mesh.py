@@ -90,6 +90,28 @@ class MixedMesh(TestCase):
             router.client().send(f"work-{far}", "frame", reply_to=f"encoder@{router.machine}")
             self.assertEqual(encoder.receive().data, "frame")
 
+    def test_new_calls_cross_an_old_relay_and_old_ends_refuse_them_clearly(self):
+        old, new, _, far = self.line()
+        for name, program, router in (("fresh", harness.BINARY, far), ("stale", self.released, far),
+                                      ("behind", harness.BINARY, old)):
+            self.world.process(name, program, "serve", name, "--exec", "cat", "--socket", router.socket)
+            until(lambda name=name: new.ask("lookup", service=name)["instances"])
+        for name in ("fresh", "behind"):
+            self.assertEqual(harness.run_jetway("policy", name, "pool", socket=new.socket).returncode, 0)
+        for router, arguments, expected in (
+            (new, ["--stream", "fresh"], "streamed"),
+            (new, ["--stream", "stale"], "unsupported: the client library of this service is too old"),
+            (new, ["--stream", "behind@old-1"], "unsupported: the router of old-1 is too old"),
+            (new, ["behind@**"], "unsupported: the router of old-1 is too old"),
+            (new, ["behind"], "unsupported: the routers of its workers are too old"),
+            (old, ["--stream", "fresh"], "unsupported: this machine's router is too old"),
+            (old, ["fresh@**"], "bad-envelope"),
+            (old, ["fresh"], "streamed"),
+        ):
+            done = harness.run_jetway("request", *arguments, "streamed", socket=router.socket)
+            self.assertIn(expected, done.stderr or done.stdout, arguments)
+            self.assertEqual(done.returncode == 0, expected == "streamed")
+
     def test_large_messages_cross_both_releases(self):
         routers = self.line()
         data = os.urandom(3_000_000)

@@ -82,11 +82,20 @@ class Routing(WebMesh):
 
     def test_messages_follow_the_same_rules(self):
         client = self.a.client()
-        for headers, data in (({":path": "/api/v2/x"}, "c:8002\n"), ({"x-beta": "yes"}, "c:8001\n")):
+        for headers, data in (({":path": "/api/v2/x"}, "c:8002\n"), ({"x-beta": "yes"}, "c:8001\n"),
+                              ({"x-size": "'#$(}"}, "c:8001\n")):
             for _ in range(5):
                 answer = client.request("web", None, headers=headers)
                 self.assertEqual((answer.data, answer.source), (data, "web@c"))
                 self.assertNotIn("x-jetway-instance", answer.headers)
+
+    def test_explain_applies_the_rules(self):
+        for header, port in ((":path=/api/v2/x?y", OTHER), ("X-Beta=yes", GOOD)):
+            said = self.jetway("explain", "web", "--header", header)
+            self.assertIn(f"http://127.0.0.1:{port} at c", said)
+            self.assertIn("HAProxy chooses", said)
+        self.assertIn("web", self.jetway("lookup", "?gpu", "--capabilities", "gpu, gpu"))
+        self.assertEqual(self.jetway("lookup", "web", "--capabilities", "none"), "no instance of web is up and fits\n")
 
     def test_the_ingress_follows_them_and_keeps_each_user_with_a_version(self):
         self.start_ingress("routes: [{to: 'mesh:web'}]")
@@ -117,7 +126,7 @@ class Failures(WebMesh):
         self.start(3)
         self.assertEqual(set(self.curl(WEB, times=300)), {"b:8001", "c:8001"})
         self.assertEqual([event["at"] for event in logged(self.a, "breaker open")], ["http://127.0.0.1:8500 at c"])
-        self.assertIn("breaker", self.jetway("explain", "web"))
+        self.assertIn("the breaker is open for http://127.0.0.1:8500 at c", self.jetway("explain", "web"))
         before = len(self.served("c", BROKEN))
         self.assertEqual(set(self.curl(WEB, "--data", "x", times=30)), {"b:8001", "c:8001"})
         self.assertEqual(len(self.served("c", BROKEN)), before)
@@ -135,6 +144,13 @@ class Failures(WebMesh):
         self.write(b=service(GOOD, more="policy: round-robin, breaker: {errors: 2, eject: 200ms}"), c=service(BROKEN))
         self.start(2)
         until(lambda: self.curl(WEB, times=4) and len(logged(self.a, "breaker open")) >= 2, what="a second ejection")
+
+    def test_removing_the_breaker_brings_an_ejected_instance_back(self):
+        self.write(b=service(GOOD, more="policy: round-robin, breaker: {errors: 2, eject: 1h}"), c=service(BROKEN))
+        self.start(2)
+        until(lambda: self.curl(WEB, times=4) and logged(self.a, "breaker open"), what="an ejection")
+        self.jetway("policy", "web", "breaker=")
+        self.assertEqual(len(self.curl(WEB, "-H", "Connection: close", times=4)), 2)
 
     def test_a_post_is_repeated_only_with_an_idempotency_key(self):
         self.write(b=service(BROKEN, more="retry: {on: 5xx}"), c=service(GOOD))

@@ -103,13 +103,14 @@ class Sites(TestCase):
     def test_routes_come_before_keys_from_hosts_and_cookies(self):
         one, two, three = map(self.site, ("one", "two", "three"))
         self.start(routes=[{"host": "Blog.example", "path": "/api", "to": two}, {"host": "blog.example", "to": one},
-                           {"host": "other.example:81", "to": three}],
+                           {"host": "other.example:81", "to": three}, {"path": "/caf%C3%a9", "to": two}],
                    key_from=["cookie:tenant", "host:*.shop.example"], keys={"acme": two, "globex": three})
         for expected, path, headers in (
             ("one", "/", {"Host": "BLOG.example.:8080", "Cookie": "tenant=globex"}),
             ("two", "/x/../api/y", {"Host": "blog.example"}),
             ("three", "/", {"Host": "other.example:81"}),
             ("no-route", "/", {"Host": "other.example"}),
+            ("two", "/caf%c3%A9", {"Host": "other.example"}),
             ("two", "/", {"Host": "Acme.shop.example"}),
             ("three", "/", {"Host": "acme.shop.example", "Cookie": "a=b; tenant=globex"}),
             ("no-route", "/", {"Host": "nobody.shop.example"}),

@@ -1,0 +1,16 @@
+# The pipeline on three machines. Each pair has a link, so any one link may fail.
+# The links are not encrypted or authenticated: see ../deployment.yml.
+insecure: true
+
+machines:
+  machine-a:
+    services: [pty-server, encoder-server, ffmpeg, display-server]
+    terminals:
+      - {name: to-machine-b, type: network, address: "10.0.0.2:9001"}
+      - {name: to-machine-c, type: network, address: "10.0.0.3:9001"}
+  machine-b:
+    services: [parser-server]
+    terminals:
+      - {name: to-machine-c, type: network, address: "10.0.0.3:9001"}
+  machine-c:
+    services: [gpu-server]

@@ -1,0 +1,271 @@
+// Worker pools, cancellation, and `service@**`.
+#include "base/random.h"
+#include "tests/router/asking.h"
+
+namespace jetway::router::testing {
+
+namespace {
+
+void with_pool(Options& options) {
+    services::ConfiguredService farm;
+    farm.name = "farm";
+    farm.policy = *services::parse_policy("pool");
+    options.services.push_back(farm);
+}
+
+Peer& pool_worker(Mesh& mesh, const std::string& at, std::uint32_t slots = 1,
+                  const std::vector<std::string>& capabilities = {}) {
+    envelope::Hello hello;
+    hello.protocol = {envelope::protocol_version};
+    hello.calls = true;
+    hello.services = {
+        {.name = "farm", .capabilities = capabilities, .version = {}, .concurrency = slots}};
+    Peer& peer = mesh.connect(at);
+    peer.say_hello(hello);
+    mesh.wait(milliseconds(50));
+    return peer;
+}
+
+void submit(Peer& caller, std::uint64_t id, std::uint32_t timeout_ms = 600'000,
+            std::string_view to = "farm") {
+    const Bytes raw_id = number(id);
+    envelope::EnvelopeFields job = fields(to);
+    job.id = raw_id;
+    job.timeout_ms = timeout_ms;
+    caller.send(job);
+}
+
+void complete(Peer& worker, const Got& job) {
+    envelope::EnvelopeFields answer = fields(job.view().answer_to());
+    answer.in_reply_to = job.view().id;
+    worker.send(answer);
+}
+
+void withdraw(Peer& caller, std::uint64_t id, std::string_view to = "farm") {
+    Bytes body;
+    envelope::Packer(body).map(2).text("destination").text(to).text("id").number(id);
+    caller.say(Kind::cancel, body);
+}
+
+}  // namespace
+
+TEST_SUITE("router.pools") {
+    TEST_CASE("a job waits until any worker has a free slot") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& near = pool_worker(mesh, "a");
+        Peer& far = pool_worker(mesh, "c", 2);
+        Peer& caller = mesh.service("a");
+        for (std::uint64_t id = 1; id <= 5; ++id) {
+            submit(caller, id);
+        }
+        mesh.run();
+        CHECK(near.envelopes().size() == 1);
+        const std::vector<Got> jobs = far.envelopes();
+        REQUIRE(jobs.size() == 2);
+        mesh.wait(seconds(20));
+        CHECK(far.envelopes().empty());
+        complete(far, jobs.front());
+        mesh.run();
+        CHECK(caller.only().view().error.empty());
+        CHECK(far.only().view().timeout_ms <= 580'000);
+        CHECK(near.envelopes().empty());
+    }
+
+    TEST_CASE("no slot is idle while a job waits, and no worker has more jobs than slots") {
+        for (std::uint64_t seed = 1; seed <= 40; ++seed) {
+            CAPTURE(seed);
+            base::Random random(seed);
+            Mesh mesh;
+            line(mesh, with_pool);
+            struct Worker {
+                Peer* peer;
+                std::uint32_t slots;
+                std::vector<Got> jobs;
+            };
+            std::vector<Worker> workers;
+            std::vector<Peer*> callers;
+            std::size_t slots = 0;
+            for (const char* machine : {"a", "b", "c"}) {
+                callers.push_back(&mesh.service(machine));
+                for (std::uint64_t i = random.below(3) + (workers.empty() ? 1 : 0); i > 0; --i) {
+                    const auto own = static_cast<std::uint32_t>(1 + random.below(3));
+                    workers.push_back({&pool_worker(mesh, machine, own), own, {}});
+                    slots += own;
+                }
+            }
+            mesh.choose = [&random](std::size_t events) { return random.below(events); };
+            std::size_t submitted = 0;
+            std::size_t answered = 0;
+            for (int step = 0; step < 60 || answered < submitted; ++step) {
+                for (std::uint64_t i = step < 60 ? random.below(4) : 0; i > 0; --i) {
+                    submit(*callers[random.below(callers.size())], ++submitted);
+                }
+                for (Worker& worker : workers) {
+                    if (!worker.jobs.empty() && random.below(3) == 0) {
+                        complete(*worker.peer, worker.jobs.back());
+                        worker.jobs.pop_back();
+                    }
+                }
+                mesh.run();
+                for (Peer* caller : callers) {
+                    for (const Got& answer : caller->envelopes()) {
+                        REQUIRE(answer.view().error.empty());
+                        ++answered;
+                    }
+                }
+                std::size_t running = 0;
+                for (Worker& worker : workers) {
+                    std::ranges::copy(worker.peer->envelopes(), std::back_inserter(worker.jobs));
+                    REQUIRE(worker.jobs.size() <= worker.slots);
+                    running += worker.jobs.size();
+                }
+                REQUIRE(running == std::min(slots, submitted - answered));
+            }
+        }
+    }
+
+    TEST_CASE("the machines of callers take turns") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& greedy = mesh.service("c");
+        Peer& modest = mesh.service("a");
+        for (std::uint64_t id = 1; id <= 50; ++id) {
+            submit(greedy, id);
+        }
+        submit(modest, 1);
+        for (int i = 0; i < 4; ++i) {
+            mesh.run();
+            complete(worker, worker.only());
+        }
+        mesh.run();
+        CHECK(modest.envelopes().size() == 1);
+    }
+
+    TEST_CASE("callers hear at once that their worker has died, and waiting jobs go to the next") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& caller = mesh.service("a");
+        submit(caller, 1);
+        submit(caller, 2);
+        mesh.run();
+        worker.hang_up();
+        mesh.run();
+        CHECK(caller.error() == "link-lost");
+        CHECK(pool_worker(mesh, "b").envelopes().size() == 1);
+        mesh.kill("b");
+        mesh.wait(seconds(1));
+        CHECK(caller.error() == "link-lost");
+    }
+
+    TEST_CASE("waiting has bounds: the timeout, the queue's size, and the end of all workers") {
+        Mesh mesh;
+        line(mesh, [](Options& options) {
+            with_pool(options);
+            options.terminal.queue = 64U << 10U;
+        });
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& caller = mesh.service("a");
+        submit(caller, 1);
+        submit(caller, 2, 100);
+        mesh.wait(milliseconds(101));
+        CHECK(caller.error() == "timeout");
+        complete(worker, worker.only());
+        mesh.run();
+        CHECK(worker.envelopes().empty());
+        CHECK(caller.envelopes().size() == 1);
+        for (std::uint64_t id = 3; id < 303; ++id) {
+            submit(caller, id);
+        }
+        mesh.run();
+        CHECK(refused(mesh, Refusal::overloaded) > 0);
+        worker.hang_up();
+        mesh.wait(seconds(6));
+        CHECK(caller.envelopes().size() == 300);
+        CHECK_FALSE(mesh["a"].forwarder().has_pools());
+    }
+
+    TEST_CASE("a capability, or a machine's name, narrows the workers") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& plain = pool_worker(mesh, "b");
+        Peer& able = pool_worker(mesh, "c", 1, {"gpu"});
+        Peer& caller = mesh.service("a");
+        submit(caller, 1, 60'000, "?gpu");
+        submit(caller, 2, 60'000, "?gpu");
+        submit(caller, 3, 60'000, "farm@c");
+        for (int i = 0; i < 3; ++i) {
+            mesh.run();
+            complete(able, able.only());
+        }
+        CHECK(plain.envelopes().empty());
+    }
+
+    TEST_CASE("a cancelled job never starts, and a running one hears of it") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& caller = mesh.service("a");
+        for (std::uint64_t id = 1; id <= 4; ++id) {
+            submit(caller, id);
+        }
+        withdraw(caller, 2);
+        mesh.run();
+        CHECK(worker.take(Kind::cancel).empty());
+        withdraw(caller, 1);
+        mesh.run();
+        CHECK(worker.take(Kind::cancel).size() == 1);
+        complete(worker, worker.only());
+        mesh.run();
+        const Got third = worker.only();
+        CHECK(std::ranges::equal(third.view().id, number(3)));
+        caller.hang_up();
+        mesh.run();
+        CHECK(worker.take(Kind::cancel).size() == 1);
+        complete(worker, third);
+        mesh.wait(seconds(1));
+        CHECK(worker.error() == "no-route");  // for its answer; the fourth job doesn't come
+    }
+
+    TEST_CASE("without a pool, CANCEL reaches the instances that understand it") {
+        Mesh mesh;
+        line(mesh);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& old = mesh.service("b", {"farm"});
+        Peer& caller = mesh.service("a");
+        mesh.wait(milliseconds(50));
+        withdraw(caller, 1);
+        mesh.run();
+        CHECK(worker.take(Kind::cancel).size() == 1);
+        CHECK(old.take(Kind::cancel).empty());
+        CHECK(old.envelopes().empty());
+        CHECK(caller.envelopes().empty());
+    }
+
+    TEST_CASE("`service@**` reaches every instance once") {
+        Mesh mesh;
+        line(mesh);
+        std::vector<Peer*> listeners;
+        for (const char* machine : {"a", "a", "b", "c", "c", "c"}) {
+            listeners.push_back(&mesh.service(machine, {"ev"}));
+        }
+        mesh.wait(milliseconds(50));
+        mesh.service("a").send("ev@**");
+        mesh.run();
+        for (Peer* listener : listeners) {
+            CHECK(listener->envelopes().size() == 1);
+        }
+    }
+
+    TEST_CASE("a pool refuses the options that it would ignore") {
+        for (const char* text :
+             {"pool split=v1:100", "pool breaker=errors:1", "pool rules=a=b:version=c"}) {
+            CHECK_FALSE(services::parse_policy(text));
+        }
+        CHECK(services::parse_policy("pool timeout=5s")->text() == "pool timeout=5s");
+    }
+}
+
+}  // namespace jetway::router::testing
