@@ -1,5 +1,6 @@
-"""A pool of workers. Start this program as often as you like, on any machine: the workers take turns.
+"""A pool of workers. Start this program as often as you like, on any machine: each job goes to a free worker.
 
+    jetway policy primes pool       # once; without it, the nearest workers get all jobs
     python3 worker_pool.py          # a worker; start more of them in other terminals
     python3 worker_pool.py ask      # sends 20 jobs at once, and prints who did each
 """
