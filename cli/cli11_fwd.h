@@ -3,7 +3,7 @@
 
 namespace CLI {
 class App;
-class Error;
+class Error;  // NOLINT(bugprone-forward-declaration-namespace): not base::Error
 class FormatterBase;
 class Option;
 class Validator;

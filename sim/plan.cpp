@@ -120,7 +120,7 @@ bool Plan::rides_out() const {
 }
 
 services::Policy any_policy(base::Random& policies) {
-    static constexpr std::array<std::string_view, 12> all = {
+    static constexpr std::array<std::string_view, 11> all = {
         "round-robin",
         "least-conn",
         "random",
@@ -129,7 +129,6 @@ services::Policy any_policy(base::Random& policies) {
         "sticky source",
         "sticky header:none",
         "fastest",
-        "pool",
         "nearest breaker=errors:1,interval:1s,eject:500ms",
         "round-robin breaker=errors:2,eject:2s,max_ejected:100%,requests:3",
         "nearest split=v1:50,v2:50"};
@@ -177,6 +176,10 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
         }
     }
     draw_balancing(plan, policies);
+    // A pool's slot is free only when its worker answers. Over far links, one slot takes minutes.
+    if (plan.answers && !plan.wide_area && more.next() % 3 == 0) {
+        plan.topology.policies.insert_or_assign("s0", *services::parse_policy("pool"));
+    }
     if (plan.rides_out()) {
         plan.options.terminal.queue = terminal::Options().queue;
         std::erase_if(plan.topology.policies,

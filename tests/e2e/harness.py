@@ -263,6 +263,8 @@ class World:
         for group in (others, routers):
             for process in group:
                 if process.alive():
+                    if process.wanted:  # it may have removed its handler already
+                        process.expected += (-signal.SIGTERM,)
                     process.signal(signal.SIGTERM)
             faults += [fault for process in group if (fault := process.end())]
         for folder in self.ingress_folders:  # only now: a running ingress would start HAProxy again

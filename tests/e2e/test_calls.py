@@ -50,7 +50,8 @@ class Calls(AccessMesh):
 
     def serve(self, name, command, *options, at=None, count=1):
         router = at or self.c
-        process = self.world.process(name, BINARY, "serve", name, "--exec", command, *options, "--socket", router.socket)
+        arguments = ("serve", name, "--exec", command, *options, "--socket", router.socket)
+        process = self.world.process(name, BINARY, *arguments)
         self.sees(self.a, name, count)
         return process
 

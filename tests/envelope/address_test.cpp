@@ -8,12 +8,12 @@ TEST_SUITE("envelope.address") {
     TEST_CASE("an address is a name, a name at a machine, or a name everywhere") {
         for (const char* good :
              {"a", "gpu-server", "gpu-server@machine-c", "gpu-server@*", "9p.v2_x", "A@B",
-              "router@machine-a", "?type=transform", "?gpu@b"}) {
+              "a@**", "router@machine-a", "?type=transform", "?gpu@b"}) {
             CAPTURE(good);
             CHECK(valid_address(good));
         }
         for (const char* bad :
-             {"",  "@",   "a@",  "@b",       "a@b@c", "-a",  ".a", "_a",   "a b",  "a@-b", "a@**",
+             {"",  "@",   "a@",  "@b",       "a@b@c", "-a",  ".a", "_a",   "a b",  "a@-b", "a@***",
               "*", "*@b", "a/b", "\xc3\xa4", "a@b\n", "a\t", "?",  "?a b", "?a@*", "a?b"}) {
             CAPTURE(bad);
             CHECK_FALSE(valid_address(bad));

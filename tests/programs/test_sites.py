@@ -10,7 +10,6 @@ import shutil
 import socket
 import string
 import subprocess
-import threading
 import unittest
 
 from square import BINARY, SLOW, TestCase, time_limit, until

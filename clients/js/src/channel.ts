@@ -60,7 +60,7 @@ export class Channel implements Listener {
     }
   }
 
-  async *read(): AsyncGenerator<any, void> {
+  async *read(): AsyncGenerator<unknown, void> {
     for (;;) {
       await this.until(() => this.#parts.length > 0 || this.heardEnd);
       const part = this.#parts.shift();
@@ -200,7 +200,9 @@ export class Channel implements Listener {
   }
 
   #changed(): void {
-    this.#waiters.splice(0).forEach((resolve) => resolve());
+    for (const resolve of this.#waiters.splice(0)) {
+      resolve();
+    }
   }
 }
 

@@ -152,7 +152,7 @@ export class BaseClient {
     };
     this.#channels.add(channel);
     try {
-      yield* streams.call(channel, invite, parts, deadline, signal);
+      yield* streams.call(channel, invite, parts, deadline, signal) as AsyncGenerator<T, void>;
     } finally {
       this.#channels.delete(channel);
     }

@@ -31,10 +31,10 @@ async function writeAll(channel: Channel, parts: Parts): Promise<void> {
 
 /** Yields the parts of the answer. `invite` sends the request with a ticket. */
 export async function* call(channel: Channel, invite: (ticket: string) => Invitation, parts: Parts, deadline: number,
-  signal: AbortSignal | undefined): AsyncGenerator<any, void> {
+  signal: AbortSignal | undefined): AsyncGenerator<unknown, void> {
   let request: Invitation | undefined;
   const abort = () => {
-    channel.close(signal!.reason);
+    channel.close(signal?.reason);
     request?.cancel();
   };
   const late = new JetwayError("timeout", "no handler began in time");
@@ -42,10 +42,10 @@ export async function* call(channel: Channel, invite: (ticket: string) => Invita
   signal?.addEventListener("abort", abort);
   try {
     await channel.until(() => channel.router);
-    if (channel.router!.calls !== true) {
+    if (channel.router?.calls !== true) {
       throw new JetwayError("unsupported", "this machine's router is too old for streamed calls");
     }
-    request = invite(String(channel.router!.address));
+    request = invite(String(channel.router.address));
     await channel.until(() => channel.joined);
     stopTimer();
     request.joined();

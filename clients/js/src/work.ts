@@ -36,7 +36,8 @@ export class Work {
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
-      const controller = this.#controller = new AbortController();
+      const controller = new AbortController();
+      this.#controller = controller;
       const { cancelled, deadline } = this.job;
       const expire = () => controller.abort(new JetwayError("timeout", "the caller no longer waits"));
       if (cancelled) {

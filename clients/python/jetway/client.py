@@ -9,7 +9,7 @@ import signal
 import ssl
 import weakref
 from types import TracebackType
-from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Sequence, Type
+from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
 
 from . import forks, streams
 from .engine import Engine, in_main_thread
@@ -18,6 +18,7 @@ from .protocol import Call, Envelope, JetwayError
 
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
+_Self = TypeVar("_Self", bound="Client")
 
 
 class Client:
@@ -121,7 +122,7 @@ class Client:
         if self._engine is not None:
             await asyncio.shield(self._engine.ended)
 
-    async def __aenter__(self) -> "Client":
+    async def __aenter__(self: _Self) -> _Self:
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
