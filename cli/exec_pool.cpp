@@ -42,8 +42,8 @@ void ExecPool::start(std::uint64_t number, Job job) {
         if (!late.ended_by && loop_.now() >= deadline) {
             return cancel(number, {"timeout", "its caller no longer waits"});
         }
-        late.ended_by =
-            late.ended_by.value_or(base::Error{"timeout", "the command ran over its time"});
+        late.ended_by = late.ended_by.value_or(
+            base::Error{"timeout", "the command ran over its time (`jetway serve --limit`)"});
         late.process->kill(SIGKILL);
     });
     const bool has_limit = !is_streamed || options_.limits_streams;

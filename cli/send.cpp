@@ -208,12 +208,15 @@ public:
         if (answered == 0) {
             return fail(about, refusal);
         }
+        const char* what_is_missing = options_.envelope.destination.ends_with("@**")
+                                          ? " answered; no answer from an instance on "
+                                          : " answered; no answer from ";
         std::string names;
         for (const std::string& machine : missing) {
             names += (names.empty() ? "" : ", ") + machine;
         }
         complain(about + ": " + std::to_string(answered) + " of " + std::to_string(expected) +
-                 " answered; no answer from " + names);
+                 what_is_missing + names);
         return exit_some_missing;
     }
 

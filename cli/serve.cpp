@@ -309,7 +309,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
             }
             const base::Error& error = data.error();
             complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
-            client.answer(job, error);
+            client.answer(job, error, headers);
         }};
     add_header_variables(view.headers, command);
     if (view.timeout_at != 0 && !is_answer && !is_streamed) {
@@ -319,7 +319,22 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
     return command;
 }
 
+// A command must not take our own caller's headers for those of its request.
+void unset_header_variables() {
+    std::vector<std::string> names;
+    for (char** entry = environ; *entry != nullptr; ++entry) {
+        const std::string_view variable = *entry;
+        if (variable.starts_with("JETWAY_HEADER_")) {
+            names.emplace_back(variable.substr(0, variable.find('=')));
+        }
+    }
+    for (const std::string& name : names) {
+        ::unsetenv(name.c_str());
+    }
+}
+
 int run_serve(const ServeOptions& options) {
+    unset_header_variables();
     Service service({.router = options.router,
                      .entry = options.entry,
                      .doing = "serving",
@@ -394,7 +409,7 @@ void add_serve(CLI::App& verb, Context& context) {
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000));
     const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
-                                            "how long a command may run; for streams: no limit");
+                                            "how long a command may run; streams have no default");
     verb.add_option("--version", options->entry.version, "the version, for split and rollout")
         ->type_name("VERSION");
     verb.add_option("--capabilities", options->entry.capabilities,
@@ -409,7 +424,8 @@ void add_serve(CLI::App& verb, Context& context) {
     verb.add_option("--keep-header", options->kept_headers, "copy this header into the answer")
         ->type_name("KEY")
         ->allow_extra_args(false);
-    CLI::Option* json = verb.add_flag("--json-data", options->json, "the command prints JSON");
+    CLI::Option* json =
+        verb.add_flag("--json-data", options->json, "the command prints JSON; streams carry bytes");
     verb.add_flag("--raw", options->raw, "the command prints bytes")->excludes(json);
     add_router_options(verb, options->router);
     verb.callback([options, limit, &context] {

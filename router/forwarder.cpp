@@ -29,7 +29,7 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
       addresses_(options, table),
       access_(options, connections),
-      pools_(options, connections, destinations_, *this) {}
+      pools_(options, connections, destinations_, returning_, *this) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.

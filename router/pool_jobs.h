@@ -18,6 +18,7 @@ struct PoolJob {
     base::Bytes id{};  // raw msgpack
     std::string service{};
     std::string machine{};            // of its worker
+    std::string far_end{};            // the worker's machine or the caller's, if that is another
     std::uint64_t incarnation = 0;    // of the router there
     terminal::TerminalId worker = 0;  // if that is on this machine
     bool is_protected = false;

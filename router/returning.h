@@ -43,12 +43,12 @@ public:
 
     // Until when to wait for a destination. If that isn't after now, it isn't expected.
     base::Instant until(const envelope::Address& destination) const;
+    base::Instant until(std::string_view name) const;
     std::vector<std::string> names(base::Instant now) const;
 
 private:
     void note(const envelope::Catalog& catalog, base::Instant now,
               base::Duration timeout = patience);
-    base::Instant until(std::string_view name) const;
 
     std::map<std::string, base::Instant, std::less<>> names_;
     base::Instant watches_until_ = base::Instant::min();

@@ -81,12 +81,21 @@ void WorkerPools::send_next(WaitingQueue& queue, const Destination& to, const Ma
     }
     if (sees_answer) {
         const bool has_deadline = view.timeout_at != 0 && view.stream.empty();
+        const MachineEntry* far_end = &machine;
+        if (worker != 0) {
+            const std::string_view caller = envelope::split_address(view.source).machine;
+            // A streamed call notices by itself that its caller is gone.
+            const bool needs_caller = view.answer_to() == view.source && view.stream.empty();
+            far_end =
+                needs_caller && caller != options_.machine ? table().machine(caller) : nullptr;
+        }
         jobs_.add({.source = std::string(view.source),
                    .answer_to = std::string(view.answer_to()),
                    .id = {view.id.begin(), view.id.end()},
                    .service = to.service->name,
                    .machine = machine.name,
-                   .incarnation = incarnation_of(machine),
+                   .far_end = far_end != nullptr ? far_end->name : std::string(),
+                   .incarnation = far_end != nullptr ? incarnation_of(*far_end) : 0,
                    .worker = worker,
                    .is_protected = job.is_protected || options_.access.protects(to.service->name),
                    .expires = has_deadline ? now + std::chrono::milliseconds(view.timeout_ms) +
@@ -146,6 +155,23 @@ bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
     return drop_waiting(request, now);
 }
 
+// A machine that a relay's restart has cut off is waited for.
+bool WorkerPools::has_lost_far_end(const PoolJob& job, base::Instant now) {
+    if (job.far_end.empty()) {
+        return false;
+    }
+    const MachineEntry* machine = table().machine(job.far_end);
+    if (machine != nullptr && (machine->reachable() || machine->awaited)) {
+        return machine->catalog != nullptr && job.incarnation != 0 &&
+               incarnation_of(*machine) != job.incarnation;
+    }
+    const base::Instant expected = returning_.until("@" + job.far_end);
+    if (expected > now) {
+        return_deadline_ = std::min(return_deadline_, expected);
+    }
+    return expected <= now;
+}
+
 // Ends the jobs whose worker, machine or caller is gone.
 void WorkerPools::settle_jobs(base::Instant now) {
     if (!ended_.empty()) {
@@ -172,21 +198,24 @@ void WorkerPools::settle_jobs(base::Instant now) {
             }
         }
     }
-    if (std::exchange(has_new_table_, false)) {
-        const auto is_lost = [this](const PoolJob& job) {
-            const MachineEntry* machine = table().machine(job.machine);
-            return machine == nullptr || (!machine->reachable() && !machine->awaited) ||
-                   incarnation_of(*machine) != job.incarnation;
-        };
-        for (const PoolJob& job : jobs_.take_if(is_lost)) {
-            actions_.fail_job(job, "its worker's machine, " + job.machine + ", is gone", now);
+    if (std::exchange(has_new_table_, false) || now >= return_deadline_) {
+        return_deadline_ = base::never;
+        for (PoolJob& job :
+             jobs_.take_if([&](const PoolJob& one) { return has_lost_far_end(one, now); })) {
+            if (job.worker == 0) {
+                actions_.fail_job(job, "its worker's machine, " + job.machine + ", is gone", now);
+                continue;
+            }
+            actions_.cancel_job(job, now);
+            job.far_end.clear();
+            jobs_.add(std::move(job));
         }
     }
     if (now >= sweep_at_) {
         sweep_at_ = now + job_sweep_interval;
         jobs_.take_if([now](const PoolJob& job) { return job.expires <= now; });
     }
-    wake_at(sweep_at_);
+    wake_at(std::min(sweep_at_, return_deadline_));
 }
 
 void WorkerPools::serve(const std::string& name, Pool& pool, base::Instant now) {

@@ -20,6 +20,7 @@
 #include "envelope/call.h"
 #include "router/counters.h"
 #include "router/pool_jobs.h"
+#include "router/returning.h"
 #include "router/route_table.h"
 #include "router/transit.h"
 
@@ -51,10 +52,11 @@ public:
 
     // All of these must outlive this object.
     WorkerPools(const Options& options, const ConnectionTable& connections,
-                const Destinations& destinations, Actions& actions)
+                const Destinations& destinations, const Returning& returning, Actions& actions)
         : options_(options),
           connections_(connections),
           destinations_(destinations),
+          returning_(returning),
           actions_(actions) {}
 
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
@@ -124,6 +126,7 @@ private:
                    TerminalId worker, base::Instant now);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void settle_jobs(base::Instant now);
+    bool has_lost_far_end(const PoolJob& job, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
@@ -138,6 +141,7 @@ private:
     const Options& options_;
     const ConnectionTable& connections_;
     const Destinations& destinations_;
+    const Returning& returning_;
     Actions& actions_;
     std::map<std::string, Pool, std::less<>> pools_;
     PoolJobs jobs_;
@@ -146,6 +150,7 @@ private:
     std::size_t waiting_ = 0;
     base::Instant next_turn_{};
     base::Instant sweep_at_{};
+    base::Instant return_deadline_ = base::never;  // of the first far end that may come back
     bool has_news_ = false;
     bool has_new_table_ = false;
     bool is_stopped_ = false;

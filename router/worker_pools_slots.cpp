@@ -1,7 +1,6 @@
 // The part of WorkerPools that matches jobs with slots: wants, grants and declines.
 #include <algorithm>
 
-#include "router/returning.h"
 #include "router/worker_pools.h"
 
 namespace jetway::router {

@@ -370,8 +370,8 @@ void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handl
 void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
                     base::ByteView headers) {
     Call call;
+    add_field(call, "headers", headers);
     if (data) {
-        add_field(call, "headers", headers);
         add_field(call, "data", *data);
     } else {
         const JetwayError error(data.error().code, data.error().detail);

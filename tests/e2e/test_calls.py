@@ -243,6 +243,15 @@ class Options(Calls):
         answer = json.loads(self.ask("?h264", "x", "--json", "--header", "x-frame=7 $(id)", "--header", "n=1").stdout)
         self.assertEqual((answer["data"], answer["headers"]), ("7 $(id)", {"by": "cpu", "x-frame": "7 $(id)"}))
 
+    def test_an_error_keeps_the_headers(self):
+        self.serve("gpu", "exit 1", "--keep-header", "frame")
+        sink = self.world.process("sink", BINARY, "listen", "sink", "--json", "--socket", self.a.socket)
+        self.sees(self.c, "sink", 1)
+        send = [BINARY, "send", "gpu", "x", "--header", "frame=7", "--reply-to", "sink", "--socket", self.a.socket]
+        subprocess.run(send, check=True, capture_output=True)
+        until(lambda: '"failed"' in sink.text(), 10, "the error")
+        self.assertEqual(json.loads(sink.text().splitlines()[-1])["headers"], {"frame": "7"})
+
     def test_every_instance_answers(self):
         for count, router in enumerate((self.c, self.c, self.a), 1):
             self.serve("ev", f"printf {count}", at=router, count=count)

@@ -160,6 +160,50 @@ TEST_SUITE("router.pools") {
         CHECK(caller.error() == "link-lost");
     }
 
+    TEST_CASE("a job is cancelled when its caller's machine dies") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        submit(mesh.service("a"), 1);
+        mesh.run();
+        REQUIRE(worker.envelopes().size() == 1);
+        mesh.kill("a");
+        mesh.wait(seconds(30));
+        CHECK(worker.take(Kind::cancel).size() == 1);
+    }
+
+    TEST_CASE("a running job waits for a relay that restarts") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& caller = mesh.service("a");
+        submit(caller, 1);
+        mesh.run();
+        const Got job = worker.only();
+        mesh["b"].announce_stop(mesh.now);
+        mesh.wait(milliseconds(100));
+        mesh["b"].begin_shutdown(mesh.now);
+        mesh.wait(milliseconds(100));
+        mesh["b"].end_shutdown(mesh.now);
+        mesh.run();
+        mesh.kill("b");
+        mesh.wait(seconds(1));
+        CHECK(caller.envelopes().empty());
+        SUBCASE("it comes back") {
+            mesh.add("b", {"c"});
+            mesh.wait(seconds(10));
+            CHECK(worker.take(Kind::cancel).empty());
+            complete(worker, job);
+            mesh.run();
+            CHECK(caller.only().view().error.empty());
+        }
+        SUBCASE("it stays away") {
+            mesh.wait(seconds(6));
+            CHECK(caller.error() == "link-lost");
+            CHECK(worker.take(Kind::cancel).size() == 1);
+        }
+    }
+
     TEST_CASE("waiting has bounds: the timeout, the queue's size, and the end of all workers") {
         Mesh mesh;
         line(mesh, [](Options& options) {

@@ -129,7 +129,9 @@ export class BaseClient {
   async *stream<T = any>(destination: string, data?: unknown, options: Call & { parts?: streams.Parts } = {}): AsyncGenerator<T, void> {
     const { headers, parts = [], signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     const deadline = performance.now() + timeout;
-    const fields = { headers: headers && new Packed(encode(headers)), data: new Packed(encode(data)) };
+    const fields = { headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
+    // An error of a Node stream that has no listener ends the process. Reading it throws the error later.
+    (parts as { on?: (event: string, listener: () => void) => void }).on?.("error", () => {});
     await this.#call("connect", "", undefined, options);
     const channel = new Channel(this.#platform, { accept: destination });
     const invite = (stream: string): streams.Invitation => {
@@ -244,7 +246,7 @@ export class BaseClient {
     const { headers, signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     return this.#until(signal, (done, failed) => {
       const { replyTo, id } = fields;
-      const packed = { replyTo, id, headers: headers && new Packed(encode(headers)), data: new Packed(encode(data)) };
+      const packed = { replyTo, id, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
       const message = this.#protocol.call({ kind, destination, fields: packed, timeout, done, failed }, performance.now());
       return () => message && this.#protocol.cancel(message);
     });
@@ -421,11 +423,15 @@ function open({ envelope, data }: Arrived): Envelope {
   return { ...envelope, data: decode(data) };
 }
 
-function packReply({ data, headers }: Reply): Answer {
-  if (!Object.values(headers).every((value) => typeof value === "string")) {
+function packHeaders(headers: Record<string, string>): Packed {
+  if (!Object.values(headers).every((value) => typeof value === "string" || value === undefined)) {
     throw new TypeError("the values of headers must be strings");
   }
-  return { headers: new Packed(encode({ ...headers })), data: new Packed(encode(data)) };
+  return new Packed(encode(headers));
+}
+
+function packReply({ data, headers }: Reply): Answer {
+  return { headers: packHeaders({ ...headers }), data: new Packed(encode(data)) };
 }
 
 // An error from the wire has the stack of the socket. This gives it the stack of the program's call.

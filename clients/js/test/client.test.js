@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, createReadStream, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -30,6 +30,13 @@ test("one asks, the other answers", async (test) => {
   assert.deepEqual((await asker.requestAll("adder@*", [1], { timeout: 500 })).map(({ data }) => data), [1]);
   await assert.rejects(service.serve("adder", () => {}), /serves adder already/);
   await assert.rejects(service.serve("router", () => {}), { code: "forbidden" });
+});
+
+test("bad arguments reject the call", async (test) => {
+  const client = (await Router.start(test)).client();
+  await client.serve("first", async ({ parts }) => (await parts[Symbol.asyncIterator]().next()).value);
+  await assert.rejects(client.request("first", 1, { headers: { frame: 1 } }), TypeError);
+  await assert.rejects(client.stream("first", null, { parts: createReadStream(here("missing")) }).next(), { code: "ENOENT" });
 });
 
 test("the answer can go to a third one", async (test) => {

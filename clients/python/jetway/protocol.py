@@ -146,6 +146,12 @@ class Note(NamedTuple):
 Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Note]
 
 
+def _checked(headers: Dict[str, str]) -> Dict[str, str]:
+    if not all(isinstance(text, str) for text in (*headers, *headers.values())):
+        raise TypeError("the names and values of headers must be strings")
+    return headers
+
+
 class Core:
     """A client of one router. It lives through any number of connections.
 
@@ -209,7 +215,7 @@ class Core:
         if ticket:
             fields["stream"] = ticket
         if headers:
-            fields["headers"] = headers
+            fields["headers"] = _checked(headers)
         return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, self._pack(data), deadline,
                                 waiter))
 
@@ -222,7 +228,7 @@ class Core:
         if id is not None:
             fields["id"] = id
         if headers:
-            fields["headers"] = headers
+            fields["headers"] = _checked(headers)
         self._pack(fields)  # raises an error now and not when it is written
         return self._begin(Call(SEND, next(self._numbers), destination, fields, self._pack(data), deadline, waiter))
 
@@ -793,9 +799,7 @@ class Core:
         if error is None:
             try:
                 if type(data) is Reply:
-                    data, headers = data.data, dict(data.headers)
-                    if not all(isinstance(text, str) for text in (*headers, *headers.values())):
-                        raise TypeError("the names and values of headers must be strings")
+                    data, headers = data.data, _checked(dict(data.headers or {}))
                     self._pack(headers)
                     fields.update({"headers": headers} if headers else {})
                 packed = self._pack(data)

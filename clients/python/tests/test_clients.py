@@ -131,6 +131,8 @@ class Asyncio(TestCase):
                 await client.serve("echo", print)
             with self.assertRaises(TypeError):
                 await client.request("typed", object())
+            with self.assertRaisesRegex(TypeError, "headers must be strings"):
+                await client.request("echo", 1, headers={"frame": 1})
             with self.refuses_with("too-large"):
                 await client.request("echo", bytes(17 << 20))
             self.assertEqual((await client.request("echo", "still here")).data, "still here")
