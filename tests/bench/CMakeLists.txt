@@ -16,3 +16,9 @@ target_link_libraries(jetway-stream-load PRIVATE jetway_flags Threads::Threads)
 
 add_executable(jetway-wan-link wan_link.cpp)
 target_link_libraries(jetway-wan-link PRIVATE jetway_flags)
+
+add_executable(jetway-floor floor.cpp)
+target_link_libraries(jetway-floor PRIVATE jetway_envelope library::libuv)
+
+add_executable(jetway-compare-load compare_load.cpp)
+target_link_libraries(jetway-compare-load PRIVATE jetway_envelope CLI11::CLI11)

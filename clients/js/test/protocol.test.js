@@ -65,7 +65,7 @@ class World {
 
   greet(address = ADDRESS) {
     this.protocol.opened(this.now);
-    assert.deepEqual(this.written(), [[HELLO, { protocol: [1], role: "service", services: [] }]]);
+    assert.deepEqual(this.written(), [[HELLO, { protocol: [1], role: "service", services: [], calls: true }]]);
     this.hears(HELLO, { protocol: [1], role: "router", address, limits: { maxFrame: 16 * MiB } });
     return this;
   }
