@@ -88,6 +88,8 @@ if(NOT JETWAY_SANITIZE)
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
     http/websocket.cpp http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
+  # -O3 would vectorize its loops, which run two or three times.
+  set_source_files_properties(router/forwarder_shortcut.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   set_source_files_properties(runtime/daemon/carriers.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
   add_subdirectory(clients/embedded)
   add_subdirectory(install)

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <span>
 #include <string>
@@ -38,9 +39,40 @@ inline ByteView as_bytes(std::string_view text) {
     return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
 }
 
+// Eight bytes, in this processor's order.
+inline std::uint64_t word_at(const char* at) {
+    std::uint64_t word = 0;
+    std::memcpy(&word, at, sizeof(word));
+    return word;
+}
+
+// Like ==, but without a call, which costs more than comparing an address.
+inline bool is_same_text(std::string_view one, std::string_view other) {
+    const std::size_t size = one.size();
+    if (size != other.size()) {
+        return false;
+    }
+    if (size < 8) {
+        unsigned difference = 0;
+        for (std::size_t at = 0; at < size; ++at) {
+            difference |= static_cast<unsigned char>(one[at] ^ other[at]);
+        }
+        return difference == 0;
+    }
+    std::uint64_t difference = word_at(&one[size - 8]) ^ word_at(&other[size - 8]);
+    for (std::size_t at = 0; at + 8 < size; at += 8) {
+        difference |= word_at(&one[at]) ^ word_at(&other[at]);
+    }
+    return difference == 0;
+}
+
 // Reads a big-endian integer of sizeof(T) bytes.
 template <typename T>
 T read_be(const std::uint8_t* at) {
+    if constexpr (sizeof(T) == 4) {  // compilers make one instruction of this, but not of the loop
+        return static_cast<T>(std::uint32_t{at[0]} << 24U | std::uint32_t{at[1]} << 16U |
+                              std::uint32_t{at[2]} << 8U | at[3]);
+    }
     std::uint64_t value = 0;
     for (std::size_t i = 0; i < sizeof(T); ++i) {
         value = (value << 8U) | at[i];

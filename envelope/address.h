@@ -17,8 +17,12 @@ struct Address {
     std::string_view service;
     std::string_view machine;  // empty if there is none; "*" means every machine
 
-    bool everywhere() const { return machine == "*" || every_instance(); }
-    bool every_instance() const { return machine == "**"; }
+    bool everywhere() const {
+        return (machine.size() == 1 && machine[0] == '*') || every_instance();
+    }
+    bool every_instance() const {
+        return machine.size() == 2 && machine[0] == '*' && machine[1] == '*';
+    }
 };
 
 // Splits at the first '@'. The machine is empty for `name`, and also for `name@`, which

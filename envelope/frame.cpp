@@ -15,12 +15,7 @@ constexpr std::size_t growth_factor = 8;
 void append_header(base::Bytes& to, const Header& header, std::size_t body_size) {
     ensure(header.pin.size() <= 255, "a pin is at most 255 bytes");
     std::array<std::uint8_t, header_size> bytes;
-    base::write_be(bytes.data(),
-                   static_cast<std::uint32_t>(least_length + header.pin.size() + body_size));
-    bytes[4] = static_cast<std::uint8_t>(header.kind);
-    bytes[5] = header.flags;
-    bytes[6] = header.hops;
-    bytes[7] = static_cast<std::uint8_t>(header.pin.size());
+    write_header(bytes.data(), header, body_size);
     base::append(to, bytes);
     if (!header.pin.empty()) {
         base::append(to, base::as_bytes(header.pin));
@@ -30,17 +25,6 @@ void append_header(base::Bytes& to, const Header& header, std::size_t body_size)
 void append_frame(base::Bytes& to, const Header& header, base::ByteView body) {
     append_header(to, header, body.size());
     base::append(to, body);
-}
-
-std::size_t FrameReader::frame_size(base::ByteView start) {
-    const auto length = base::read_be<std::uint32_t>(start.data());
-    if (length > max_frame_) {
-        fault_ = FrameFault::too_large;
-        refused_length_ = length;
-    } else if (length <= least_length) {
-        fault_ = FrameFault::broken;
-    }
-    return std::size_t{4} + length;
 }
 
 std::size_t FrameReader::missing() {

@@ -71,6 +71,15 @@ struct Header {
     std::string_view pin;  // at most 255 bytes
 };
 
+// Writes the `header_size` bytes before the pin.
+inline void write_header(std::uint8_t* at, const Header& header, std::size_t body_size) {
+    base::write_be(at, static_cast<std::uint32_t>(least_length + header.pin.size() + body_size));
+    at[4] = static_cast<std::uint8_t>(header.kind);
+    at[5] = header.flags;
+    at[6] = header.hops;
+    at[7] = static_cast<std::uint8_t>(header.pin.size());
+}
+
 // Appends the header of a frame whose body has `body_size` bytes.
 void append_header(base::Bytes& to, const Header& header, std::size_t body_size);
 
@@ -139,7 +148,9 @@ public:
 
 private:
     template <typename OnFrame>
-    bool yield(base::ByteView whole, const std::shared_ptr<base::Bytes>* owner, OnFrame& on_frame) {
+    [[gnu::always_inline]] bool yield(base::ByteView whole,
+                                      const std::shared_ptr<base::Bytes>* owner,
+                                      OnFrame& on_frame) {
         const std::size_t pin = whole[7];
         if (header_size + pin >= whole.size()) {
             fault_ = FrameFault::broken;
@@ -157,7 +168,16 @@ private:
 
     // The size of the frame that starts with `start`, including its length field. Needs the first
     // 4 bytes or more.
-    std::size_t frame_size(base::ByteView start);
+    std::size_t frame_size(base::ByteView start) {
+        const auto length = base::read_be<std::uint32_t>(start.data());
+        if (length > max_frame_) {
+            fault_ = FrameFault::too_large;
+            refused_length_ = length;
+        } else if (length <= least_length) {
+            fault_ = FrameFault::broken;
+        }
+        return std::size_t{4} + length;
+    }
     // How many bytes the pending frame lacks. If its length field is unfinished, how many bytes
     // that field lacks.
     std::size_t missing();

@@ -21,6 +21,7 @@
 //        └──────── 10 min ──────── distance kept         no neighbour announces it any more
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -111,6 +112,11 @@ public:
     void retract_self(base::Instant now);
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const;  // base::never if there is none
+
+    // True if take_outgoing() has found a link that takes no more.
+    bool has_busy_link() const {
+        return std::ranges::any_of(links_, [](const auto& one) { return one.second.busy; });
+    }
 
     struct Outgoing {
         LinkId link;

@@ -123,6 +123,11 @@ public:
     // Call both at the end of every turn in which anything happened.
     void end_turn(base::Instant now);
     Effects take_effects();
+    // True if there is no file server, and take_effects() has nothing.
+    bool is_idle() const {
+        return services_.empty() && leaving_.empty() && effects_.closes.empty() &&
+               effects_.failures.empty() && effects_.reports.empty();
+    }
     base::Bytes take_output(LinkId link);
 
     const MountOptions& options() const { return options_; }

@@ -36,6 +36,7 @@ public:
     void on_delivered(const envelope::EnvelopeView& view, base::Instant now);
 
     std::uint64_t found() const { return found_; }
+    bool has_reports() const { return !reports_.empty(); }
     std::vector<base::Report> take_reports() { return std::exchange(reports_, {}); }
 
 private:

@@ -45,13 +45,19 @@ Connection* ConnectionTable::take_due(base::Instant now) {
     return connection;
 }
 
-std::vector<TerminalId> ConnectionTable::take_writes() {
+void ConnectionTable::take_writes(std::vector<TerminalId>& writes) {
     for (const TerminalId id : to_write_) {
         if (Connection* connection = find(id)) {
             connection->listed.to_write = false;
         }
     }
-    return std::exchange(to_write_, {});
+    writes.swap(to_write_);
+}
+
+std::vector<TerminalId> ConnectionTable::take_writes() {
+    std::vector<TerminalId> writes;
+    take_writes(writes);
+    return writes;
 }
 
 bool ConnectionTable::end(Connection& connection) {

@@ -156,6 +156,9 @@ public:
     }
     // The connections that have output. Each is listed once.
     std::vector<TerminalId> take_writes();
+    // The same without an allocation. `writes` must be empty.
+    void take_writes(std::vector<TerminalId>& writes);
+    bool has_writes() const { return !to_write_.empty(); }
 
     // Call it when the client wants its connection to lead to a service.
     void list_for_connect(const Connection& client) { to_connect_.push_back(client.terminal.id()); }

@@ -38,6 +38,8 @@ public:
         }
     }
 
+    bool empty() const { return entries_.empty(); }
+
 private:
     struct Entry {
         std::size_t digest = 0;

@@ -46,6 +46,7 @@ public:
     std::vector<base::Report>& reports() { return reports_; }
     // Removes and returns the reports, for the daemon's log.
     std::vector<base::Report> take_reports();
+    bool has_reports() const { return !reports_.empty(); }
     // Adds an event that the daemon reports itself.
     void add(const base::Report& report, base::Instant now) { log_.add(report, now); }
 

@@ -109,6 +109,7 @@ public:
         bool pause = false;
     };
     std::vector<Pause> take_pauses() { return std::exchange(pauses_, {}); }
+    bool has_pauses() const { return !pauses_.empty(); }
     bool paused(TerminalId service) const;
 
     bool congested(TerminalId service) const { return services_.contains(service); }

@@ -68,6 +68,16 @@ public:
     // Handles an ENVELOPE frame from a terminal that is up.
     void on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now);
 
+    // Does the same for the usual envelope, faster. Returns false if it has done nothing.
+    bool take_shortcut(Connection& from, const envelope::Frame& frame, base::Instant now);
+
+    // True if nothing waits here for the end of a turn.
+    bool is_idle() const {
+        return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 && pools_.empty() &&
+               !transmitter_.has_backlog() && !answer_watch_.has_reports() &&
+               !in_flight_.has_reports();
+    }
+
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
     // `flags` are those of a trace.
     void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
@@ -217,6 +227,15 @@ private:
     void deliver_to_echo(Transit& transit, base::Instant now);
     void count_delivered(const Transit& transit, std::string_view to, base::Instant now);
 
+    // forwarder_shortcut.cpp
+    struct Shortcut;
+    bool shortcut_from_service(Connection& from, const envelope::Frame& frame, base::Instant now);
+    bool shortcut_from_router(const envelope::Frame& frame, base::Instant now);
+    const Destinations::Slot* read_quickly(base::ByteView body, envelope::EnvelopeView& view) const;
+    bool forward_quickly(Shortcut frame, const MachineEntry& machine, base::Instant now);
+    bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
+                         const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
+
     // forwarder_calls.cpp
     bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
                       base::Instant now);
@@ -283,6 +302,7 @@ private:
     AddressCheck addresses_;
     AccessCheck access_;
     WorkerPools pools_;
+    base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Tunnels* tunnels_ = nullptr;
     std::function<base::Instant()> clock_;
 };

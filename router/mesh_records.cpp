@@ -57,7 +57,7 @@ void Router::spread_policies() {
 }
 
 base::Result<void> Router::revoke(const envelope::Revocation& revocation, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     const base::Result<bool> is_new = revocations_.add(revocation);
     if (!is_new) {
         return is_new.error();
@@ -96,7 +96,7 @@ void Router::restore(const std::vector<envelope::Revocation>& revocations) {
 }
 
 void Router::restore(const services::Decisions& decisions, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     services_.restore(decisions, now);
     services_commanded();
 }

@@ -49,6 +49,7 @@ struct Options {
     std::size_t terminals = 4'096;  // limits.terminals: open connections
     std::size_t history = 65'536;   // route changes to remember
     bool insecure = false;          // it accepts other machines without TLS
+    bool takes_shortcuts = true;    // off only in tests: see forwarder_shortcut.cpp
     std::vector<ConfiguredService> services;
     std::vector<ConfiguredLink> links;
     std::vector<LocalTerminal> locals;  // local terminals that have rules

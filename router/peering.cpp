@@ -566,12 +566,7 @@ base::Instant Peering::next_deadline() const {
     for (const LinkId id : to_review_) {
         next = std::min(next, neighbours_.find(id)->review_at);
     }
-    for (const LinkId id : unacknowledged_) {
-        if (const Neighbour* neighbour = neighbours_.find(id)) {
-            next = std::min(next, neighbour->session.ack_due());
-        }
-    }
-    return next;
+    return std::min(next, next_ack());
 }
 
 // --- A changed deployment, shutdown

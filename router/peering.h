@@ -120,6 +120,15 @@ public:
     // Ends links that were not resumed in time, and reviews those that may have become suspect.
     void end_suspended(base::Instant now);
     base::Instant next_deadline() const;
+    base::Instant next_ack() const {
+        base::Instant next = base::never;
+        for (const LinkId id : unacknowledged_) {
+            if (const Neighbour* neighbour = neighbours_.find(id)) {
+                next = std::min(next, neighbour->session.ack_due());
+            }
+        }
+        return next;
+    }
     // Call it when this process was paused. Suspended links then get their full time again.
     void forgive_silence(base::Instant now);
 

@@ -43,6 +43,7 @@ public:
             send(now);
         }
     }
+    bool has_unsent() const { return !outboxes_.empty(); }
 
 private:
     struct Outbox {

@@ -1,6 +1,7 @@
 #include "router/route_table.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "router/catalog_changes.h"
 
@@ -529,11 +530,22 @@ bool Destinations::apply_rule(Destination& to, const services::Rule& rule) const
 Destination Destinations::remember(std::string_view text) {
     const Destination found = look_up(text);
     if (text.size() <= envelope::max_address) {  // a longer text is no address
-        slots_[slot_of(text)] = {.text = std::string(text),
-                                 .service_size = found.address.service.size(),
-                                 .service = found.service,
-                                 .machine = found.machine,
-                                 .wanted = found.wanted};
+        Slot& slot = slots_[slot_of(text)];
+        const std::string_view name = found.address.service;
+        slot.text = text;
+        slot.service_size = name.size();
+        slot.service = found.service;
+        slot.machine = found.machine;
+        slot.wanted = found.wanted;
+        slot.client = 0;
+        if (name.starts_with(envelope::client_prefix)) {
+            std::from_chars(name.data() + envelope::client_prefix.size(), name.data() + name.size(),
+                            slot.client);
+        }
+        slot.is_plain = found.wanted.capability == 0 && name != "router" && name != "echo" &&
+                        (found.service == nullptr || found.service->balancing == nullptr) &&
+                        (found.machine != nullptr ||
+                         (name.size() == text.size() && !envelope::reserved_name(name)));
     }
     return found;
 }

@@ -276,6 +276,22 @@ public:
     // Call it whenever the table has changed.
     void forget();
 
+    struct Slot {
+        std::string text;
+        std::size_t service_size = 0;
+        const ServiceEntry* service = nullptr;
+        const MachineEntry* machine = nullptr;
+        services::Wanted wanted{};
+        // It names a service without a policy, a client, or anything on another machine.
+        bool is_plain = false;
+        TerminalId client = 0;  // of `client-N`
+    };
+    // What find() has remembered, or nullptr.
+    const Slot* remembered(std::string_view text) const {
+        const Slot& slot = slots_[slot_of(text)];
+        return base::is_same_text(slot.text, text) ? &slot : nullptr;
+    }
+
     Destination find(std::string_view text) {
         const Slot& slot = slots_[slot_of(text)];
         if (slot.text != text || text.empty()) {
@@ -299,22 +315,22 @@ public:
     bool apply_rule(Destination& to, const services::Rule& rule) const;
 
 private:
-    struct Slot {
-        std::string text;
-        std::size_t service_size = 0;
-        const ServiceEntry* service = nullptr;
-        const MachineEntry* machine = nullptr;
-        services::Wanted wanted{};
-    };
-    static constexpr std::size_t slots = 64;
+    static constexpr std::size_t slots = 256;
 
     // A cheap hash: two texts that share a slot replace each other.
     static std::size_t slot_of(std::string_view text) {
-        const auto byte = [text](std::size_t at) {
-            return static_cast<std::size_t>(static_cast<unsigned char>(text[at]));
-        };
+        constexpr std::uint64_t golden_ratio = 0x9e3779b97f4a7c15;
         const std::size_t size = text.size();
-        return size == 0 ? 0 : (size + byte(0) * 5 + byte(size / 2) * 3 + byte(size - 1)) % slots;
+        std::uint64_t mixed = size;
+        if (size >= 8) {
+            mixed += base::word_at(text.data()) + 3 * base::word_at(&text[(size - 8) / 2]) +
+                     5 * base::word_at(&text[size - 8]);
+        } else {
+            for (const char c : text) {
+                mixed = mixed << 8U | static_cast<unsigned char>(c);
+            }
+        }
+        return ((mixed ^ mixed >> 32U) * golden_ratio >> 56U) % slots;
     }
     Destination remember(std::string_view text);
 

@@ -47,6 +47,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       table_(options_.machine),
       forwarder_(options_, connections_, peering_.neighbours(), table_,
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
+                     has_news_ = true;
                      return requests_.on_envelope(request, transit, now_);
                  }),
       streams_(options_, connections_, peering_.neighbours(), gossip_, traffic_),
@@ -70,7 +71,7 @@ void Router::say(Level level, std::string event,
 // --- Connections come and go
 
 TerminalId Router::accepted(Arrival arrival, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     const terminal::Type type =
         arrival.by == Entry::local_listener ? terminal::Type::local : terminal::Type::network;
     Connection* connection =
@@ -85,12 +86,12 @@ TerminalId Router::accepted(Arrival arrival, base::Instant now) {
 }
 
 TerminalId Router::dialled(std::size_t link, Arrival arrival, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     return peering_.on_dialled(link, std::move(arrival), now);
 }
 
 void Router::on_dial_failed(std::size_t link, const base::Error& why, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     peering_.on_dial_failed(link, why, now);
 }
 
@@ -113,6 +114,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
         record_services();
     }
     if (has_pong || was_silent) {
+        has_news_ = true;
         peering_.review(*connection, now);
     }
     limits_.on_bytes(*connection, now);
@@ -124,7 +126,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
 }
 
 void Router::on_partial_read(TerminalId id, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     Connection* connection = connections_.find(id);
     if (connection != nullptr && connection->terminal.is_router()) {
         connection->terminal.on_partial_read(now);
@@ -134,7 +136,7 @@ void Router::on_partial_read(TerminalId id, base::Instant now) {
 }
 
 void Router::on_closed(TerminalId id, const std::string& why, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     if (Connection* connection = connections_.find(id)) {
         if (connection->terminal.state() != terminal::State::closing) {
             connection->terminal.close("", why);
@@ -156,6 +158,7 @@ void Router::close(Connection& connection, std::string_view code, std::string_vi
 
 // Ends everything that depends on a terminal which is closing.
 void Router::on_ended(Connection& connection) {
+    has_news_ = true;
     if (!connections_.end(connection)) {
         return;
     }
@@ -183,6 +186,7 @@ void Router::on_ended(Connection& connection) {
 // --- HELLO and GOODBYE
 
 void Router::on_hello(TerminalId from, envelope::Hello hello) {
+    has_news_ = true;
     Connection& connection = *connections_.find(from);
     if (peering_.stopped()) {
         close(connection, "shutdown", "this router is shutting down");
@@ -323,18 +327,28 @@ std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& h
     if (table_.behind(gossip_, services_) > 0) {
         refresh();
     }
-    forwarder_.on_envelope(connection, frame, now_);
+    if (!forwarder_.take_shortcut(connection, frame, now_)) {
+        forwarder_.on_envelope(connection, frame, now_);
+    }
     requests_.answer_waiting(now_);
 }
 
 void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
     Connection& connection = *connections_.find(from);
+    if (frame.kind != Kind::envelope) {
+        return on_other_frame(connection, frame);
+    }
+    if (connection.neighbour != 0) {
+        peering_.on_envelope(connection,
+                             envelope::header_size + frame.pin.size() + frame.body.size(), now_);
+    }
+    on_envelope(connection, frame);
+}
+
+[[gnu::noinline]] void Router::on_other_frame(Connection& connection,
+                                              const envelope::Frame& frame) {
+    has_news_ = has_news_ || frame.kind != Kind::ack;
     switch (frame.kind) {
-        case Kind::envelope:
-            peering_.on_envelope(
-                connection, envelope::header_size + frame.pin.size() + frame.body.size(), now_);
-            on_envelope(connection, frame);
-            break;
         case Kind::piece:
             if (auto whole = peering_.on_piece(connection, frame, now_)) {
                 whole->frame.owner = &whole->owner;
@@ -447,6 +461,7 @@ void Router::on_attach(Connection& connection, base::ByteView body) {
 // Notes the changes of the last call to gossip for the route table, and writes them into the
 // history.
 void Router::record(const Cause& cause) {
+    has_news_ = true;
     table_.note_changed(gossip_.changed());
     for (const std::string& machine : gossip_.changed()) {
         if (watch_) {
@@ -478,6 +493,7 @@ void Router::refresh() {
     if (table_.behind(gossip_, services_) == 0) {
         return;
     }
+    has_news_ = true;
     forwarder_.returning().note_changes(table_, gossip_, now_);
     table_.update(gossip_, services_);
     forwarder_.on_table_changed(now_);
@@ -488,7 +504,7 @@ void Router::refresh() {
 }
 
 void Router::on_deadline(base::Instant now) {
-    now_ = now;
+    begin_call(now);
     const base::Instant due = connections_.next_deadline();
     if (due != base::never && now > due + options_.terminal.hello / 2) {
         excuse_silence();
@@ -556,11 +572,15 @@ void Router::collect_events() {
                                     services_.attachments(), options_),
                            now_);
     }
-    for (std::vector<base::Report> more :
-         {forwarder_.refusal_log().take_reports(now_), forwarder_.answer_watch().take_reports(),
-          forwarder_.take_breaker_reports(), gossip_.take_reports()}) {
+    const auto add = [this](std::vector<base::Report> more) {
         std::move(more.begin(), more.end(), std::back_inserter(feed_.reports()));
+    };
+    if (forwarder_.refusal_log().next_report() <= now_) {
+        add(forwarder_.refusal_log().take_reports(now_));
     }
+    add(forwarder_.answer_watch().take_reports());
+    add(forwarder_.take_breaker_reports());
+    add(gossip_.take_reports());
     feed_.collect(now_);
 }
 
@@ -622,13 +642,8 @@ std::vector<Router::Connect> Router::take_connects() {
     return all;
 }
 
-Router::Effects Router::take_effects() {
-    Effects effects;
-    effects.connects = take_connects();
-    effects.dials = peering_.take_dials(now_);
-    effects.tunnels = tunnels_.take_opens();
-    effects.writes = connections_.take_writes();
-    for (const TerminalId id : effects.writes) {
+void Router::review_output(const std::vector<TerminalId>& writes) {
+    for (const TerminalId id : writes) {
         if (Connection* connection = connections_.find(id)) {
             limits_.on_output(*connection, now_);
             if (connection->neighbour != 0) {  // it may have been idle
@@ -636,6 +651,26 @@ Router::Effects Router::take_effects() {
             }
         }
     }
+}
+
+void Router::take_writes(std::vector<TerminalId>& writes, base::Instant now) {
+    now_ = now;
+    if (peering_.next_ack() <= now) {
+        peering_.send_acks(now);
+    }
+    connections_.take_writes(writes);
+    review_output(writes);
+}
+
+Router::Effects Router::take_effects() {
+    // These wait for a queue to become shorter, or for their share of the time.
+    has_news_ = gossip_.has_busy_link() || records_.has_unsent() || requests_.queue().waiting() > 0;
+    Effects effects;
+    effects.connects = take_connects();
+    effects.dials = peering_.take_dials(now_);
+    effects.tunnels = tunnels_.take_opens();
+    effects.writes = connections_.take_writes();
+    review_output(effects.writes);
     effects.pauses = forwarder_.take_pauses();
     effects.closes = connections_.take_closes();
     if (services_.next_probe() <= now_) {
@@ -656,7 +691,7 @@ terminal::OutputQueue* Router::output(TerminalId id) {
 // --- A changed deployment
 
 void Router::reconfigure(Options options, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     options.machine = options_.machine;
     options.incarnation = options_.incarnation;
     options.history = options_.history;
@@ -671,7 +706,7 @@ void Router::reconfigure(Options options, base::Instant now) {
 }
 
 void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     options_.links = std::move(links);
     forwarder_.returning().on_links_chosen();
     peering_.reconfigure(now);
@@ -679,7 +714,7 @@ void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
 }
 
 void Router::expel(TerminalId id, const std::string& why, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     Connection* connection = connections_.find(id);
     if (connection != nullptr && connection->terminal.state() != terminal::State::closing) {
         peering_.expel(*connection, why, now);
@@ -687,7 +722,7 @@ void Router::expel(TerminalId id, const std::string& why, base::Instant now) {
 }
 
 void Router::reauthenticate(TerminalId id, const std::string& why, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     Connection* connection = connections_.find(id);
     if (connection != nullptr && connection->terminal.state() != terminal::State::closing) {
         peering_.reauthenticate(*connection, why, now);
@@ -695,7 +730,7 @@ void Router::reauthenticate(TerminalId id, const std::string& why, base::Instant
 }
 
 void Router::redial(const std::string& peer, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     peering_.redial(peer, now);
 }
 

@@ -8,6 +8,8 @@
 //     end_turn()
 //     take_effects()            dial, write, close and log what it returns
 //     next_deadline()           sleep until then, or until something happens
+//   If has_only_forwarded(), these are enough for the last three:
+//     take_writes(), forwarding_deadline()
 //
 // Each part keeps its own state: Peering the links to other routers, LocalServices the services of
 // this machine, Gossip the routes, Forwarder the envelopes, and StreamForwarder the byte streams.
@@ -88,6 +90,21 @@ public:
     };
     Effects take_effects();
 
+    // True if nothing has happened since take_effects(), except that envelopes and ACKs have passed.
+    bool has_only_forwarded() const {
+        return !has_news_ && forwarder_.is_idle() && !tunnels_.has_opens() && !feed_.has_reports();
+    }
+    // Queues the ACKs that are due, and returns the terminals with something in their output().
+    // `writes` must be empty.
+    void take_writes(std::vector<TerminalId>& writes, base::Instant now);
+    bool has_writes() const { return connections_.has_writes(); }
+    // The earliest of the deadlines that envelopes and ACKs can set.
+    base::Instant forwarding_deadline() const {
+        return std::min({connections_.next_deadline(), peering_.next_ack(),
+                         forwarder_.in_flight().next_deadline(),
+                         forwarder_.refusal_log().next_report(), tunnels_.next_deadline()});
+    }
+
     // The number of envelopes whose time isn't measured yet. If there are any at the end of a turn,
     // the daemon calls turn_took(), with the time from reading the turn's first bytes to handing
     // the last ones to the system.
@@ -115,14 +132,14 @@ public:
     // take_effects() afterwards, as after any event.
     base::Result<base::Bytes> ask(const ControlRequest& request, const Arrival& who,
                                   base::Instant now) {
-        now_ = now;
+        begin_call(now);
         return requests_.ask(request, who, now);
     }
     // See Requests::ask_in_turn.
     void ask_in_turn(const ControlRequest& request, const Arrival& who, const std::string& source,
                      base::Instant now,
                      std::function<void(const base::Result<base::Bytes>&)> then) {
-        now_ = now;
+        begin_call(now);
         requests_.ask_in_turn(request, who, source, now, std::move(then));
     }
     // Carries out several requests that change services, or none of them if one is refused. The
@@ -164,7 +181,7 @@ public:
     void set_links(std::vector<ConfiguredLink> links, base::Instant now);
     // Tells the mesh where other routers can dial this machine.
     void set_addresses(std::vector<std::string> addresses, base::Instant now) {
-        now_ = now;
+        begin_call(now);
         gossip_.set_addresses(std::move(addresses), now);
     }
     // The routes and services as they are now.
@@ -214,7 +231,10 @@ public:
         limits_.note(limit, owner, why, now);
     }
     // Adds a report of the daemon itself to the events.
-    void note(const base::Report& report, base::Instant now) { feed_.add(report, now); }
+    void note(const base::Report& report, base::Instant now) {
+        has_news_ = true;
+        feed_.add(report, now);
+    }
     // A clock that runs during a turn. Trace reports use it to say how long an envelope was here.
     void set_clock(std::function<base::Instant()> clock) { forwarder_.set_clock(std::move(clock)); }
     void set_tcp_sampler(Peering::TcpSampler sampler) {
@@ -230,7 +250,7 @@ public:
 
     // For the daemon, which opens and accepts tunnels. They take the time of this call.
     Tunnels& tunnels(base::Instant now) {
-        now_ = now;
+        begin_call(now);
         return tunnels_;
     }
 
@@ -252,7 +272,7 @@ public:
     void on_http(Forwarder::OnHttp callback) { forwarder_.on_http(std::move(callback)); }
     // Sends an envelope in the name of a service that this router has asked.
     void originate(const envelope::EnvelopeFields& fields, base::Instant now) {
-        now_ = now;
+        begin_call(now);
         refresh();
         forwarder_.originate(fields, 0, now);
     }
@@ -279,6 +299,14 @@ public:
     const EventLog& events() const { return feed_.log(); }
 
 private:
+    // Every call that may leave work for end_turn() begins with this.
+    void begin_call(base::Instant now) {
+        now_ = now;
+        has_news_ = true;
+    }
+    void on_other_frame(Connection& connection, const envelope::Frame& frame);
+    void review_output(const std::vector<TerminalId>& writes);
+
     void on_hello(TerminalId from, envelope::Hello hello) override;
     void on_frame(TerminalId from, const envelope::Frame& frame) override;
     void on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) override;
@@ -349,6 +377,7 @@ private:
     std::function<void(std::string_view)> watch_;
     StateWatchers watchers_;
     base::Instant stopping_since_ = base::never;
+    bool has_news_ = true;  // see has_only_forwarded()
 };
 
 }  // namespace jetway::router

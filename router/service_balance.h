@@ -177,6 +177,7 @@ public:
     std::size_t size() const { return requests_.size(); }
     std::uint64_t uncounted() const { return uncounted_; }  // since the start
     // The breakers that have opened since the last call.
+    bool has_reports() const { return !reports_.empty(); }
     std::vector<base::Report> take_reports() { return std::exchange(reports_, {}); }
 
 private:

@@ -158,7 +158,7 @@ void Router::check_drains() {
 }
 
 void Router::drain_all(base::Duration quiet, bool ending, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     services_.drain_all(quiet, ending, now);
     services_commanded();
 }
@@ -203,7 +203,7 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
 // requests succeed.
 base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, const Arrival& who,
                                    base::Instant now) {
-    now_ = now;
+    begin_call(now);
     refresh();
     LocalServices next = services_;
     for (std::size_t i = 0; i < requests.size(); ++i) {
@@ -233,7 +233,7 @@ base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, 
 
 void Router::on_probed(const services::InstanceKey& instance, ProbeOutcome outcome,
                        std::string_view why, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     services_.on_probed(instance, outcome, why, now);
     record_services();
     announce_services();
@@ -271,7 +271,7 @@ base::Result<Router::ChosenInstance> Router::choose_instance(
 
 bool Router::on_connected(std::string_view service, std::uint64_t id, std::string_view asker,
                           bool good, base::Instant since, base::Instant now) {
-    now_ = now;
+    begin_call(now);
     const ServiceEntry* known = table_.service(service);
     if (known == nullptr || known->connecting == nullptr) {
         return false;

@@ -4,7 +4,7 @@
 namespace jetway::router {
 
 void Router::announce_stop(base::Instant now) {
-    now_ = now;
+    begin_call(now);
     stopping_since_ = now;
     connections_.for_each([this](const Connection& connection) {
         if (!connection.terminal.is_router() && connection.terminal.up()) {
@@ -42,7 +42,7 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
 }
 
 void Router::begin_shutdown(base::Instant now) {
-    now_ = now;
+    begin_call(now);
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     forwarder_.returning() = {};
@@ -65,7 +65,7 @@ bool Router::drained() const {
 }
 
 void Router::end_shutdown(base::Instant now) {
-    now_ = now;
+    begin_call(now);
     refresh();
     forwarder_.refuse_unacknowledged(now);
     connections_.for_each([&](Connection& connection) {

@@ -35,6 +35,20 @@ public:
     bool send(Neighbour& to, const envelope::Header& header, Transit& transit,
               const RouteTable& table, base::Instant now);
 
+    // The connection that takes a small frame for a link at once, without becoming congested. Or
+    // nullptr.
+    Connection* carrier_with_room(const Neighbour& to, std::size_t size) {
+        Connection* carrier = connections_.find(to.terminal);
+        return carrier != nullptr && has_room(*carrier, size) && !to.fair_queue.has_flows() &&
+                       kept(to) + size <= options_.unacknowledged / 2
+                   ? carrier
+                   : nullptr;
+    }
+    bool has_room(const Connection& to, std::size_t size) const {
+        return to.terminal.up() && to.terminal.output().size() + size <= options_.high_mark();
+    }
+
+    bool has_backlog() const { return !backlogged_.empty(); }
     // Call it at the end of every turn. It moves pieces from the fair queues to the connections.
     void send_pieces(NeighbourTable& neighbours, base::Instant now);
     // True if send_pieces() would send more.

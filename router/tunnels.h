@@ -43,6 +43,7 @@ public:
         std::string machine;
     };
     // Answer each with on_opened() or on_open_failed().
+    bool has_opens() const { return !opens_.empty(); }
     std::vector<Open> take_opens() { return std::exchange(opens_, {}); }
     // These two return 0 if the connection isn't wanted.
     TerminalId on_opened(LinkId id, Arrival arrival, base::Instant now);

@@ -99,6 +99,7 @@ void World::flush(HostId id, TerminalId terminal) {
         base::append(bytes, chunk.view());
     }
     output->written(size);
+    output_hash_ = output_hash_ * 31 + std::hash<std::string_view>{}(base::as_text(bytes));
     if (observer_->sniffing() && !connection.broken) {
         way.sent.feed(bytes, nullptr, [&](const envelope::Frame& frame) {
             if (frame.kind == envelope::Kind::envelope) {

@@ -30,6 +30,7 @@ public:
           random_(seed),
           policies_(~seed),
           plan_(draw_plan(random_, policies_, options.least_machines, options.most_machines)) {
+        plan_.options.takes_shortcuts = options.takes_shortcuts;
         outcome_.seed = seed;
         outcome_.machines = plan_.topology.machines.size();
         outcome_.what = plan_.what;
@@ -422,6 +423,7 @@ void Outcome::note_totals(const World& world, const Checker& checker, const Faul
     followed = checker.routes_followed();
     choices = checker.choices();
     fingerprint = world.fingerprint();
+    output_hash = world.output_hash();
     story = checker.lines();
     for (std::size_t i = 0; i < fault_names.size(); ++i) {
         faults[i] = injected.happened(static_cast<Fault>(i));

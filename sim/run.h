@@ -15,6 +15,7 @@ struct RunOptions {
     std::size_t least_machines = 3;
     std::size_t most_machines = 30;
     bool story = false;  // keep the lines that tell what happens
+    bool takes_shortcuts = true;
 };
 
 struct Outcome {
@@ -34,6 +35,7 @@ struct Outcome {
     std::uint64_t connections = 0;  // to servers that programs registered
     std::uint64_t holds = 0;        // HOLD frames of the routers that were up at the end
     std::uint64_t fingerprint = 0;
+    std::uint64_t output_hash = 0;
     std::array<std::uint64_t, fault_names.size()> faults{};
     std::vector<std::string> story;
 

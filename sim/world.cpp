@@ -335,8 +335,14 @@ void World::turn(HostId id) {
         if (host.streams) {
             host.streams->turn(now_);
         }
+        const bool is_quiet =
+            host.router->has_only_forwarded() && host.router->next_deadline() > now_;
         host.router->end_turn(now_);
         router::Router::Effects effects = host.router->take_effects();
+        ensure(!is_quiet ||
+                   (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
+                    effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty()),
+               "a router that has only forwarded has only writes, so the daemon misses nothing");
         for (const base::Report& report : effects.reports) {
             observer_->on_report(*this, id, report);
             if (observer_->tracing()) {

@@ -216,6 +216,8 @@ public:
     std::uint64_t events() const { return events_; }
     // A hash of all events so far: the same for the same history.
     std::uint64_t fingerprint() const { return fingerprint_; }
+    // A hash of all bytes that routers have written.
+    std::uint64_t output_hash() const { return output_hash_; }
     std::uint64_t bytes_over_links() const { return link_bytes_; }
     void story(const std::string& line);
 
@@ -293,6 +295,7 @@ private:
     base::Instant now_{std::chrono::seconds(1000)};
     std::uint64_t numbers_ = 0;
     std::uint64_t events_ = 0;
+    std::uint64_t output_hash_ = 0;
     std::uint64_t fingerprint_ = 0xcbf29ce484222325U;
     std::uint64_t link_bytes_ = 0;
 };

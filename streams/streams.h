@@ -174,6 +174,11 @@ public:
     // When to call turn() even if nothing else happens. If that is not after now, look at the
     // sockets without waiting, and call it again.
     base::Instant next_deadline() const { return unfinished_ ? now_ : deadlines_.next(); }
+    // True if turn() has nothing to do until next_deadline().
+    bool is_idle() const {
+        return turns_.empty() && answers_.empty() && news_.empty() && resets_.empty() &&
+               gone_.empty() && leaving_.empty();
+    }
 
     struct View {
         StreamId id = 0;

@@ -3,63 +3,61 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/ensure.h"
+#include "terminal/run_pool.h"
+
 namespace jetway::terminal {
 
-namespace {
-// Enough for the frames of one read of 256 KiB, and for the rest of an earlier frame.
-constexpr std::size_t most_reserved = std::size_t{320} << 10U;
-}  // namespace
-
-// Inlined, because it runs for every envelope.
-[[gnu::always_inline]] inline std::shared_ptr<base::Bytes>& OutputQueue::tail() {
-    if (pieces_.empty() || !pieces_.back().run) {
-        pieces_.push_back({std::make_shared<base::Bytes>(), {}});
-        pieces_.back().run->reserve(std::min(last_run_, most_reserved));
+void OutputQueue::end_chunk() {
+    if (end_ > begin_) {
+        chunks_.emplace_back().shared = {{run_->data() + begin_, end_ - begin_}, run_};
+        copied_ += end_ - begin_;
+        begin_ = end_;
     }
-    return pieces_.back().run;
+}
+
+void OutputQueue::begin_run(std::size_t size) {
+    end_chunk();
+    run_ = take_run(std::max(size, std::min(std::max(copied_, last_copied_), run_size_max)));
+    capacity_ = run_->size();
+    begin_ = end_ = 0;
+    keeps_run_ = false;
 }
 
 OutputQueue::Placed OutputQueue::push(const envelope::Header& header, base::ByteView head,
                                       base::ByteView rest,
                                       const std::shared_ptr<base::Bytes>* owner) {
-    const std::shared_ptr<base::Bytes>& run = tail();
-    base::Bytes& bytes = *run;
-    Placed placed{.run = run, .begin = bytes.size(), .end = 0, .apart = {}};
-    envelope::append_header(bytes, header, head.size() + rest.size());
-    base::append(bytes, head);
-    size_ += envelope::header_size + header.pin.size() + head.size() + rest.size();
-    const bool apart = rest.size() >= large && owner != nullptr && *owner;
-    if (!apart) {
-        base::append(bytes, rest);
+    ensure(header.pin.size() <= 255, "a pin is at most 255 bytes");
+    if (rest.size() < large || owner == nullptr || !*owner) {
+        return push_copy(header, head, rest);
     }
-    placed.end = bytes.size();
-    if (apart) {
-        placed.apart = {.view = rest, .owner = *owner};
-        pieces_.push_back({nullptr, placed.apart});  // `run` moves with its piece
-        return {pieces_[pieces_.size() - 2].run, placed.begin, placed.end, std::move(placed.apart)};
-    }
+    Placed placed = place(header, head, {}, rest.size());
+    placed.apart = {.view = rest, .owner = *owner};
+    end_chunk();
+    chunks_.emplace_back().shared = placed.apart;
     return placed;
 }
 
 void OutputQueue::push_shared(base::SharedView frames) {
+    end_chunk();
     size_ += frames.view.size();
-    pieces_.push_back({nullptr, std::move(frames)});
+    chunks_.emplace_back().shared = std::move(frames);
+}
+
+void OutputQueue::take(std::vector<base::Chunk>& chunks) {
+    end_chunk();
+    chunks.swap(chunks_);
+    last_copied_ = std::exchange(copied_, 0);
+    taken_ = size_;
+    if (!keeps_run_) {
+        run_ = nullptr;
+        capacity_ = begin_ = end_ = 0;
+    }
 }
 
 std::vector<base::Chunk> OutputQueue::take() {
     std::vector<base::Chunk> chunks;
-    chunks.reserve(pieces_.size());
-    for (Piece& piece : pieces_) {
-        base::Chunk& chunk = chunks.emplace_back();
-        if (piece.run) {
-            last_run_ = piece.run->size();
-            chunk.shared = {.view = *piece.run, .owner = std::move(piece.run)};
-        } else {
-            chunk.shared = std::move(piece.shared);
-        }
-    }
-    pieces_.clear();
-    taken_ = size_;
+    take(chunks);
     return chunks;
 }
 

@@ -15,20 +15,8 @@ std::size_t whole_size(const base::Bytes& run, std::size_t at) {
 
 }  // namespace
 
-void LinkSession::keep(const OutputQueue::Placed& placed) {
-    if (!numbered()) {
-        return;
-    }
-    ++sent_;
-    kept_bytes_ += placed.end - placed.begin + placed.apart.view.size();
-    const bool follows = !kept_.empty() && kept_.back().run == placed.run &&
-                         kept_.back().end == placed.begin && kept_.back().apart.view.empty();
-    if (!follows) {
-        kept_.push_back({placed.run, placed.begin, placed.begin, 0, {}});
-    }
-    kept_.back().end = placed.end;
-    ++kept_.back().frames;
-    kept_.back().apart = placed.apart;
+void LinkSession::keep_anew(const OutputQueue::Placed& placed) {
+    kept_.push_back({placed.run, placed.begin, placed.begin, 0, {}});
 }
 
 std::size_t LinkSession::frame_size(const Kept& kept, std::size_t at) {

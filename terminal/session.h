@@ -43,7 +43,23 @@ public:
     // Sending.
 
     // Keeps the frame that was just pushed to the connection's queue.
-    void keep(const OutputQueue::Placed& placed);
+    [[gnu::always_inline]] void keep(const OutputQueue::Placed& placed) {
+        if (!numbered()) {
+            return;
+        }
+        ++sent_;
+        kept_bytes_ += placed.end - placed.begin + placed.apart.view.size();
+        if (kept_.empty() || kept_.back().run != placed.run || kept_.back().end != placed.begin ||
+            !kept_.back().apart.view.empty()) {
+            keep_anew(placed);
+        }
+        Kept& last = kept_.back();
+        last.end = placed.end;
+        ++last.frames;
+        if (!placed.apart.view.empty()) {
+            last.apart = placed.apart;
+        }
+    }
     // Keeps a frame while there is no connection.
     void keep_apart(const envelope::Header& header, base::ByteView body,
                     const std::shared_ptr<base::Bytes>* owner) {
@@ -116,6 +132,7 @@ private:
         std::uint64_t frames = 0;
         base::SharedView apart;
     };
+    void keep_anew(const OutputQueue::Placed& placed);
     // How many bytes of the frame at `at` lie in the run.
     static std::size_t frame_size(const Kept& kept, std::size_t at);
     static envelope::Frame frame_at(const Kept& kept, std::size_t at);

@@ -97,6 +97,15 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
 [[gnu::always_inline]] inline bool Terminal::on_frame(const Frame& frame, base::Instant now,
                                                       Receiver& receiver) {
     ++counters_.frames_in;
+    if (frame.kind != Kind::envelope || state_ != State::up || for_streams_) {
+        return on_other_frame(frame, now, receiver);
+    }
+    liveness_.on_used(now);
+    receiver.on_frame(spec_.id, frame);
+    return state_ != State::closing;
+}
+
+bool Terminal::on_other_frame(const Frame& frame, base::Instant now, Receiver& receiver) {
     if (frame.kind == Kind::goodbye) {
         const envelope::Goodbye goodbye = envelope::read_goodbye(frame.body);
         state_ = State::closing;
@@ -119,6 +128,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
     if (frame.kind == Kind::ping) {
         ++counters_.pings;
         send_control(Kind::pong, frame.body, now);
+        output_.release_run();
     } else if (wants(frame.kind)) {
         if (frame.kind != Kind::announce && frame.kind != Kind::records) {
             liveness_.on_used(now);
@@ -205,8 +215,7 @@ bool Terminal::send(const envelope::Header& header, base::ByteView body,
     }
     const OutputQueue::Placed placed = output_.push(header, body, owner);
     if (session != nullptr) {
-        session->keep(placed);
-        liveness_.on_used(now);
+        keep(placed, *session, now);
     }
     count_sent(size, now);
     return true;
@@ -228,16 +237,9 @@ bool Terminal::send_stream(const envelope::Header& header, base::ByteView head, 
 void Terminal::send_piece(const envelope::Header& header, base::ByteView head, base::ByteView data,
                           const std::shared_ptr<base::Bytes>* owner, LinkSession& session,
                           base::Instant now) {
-    session.keep(output_.push(header, head, data, owner));
+    keep(output_.push(header, head, data, owner), session, now);
     count_sent(envelope::header_size + head.size() + data.size(), now);
-    liveness_.on_used(now);
     pieces_until_ = counters_.bytes_out;
-}
-
-void Terminal::count_sent(std::size_t size, base::Instant now) {
-    ++counters_.frames_out;
-    counters_.bytes_out += size;
-    liveness_.on_sent(now);
 }
 
 void Terminal::send_control(Kind kind, base::ByteView body, base::Instant now) {
@@ -283,6 +285,7 @@ void Terminal::abandon(std::string_view message) {
 void Terminal::probe(base::Instant now) {
     const std::uint8_t value = liveness_.on_ping_sent(now);
     send_control(Kind::ping, {&value, 1}, now);
+    output_.release_run();  // the link may be idle
 }
 
 void Terminal::hurry(base::Instant now) {

@@ -92,6 +92,18 @@ public:
               const std::shared_ptr<base::Bytes>* owner, base::Instant now,
               LinkSession* session = nullptr);
 
+    // The same for a small body that is `head` and then `rest`. The terminal must be up, and have room.
+    [[gnu::always_inline]] void send_small(const envelope::Header& header, base::ByteView head,
+                                           base::ByteView rest, base::Instant now,
+                                           LinkSession* session) {
+        alone_ = output_.size() == 0 ? 0 : alone_;
+        const OutputQueue::Placed placed = output_.push_copy(header, head, rest);
+        if (session != nullptr) {
+            keep(placed, *session, now);
+        }
+        count_sent(placed.end - placed.begin, now);
+    }
+
     // Queues a STREAM frame, whose body is `head` and then `data`. `owner` owns `data`, or is null.
     // Returns false if the queue would then have more than `most` bytes, or if the terminal isn't
     // up. An empty queue takes a frame of any length.
@@ -174,6 +186,7 @@ public:
 
 private:
     bool on_frame(const envelope::Frame& frame, base::Instant now, Receiver& receiver);
+    bool on_other_frame(const envelope::Frame& frame, base::Instant now, Receiver& receiver);
     bool on_first_frame(const envelope::Frame& frame, base::Instant now, Receiver& receiver);
     bool wants(envelope::Kind kind) const;
     // True if the queue takes a frame of this size now. An empty one takes any frame.
@@ -184,7 +197,17 @@ private:
         }
         return state_ == State::up && output_.size() + size <= most;
     }
-    void count_sent(std::size_t size, base::Instant now);
+    [[gnu::always_inline]] void keep(const OutputQueue::Placed& placed, LinkSession& session,
+                                     base::Instant now) {
+        session.keep(placed);
+        output_.keep_run();
+        liveness_.on_used(now);
+    }
+    void count_sent(std::size_t size, base::Instant now) {
+        ++counters_.frames_out;
+        counters_.bytes_out += size;
+        liveness_.on_sent(now);
+    }
     base::Instant hello_due() const;
 
     const Options* options_;

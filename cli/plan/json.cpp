@@ -56,16 +56,21 @@ Json routes_json(const Reach& reach) {
 
 Json services_json_of(const Reach& reach) {
     Json rows = Json::array();
+    ReachIndex index(reach);
+    std::vector<const ReachIndex::Machines*> offers;
     for (const std::string& service : reach.service_names()) {
-        Json missing = Json::array();
-        for (const std::string& from : reach.machines) {
-            if (!reach.nearest(from, service)) {
-                missing.push_back(from);
-            }
-        }
+        offers.push_back(&index.machines_with(service));
         rows.push_back({{"service", service},
                         {"machines", reach.machines_with(service)},
-                        {"unreachableFrom", std::move(missing)}});
+                        {"unreachableFrom", Json::array()}});
+    }
+    for (const std::string& from : reach.machines) {
+        index.look_from(from);
+        for (std::size_t i = 0; i < offers.size(); ++i) {
+            if (index.nearest(*offers[i]) == nullptr) {
+                rows[i]["unreachableFrom"].push_back(from);
+            }
+        }
     }
     return rows;
 }

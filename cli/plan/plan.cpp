@@ -1,5 +1,8 @@
 // `jetway plan`: shows what a deployment file does before any machine runs it.
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
+#include <chrono>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -27,8 +30,39 @@ struct PlanOptions {
     bool all = false;
     bool json = false;
     bool mermaid = false;
+    bool simulate = false;
     RouterOptions router;
 };
+
+// One line on a terminal, once the work has taken a while.
+class ProgressLine {
+public:
+    void show(const std::string& state) {
+        if (const auto now = std::chrono::steady_clock::now(); is_terminal_ && now >= due_) {
+            std::fprintf(stderr, "\r\033[Kplan: %s", state.c_str());
+            due_ = now + interval;
+            is_shown_ = true;
+        }
+    }
+    void clear() {
+        if (std::exchange(is_shown_, false)) {
+            std::fputs("\r\033[K", stderr);
+        }
+    }
+
+private:
+    static constexpr std::chrono::milliseconds interval{200};
+    bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
+    bool is_shown_ = false;
+    std::chrono::steady_clock::time_point due_ = std::chrono::steady_clock::now() + interval;
+};
+
+PlanMethod method_of(const PlanOptions& options, ProgressLine& line) {
+    PlanMethod method;
+    method.simulated_machines_max = options.simulate ? SIZE_MAX : method.simulated_machines_max;
+    method.progress = [&line](const std::string& state) { line.show(state); };
+    return method;
+}
 
 int complain_unsettled(const std::string& file, const base::Error& error) {
     complain(file + ": simulated, it does not settle: " + error.detail);
@@ -44,7 +78,9 @@ std::optional<Reach> reach_of_old(const PlanOptions& options, int& exit_code) {
     if (!deployment) {
         return std::nullopt;
     }
-    base::Result<Reach> reach = Rehearsal(*deployment).settle();
+    ProgressLine progress;
+    base::Result<Reach> reach = Rehearsal(*deployment, method_of(options, progress)).settle();
+    progress.clear();
     if (!reach) {
         exit_code = complain_unsettled(options.against, reach.error());
         return std::nullopt;
@@ -78,7 +114,10 @@ int run_plan(const PlanOptions& options, const Context& context) {
             return exit_code;
         }
     }
-    base::Result<PlanStudy> study = study_plan(options.file, *deployment, *failures);
+    ProgressLine progress;
+    base::Result<PlanStudy> study =
+        study_plan(options.file, *deployment, *failures, method_of(options, progress));
+    progress.clear();
     if (!study) {
         return complain_unsettled(options.file, study.error());
     }
@@ -122,6 +161,8 @@ void add_plan(CLI::App& verb, Context& context) {
         ->take_all()
         ->allow_extra_args(false);
     verb.add_flag("--all", options->all, "show every pair of machines, and lists in full");
+    verb.add_flag("--simulate", options->simulate,
+                  "also above 200 machines; this can take minutes");
     CLI::Option* json = verb.add_flag("--json", options->json, "print JSON");
     verb.add_flag("--mermaid", options->mermaid, "print a Mermaid diagram")->excludes(json);
     add_router_options(verb, options->router);

@@ -70,6 +70,57 @@ std::vector<std::vector<std::string>> Reach::islands() const {
     return all;
 }
 
+ReachIndex::ReachIndex(const Reach& reach) : reach_(reach) {
+    for (const std::string& name : reach.machines) {
+        numbers_.emplace(name, numbers_.size());
+    }
+    for (const auto& [name, services] : reach.services) {
+        const std::size_t number = numbers_.emplace(name, numbers_.size()).first->second;
+        for (const std::string& service : services) {
+            offers_[service].push_back(number);
+        }
+    }
+}
+
+ReachIndex::Machines ReachIndex::machine(const std::string& name) const {
+    const auto found = numbers_.find(name);
+    return found != numbers_.end() ? Machines{found->second} : Machines{};
+}
+
+const ReachIndex::Machines& ReachIndex::machines_with(const std::string& service) const {
+    static const Machines none;
+    const auto found = offers_.find(service);
+    return found != offers_.end() ? found->second : none;
+}
+
+void ReachIndex::look_from(const std::string& from) {
+    static const Way to_itself;
+    ways_.assign(numbers_.size(), nullptr);
+    auto way = reach_.ways.lower_bound({from, ""});
+    const auto is_ours = [&] { return way != reach_.ways.end() && way->first.first == from; };
+    for (const auto& [name, number] : numbers_) {
+        while (is_ours() && way->first.second < name) {
+            ++way;
+        }
+        if (name == from) {
+            ways_[number] = &to_itself;
+        } else if (is_ours() && way->first.second == name) {
+            ways_[number] = &way->second;
+        }
+    }
+}
+
+const Way* ReachIndex::nearest(const Machines& machines) const {
+    const Way* best = nullptr;
+    for (const std::size_t number : machines) {
+        const Way* way = ways_[number];
+        if (way != nullptr && (best == nullptr || way->cost < best->cost)) {
+            best = way;
+        }
+    }
+    return best;
+}
+
 namespace {
 
 class Comparison {
@@ -78,32 +129,45 @@ public:
 
     ReachChanges take() {
         compare_machines();
+        ReachIndex before(before_);
+        ReachIndex after(after_);
+        std::vector<Target> targets;
+        for (const std::string& to : after_.machines) {
+            if (before_.has(to)) {
+                targets.push_back({to, false, before.machine(to), after.machine(to)});
+            }
+        }
+        for (const std::string& to : before_.service_names()) {
+            targets.push_back({to, true, before.machines_with(to), after.machines_with(to)});
+        }
         for (const std::string& from : after_.machines) {
             if (!before_.has(from) || before_.silent.contains(from) ||
                 after_.silent.contains(from)) {
                 continue;
             }
-            for (const std::string& to : after_.machines) {
-                if (from != to && before_.has(to)) {
-                    add({from, to, false, copy(before_.way(from, to)), copy(after_.way(from, to))});
+            before.look_from(from);
+            after.look_from(from);
+            for (const Target& to : targets) {
+                const Way* was = before.nearest(to.before);
+                const Way* is = after.nearest(to.after);
+                if (was == nullptr || is == nullptr ? was != is : *was != *is) {
+                    add({from, to.name, to.is_service, copy(was), copy(is)});
                 }
-            }
-            for (const std::string& service : before_.service_names()) {
-                add({from, service, true, nearest_way(before_, from, service),
-                     nearest_way(after_, from, service)});
             }
         }
         return std::move(changes_);
     }
 
 private:
+    struct Target {
+        std::string name;
+        bool is_service = false;
+        ReachIndex::Machines before;
+        ReachIndex::Machines after;
+    };
+
     static std::optional<Way> copy(const Way* way) {
         return way == nullptr ? std::nullopt : std::optional(*way);
-    }
-    static std::optional<Way> nearest_way(const Reach& reach, const std::string& from,
-                                          const std::string& service) {
-        const auto nearest = reach.nearest(from, service);
-        return nearest ? std::optional(nearest->way) : std::nullopt;
     }
 
     void compare_machines() {

@@ -46,6 +46,28 @@ struct Reach {
     std::vector<std::vector<std::string>> islands() const;
 };
 
+// Answers Reach::way() and Reach::nearest() for one machine after the other, without a search.
+class ReachIndex {
+public:
+    using Machines = std::vector<std::size_t>;
+
+    // `reach` is borrowed.
+    explicit ReachIndex(const Reach& reach);
+
+    Machines machine(const std::string& name) const;  // none or one
+    const Machines& machines_with(const std::string& service) const;
+
+    void look_from(const std::string& from);
+    // nullptr if none of them is reached.
+    const Way* nearest(const Machines& machines) const;
+
+private:
+    const Reach& reach_;
+    std::map<std::string_view, std::size_t> numbers_;  // of machines
+    std::map<std::string_view, Machines> offers_;      // by service
+    std::vector<const Way*> ways_;                     // by number
+};
+
 // The route to a machine, or to the nearest machine that has a service.
 struct WayChange {
     std::string from;

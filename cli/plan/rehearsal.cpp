@@ -8,6 +8,8 @@
 
 #include "base/near_miss.h"
 #include "cli/plan/output.h"
+#include "cli/plan/shortest_paths.h"
+#include "faces/console/text.h"
 
 namespace jetway::cli {
 
@@ -71,27 +73,42 @@ base::Duration patience_for(const config::Deployment& deployment) {
 
 }  // namespace
 
-Rehearsal::Rehearsal(const config::Deployment& deployment)
-    : patience_(patience_for(deployment)),
-      checker_({.loops = true, .envelopes = false, .story = false}),
-      world_(topology_of(deployment), simulated_options(deployment), rehearsal_seed),
-      since_(world_.now()) {
-    world_.observe(&checker_);
-    for (sim::HostId host = 0; host < world_.hosts(); ++host) {
-        world_.start(host, 1000);
+Rehearsal::Rehearsal(const config::Deployment& deployment, PlanMethod method)
+    : method_(std::move(method)),
+      topology_(topology_of(deployment)),
+      patience_(patience_for(deployment)),
+      checker_({.loops = true, .envelopes = false, .story = false}) {
+    const router::Options options = simulated_options(deployment);
+    const std::size_t machines = topology_.machines.size();
+    // Only routers show what happens above limits.machines.
+    if (machines > method_.simulated_machines_max && machines <= options.gossip.max_machines) {
+        return;
+    }
+    world_.emplace(topology_, options, rehearsal_seed);
+    since_ = world_->now();
+    world_->observe(&checker_);
+    for (sim::HostId host = 0; host < world_->hosts(); ++host) {
+        world_->start(host, 1000);
     }
 }
 
 base::Result<Reach> Rehearsal::settle() {
+    if (!world_) {
+        return compute_reach(topology_, failures_, method_.progress);
+    }
     base::Instant last = since_;
     std::string missing = "nothing was looked at";
-    while (world_.now() < since_ + patience_ && checker_.violation().empty()) {
-        world_.run_until(world_.now() + look_every);
+    while (world_->now() < since_ + patience_ && checker_.violation().empty()) {
+        constexpr int steps = 25;
+        for (int step = 0; step < steps; ++step) {
+            method_.progress(console::format_milliseconds(world_->now() - since_) + " simulated");
+            world_->run_until(world_->now() + look_every / steps);
+        }
         if (checker_.last_change() > last) {
             last = checker_.last_change();
             continue;  // routes still change
         }
-        missing = checker_.unsettled(world_);
+        missing = checker_.unsettled(*world_);
         if (missing.empty()) {
             break;
         }
@@ -105,30 +122,36 @@ base::Result<Reach> Rehearsal::settle() {
 }
 
 void Rehearsal::fail(const Failures& failures) {
-    since_ = world_.now();
+    failures_.links.insert(failures_.links.end(), failures.links.begin(), failures.links.end());
+    failures_.machines.insert(failures_.machines.end(), failures.machines.begin(),
+                              failures.machines.end());
+    if (!world_) {
+        return;
+    }
+    since_ = world_->now();
     for (const std::size_t link : failures.links) {
-        world_.cut(link);
+        world_->cut(link);
     }
     for (const sim::MachineId machine : failures.machines) {
-        world_.crash(machine, false);
+        world_->crash(machine, false);
     }
 }
 
 Reach Rehearsal::read() const {
     Reach reach;
-    for (sim::HostId id = 0; id < world_.hosts(); ++id) {
-        if (!world_.runs(id)) {
+    for (sim::HostId id = 0; id < world_->hosts(); ++id) {
+        if (!world_->runs(id)) {
             continue;
         }
-        const std::string& name = world_.host(id).name;
+        const std::string& name = world_->host(id).name;
         const std::vector<std::string>& services = topology().machines[id].services;
         reach.machines.push_back(name);
         reach.services[name].insert(services.begin(), services.end());
-        world_.host(id).router->gossip().for_each_selected(
+        world_->host(id).router->gossip().for_each_selected(
             [&](std::string_view machine, const gossip::LearnedRoute& route) {
-                if (const auto next = world_.neighbour(id, route.link)) {
-                    reach.ways[{name, std::string(machine)}] = {world_.host(*next).name, route.hops,
-                                                                route.cost};
+                if (const auto next = world_->neighbour(id, route.link)) {
+                    reach.ways[{name, std::string(machine)}] = {world_->host(*next).name,
+                                                                route.hops, route.cost};
                 }
             });
     }

@@ -1,7 +1,9 @@
 // Rehearsal: runs a deployment in the simulator, with the real routers, until their routes have
-// settled. Links and machines may then fail.
+// settled. Links and machines may then fail. The routes of a large mesh are computed instead.
 #pragma once
 
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,10 +31,18 @@ struct Failures {
     bool empty() const { return links.empty() && machines.empty(); }
 };
 
+using PlanProgress = std::function<void(const std::string& state)>;
+
+struct PlanMethod {
+    // Time and memory of a simulation grow with the square of this.
+    std::size_t simulated_machines_max = 200;
+    PlanProgress progress = [](const std::string&) {};
+};
+
 class Rehearsal {
 public:
     // The same deployment always gives the same result.
-    explicit Rehearsal(const config::Deployment& deployment);
+    explicit Rehearsal(const config::Deployment& deployment, PlanMethod method = {});
 
     // Runs until the routes have settled. Error `unsettled` after at least two simulated minutes:
     // the limits in the file may be too low.
@@ -43,14 +53,18 @@ public:
 
     // The simulated time that the last settle() took.
     base::Duration took() const { return took_; }
-    const sim::Topology& topology() const { return world_.topology(); }
+    const sim::Topology& topology() const { return topology_; }
+    bool is_simulated() const { return world_.has_value(); }
 
 private:
     Reach read() const;
 
+    PlanMethod method_;
+    sim::Topology topology_;
+    Failures failures_;
     base::Duration patience_;
     sim::Checker checker_;
-    sim::World world_;
+    std::optional<sim::World> world_;
     base::Instant since_;
     base::Duration took_{};
 };

@@ -201,8 +201,8 @@ bool PlanStudy::loses() const {
 }
 
 base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& deployment,
-                                   const Failures& failures) {
-    Rehearsal rehearsal(deployment);
+                                   const Failures& failures, const PlanMethod& method) {
+    Rehearsal rehearsal(deployment, method);
     base::Result<Reach> reach = rehearsal.settle();
     if (!reach) {
         return reach.error();
@@ -212,6 +212,8 @@ base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& d
     study.topology = rehearsal.topology();
     study.reach = std::move(*reach);
     study.took = rehearsal.took();
+    study.is_simulated = rehearsal.is_simulated();
+    method.progress("single points of failure");
     study.single_points = find_single_points(study.topology, study.reach);
     study.findings = find_slips(deployment, study.reach);
     study.access = study_access(deployment);
@@ -223,6 +225,7 @@ base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& d
             return without.error();
         }
         study.failed_took = rehearsal.took();
+        method.progress("comparing");
         study.failed = compare(study.reach, *without);
         study.without = std::move(*without);
     }

@@ -65,6 +65,7 @@ struct PlanStudy {
     sim::Topology topology;
     Reach reach;            // while nothing fails
     base::Duration took{};  // simulated time until the routes settled
+    bool is_simulated = true;
     std::vector<SinglePoint> single_points;
     PlanFindings findings;
     std::vector<ServiceAccess> access;
@@ -86,7 +87,7 @@ struct PlanStudy {
 
 // Simulates the deployment, then the failures. Error `unsettled`: see Rehearsal.
 base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& deployment,
-                                   const Failures& failures);
+                                   const Failures& failures, const PlanMethod& method = {});
 
 // Compares with an older file.
 void study_against(PlanStudy& study, std::string file, Reach old);

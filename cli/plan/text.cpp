@@ -70,7 +70,9 @@ private:
         add_line(study_.file + ": " + console::format_plural(machines, "machine") + ", " +
                  console::format_plural(reach.service_names().size(), "service") + ", " +
                  console::format_plural(study_.topology.links.size(), "link") +
-                 "; simulated, and settled after " + console::format_milliseconds(study_.took));
+                 (study_.is_simulated ? "; simulated, and settled after " +
+                                            console::format_milliseconds(study_.took)
+                                      : "; shortest paths, not simulated"));
         if (reach.ways.size() < machines * (machines - 1)) {
             add_line(
                 "not every machine reaches every other: " + islands_text(reach.islands(), most_),
@@ -297,8 +299,10 @@ private:
             names.push_back(link_label(study_.topology, link));
         }
         text_ += "\n" +
-                 heading("without " + names_text(names, most_) + ", settled after " +
-                         console::format_milliseconds(study_.failed_took)) +
+                 heading("without " + names_text(names, most_) +
+                         (study_.is_simulated ? ", settled after " +
+                                                    console::format_milliseconds(study_.failed_took)
+                                              : "")) +
                  changes_text(study_.failed, *study_.without,
                               {most_, ChangesStyle::Of::failures, colour_});
     }

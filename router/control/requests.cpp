@@ -242,6 +242,9 @@ bool Requests::wait(const envelope::EnvelopeView& envelope, const ControlRequest
 }
 
 void Requests::answer_followers() {
+    if (followers_.next_deadline() == base::never) {
+        return;
+    }
     const std::string here = envelope::make_address("router", state_.options.machine);
     for (const Followers::Follower& one : followers_.take_answerable(state_.now)) {
         const AnswerTo to{one.answer_to, one.id, here};

@@ -35,7 +35,7 @@ ByteStreams::ByteStreams(Carriers& carriers, const streams::Options& options,
       proxy_(carriers, std::move(proxy_folder),
              std::bind_front(&ByteStreams::join_from_proxy, this)) {
     watch_tunnels();
-    carriers_.before_effects([this] { turn(); });
+    carriers_.before_effects([this] { turn(); }, [this] { return is_idle(); });
     carriers_.on_connect(
         [this](const router::Router::Connect& asked, std::unique_ptr<io::Stream> client) {
             connect(asked, std::move(client));
@@ -313,12 +313,28 @@ streams::Carrier::Sent ByteStreams::send_to_self(streams::Streams& to, base::Byt
     return Sent::yes;
 }
 
+base::Instant ByteStreams::next_deadline() const {
+    return std::min(
+        {streams_.next_deadline(), protected_.next_deadline(), mesh_sockets_.next_deadline()});
+}
+
+bool ByteStreams::has_news() const {
+    return !local_.empty() || !asked_.empty() || !to_flush_.empty() || mesh_sockets_.has_news();
+}
+
+bool ByteStreams::is_idle() const {
+    return !has_news() && ended_.empty() && streams_.is_idle() &&
+           (!uses_protected_ || protected_.is_idle()) && next_deadline() >= timer_.at();
+}
+
 void ByteStreams::turn() {
     const base::Instant now = carriers_.loop().now();
     proxy_.follow_table();
     bool more = true;
     for (int round = 0; more && round < most_local_rounds; ++round) {
-        for (const Local& local : std::exchange(local_, {})) {
+        for (std::size_t left = local_.size(); left > 0; --left) {
+            const Local local = std::move(local_.front());
+            local_.pop_front();
             local.to->on_message(*local.message, &local.message, now);
         }
         if (mesh_sockets_.has_news() || mesh_sockets_.next_deadline() <= now) {
@@ -334,11 +350,9 @@ void ByteStreams::turn() {
             protected_.turn(now);
         }
         streams_.turn(now);
-        more = !local_.empty() || !asked_.empty() || !to_flush_.empty() || mesh_sockets_.has_news();
+        more = has_news();
     }
-    timer_.set(more ? now
-                    : std::min({streams_.next_deadline(), protected_.next_deadline(),
-                                mesh_sockets_.next_deadline()}));
+    timer_.set(more ? now : next_deadline());
     if (to_flush_.empty()) {
         ended_.clear();
     }

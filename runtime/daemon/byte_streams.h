@@ -199,6 +199,9 @@ private:
 
     void remove(StreamId stream);
     void turn();
+    bool has_news() const;
+    bool is_idle() const;  // turn() would do nothing
+    base::Instant next_deadline() const;
     std::vector<router::StreamRow> list() const;
 
     Carriers& carriers_;

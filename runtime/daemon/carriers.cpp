@@ -25,7 +25,9 @@ void Carrier::write(terminal::OutputQueue& output) {
         stream_->limit_unsent(static_cast<int>(limit));
     }
     const std::size_t before = output.waiting();
-    const std::size_t done = stream_->write(output.take());
+    output.take(chunks_);
+    const std::size_t done = stream_->write(std::move(chunks_));
+    chunks_.clear();
     unfinished_ = stream_->busy() ? before - done : 0;
     output.written(before - unfinished_);
 }
@@ -70,6 +72,7 @@ Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
           turn();
       }) {
     loop_.on_turn_end([this] { turn(); });
+    loop_.on_quick_turn_end([this] { return end_turn_quickly(); });
     router_.set_tcp_sampler([this](router::TerminalId id) {
         const auto found = carriers_.find(id);
         return found != carriers_.end() ? found->second->stream().tcp_statistics()
@@ -79,6 +82,7 @@ Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
 
 Carriers::~Carriers() {
     loop_.on_turn_end({});
+    loop_.on_quick_turn_end({});
     router_.set_tcp_sampler({});
 }
 
@@ -233,6 +237,20 @@ void Carriers::close(router::TerminalId id) {
     lost(id, "");
 }
 
+void Carriers::write(const std::vector<router::TerminalId>& terminals) {
+    for (const router::TerminalId id : terminals) {
+        terminal::OutputQueue* output = router_.output(id);
+        if (output == nullptr) {
+            continue;
+        }
+        if (const auto carrier = carriers_.find(id); carrier != carriers_.end()) {
+            carrier->second->write(*output);
+        } else if (const auto within = in_process_.find(id); within != in_process_.end()) {
+            within->second->take(*output);
+        }
+    }
+}
+
 void Carriers::carry_out(const router::Router::Effects& effects) {
     for (const base::Report& report : effects.reports) {
         on_report_(report);
@@ -253,16 +271,7 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
     for (const router::Router::Connect& asked : effects.connects) {
         connect(asked);
     }
-    for (const router::TerminalId id : effects.writes) {
-        terminal::OutputQueue* output = router_.output(id);
-        const auto carrier = carriers_.find(id);
-        const auto within = in_process_.find(id);
-        if (output != nullptr && carrier != carriers_.end()) {
-            carrier->second->write(*output);
-        } else if (output != nullptr && within != in_process_.end()) {
-            within->second->take(*output);
-        }
-    }
+    write(effects.writes);
     for (const router::Forwarder::Pause& pause : effects.pauses) {
         if (const auto carrier = carriers_.find(pause.service); carrier != carriers_.end()) {
             carrier->second->pause(pause.pause);
@@ -273,6 +282,30 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
     }
 }
 
+// Returns false if a whole turn() is needed. The timer only moves forward here: if it comes too
+// early, that costs one turn.
+bool Carriers::end_turn_quickly() {
+    if (in_turn_ || !router_.has_only_forwarded()) {
+        return false;
+    }
+    in_turn_ = true;
+    router_.take_writes(writes_, loop_.now());
+    write(writes_);
+    writes_.clear();
+    in_turn_ = false;
+    if (router_.has_writes() || !router_.has_only_forwarded() ||
+        !before_effects_.can_be_skipped() || !after_turn_.can_be_skipped()) {
+        return false;
+    }
+    if (router_.unmeasured() > 0) {
+        router_.turn_took(loop_.since_now());
+    }
+    if (const base::Instant deadline = router_.forwarding_deadline(); deadline < timer_.at()) {
+        timer_.set(deadline);
+    }
+    return true;
+}
+
 void Carriers::turn() {
     if (in_turn_) {
         return;
@@ -280,8 +313,8 @@ void Carriers::turn() {
     in_turn_ = true;
     bool more = true;
     for (int round = 0; more && round < most_rounds; ++round) {
-        if (before_effects_) {
-            before_effects_();
+        if (before_effects_.run) {
+            before_effects_.run();
         }
         router_.end_turn(loop_.now());
         const router::Router::Effects effects = router_.take_effects();
@@ -297,8 +330,8 @@ void Carriers::turn() {
     ended_.clear();
     dialled_.clear();
     in_turn_ = false;
-    if (after_turn_) {
-        after_turn_();
+    if (after_turn_.run) {
+        after_turn_.run();
     }
 }
 

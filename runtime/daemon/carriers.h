@@ -57,6 +57,7 @@ private:
     std::string peer_;
     std::size_t unsent_limit_ = 0;
     std::size_t unfinished_ = 0;  // bytes of the write that is under way
+    std::vector<base::Chunk> chunks_;  // scratch of write()
     std::unique_ptr<io::Stream> stream_;
 };
 
@@ -99,13 +100,18 @@ public:
 
     // `first` is called before the router's effects are carried out, and again when they have caused
     // new ones. It may change the router.
-    void before_effects(std::function<void()> first) { before_effects_ = std::move(first); }
+    // While `is_idle` returns true, it may be left out of turns in which envelopes only pass.
+    void before_effects(std::function<void()> first, std::function<bool()> is_idle = {}) {
+        before_effects_ = {std::move(first), std::move(is_idle)};
+    }
     // Called for each client whose connection shall lead to a service, with that connection.
     using OnConnect =
         std::function<void(router::Router::Connect asked, std::unique_ptr<io::Stream> client)>;
     void on_connect(OnConnect callback) { on_connect_ = std::move(callback); }
     // `then` is called at the end of each turn, when the router has no more effects.
-    void after_turn(std::function<void()> then) { after_turn_ = std::move(then); }
+    void after_turn(std::function<void()> then, std::function<bool()> is_idle = {}) {
+        after_turn_ = {std::move(then), std::move(is_idle)};
+    }
     // Called when the router wants to know whether a server with an address works.
     void on_probe(std::function<void(const router::Router::InstanceProbe&)> callback) {
         on_probe_ = std::move(callback);
@@ -132,6 +138,15 @@ public:
     io::Loop& loop() { return loop_; }
 
 private:
+    struct Hook {
+        std::function<void()> run;
+        std::function<bool()> is_idle;
+
+        bool can_be_skipped() const { return is_idle ? is_idle() : !run; }
+    };
+
+    bool end_turn_quickly();
+    void write(const std::vector<router::TerminalId>& terminals);
     void carry_out(const router::Router::Effects& effects);
     void check_link_rules(router::TerminalId id, const io::Stream& stream);
     void dial(std::size_t link);
@@ -151,8 +166,9 @@ private:
     std::map<std::string, std::unique_ptr<transport::Dialler>, std::less<>> dials_;  // by peer
     std::vector<std::unique_ptr<Carrier>> ended_;               // until the end of the turn
     std::vector<std::unique_ptr<transport::Dialler>> dialled_;  // until the end of the turn
-    std::function<void()> before_effects_;
-    std::function<void()> after_turn_;
+    Hook before_effects_;
+    Hook after_turn_;
+    std::vector<router::TerminalId> writes_;  // scratch of end_turn_quickly()
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
     std::function<void(const router::Tunnels::Open&)> on_tunnel_;

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "base/backoff.h"
+#include "terminal/run_pool.h"
 
 namespace jetway::daemon {
 
@@ -29,6 +30,7 @@ HeapTrimmer::HeapTrimmer(io::Loop& loop, base::Duration interval)
 
 void HeapTrimmer::look() {
     loop_.release_buffers();
+    terminal::release_runs();
     const std::size_t resident = resident_bytes();
     bool useless = false;
     if (resident > at_start_ + worthwhile) {

@@ -274,7 +274,7 @@ void NinepInstances::carry_out(const mounts::Mounts::Effects& effects) {
 }
 
 void NinepInstances::turn() {
-    if (std::exchange(in_turn_, true)) {
+    if (is_idle() || std::exchange(in_turn_, true)) {
         return;
     }
     constexpr int most_rounds = 8;

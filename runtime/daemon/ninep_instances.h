@@ -44,6 +44,7 @@ public:
     void apply_access_rules();
     // Carries out what the Mounts want. Call it at the end of every turn.
     void turn();
+    bool is_idle() const { return links_.empty() && ended_.empty() && mounts_.is_idle(); }
 
 private:
     class Link;

@@ -113,7 +113,8 @@ NinepServer::NinepServer(Carriers& carriers, ByteStreams& streams)
           asks_.on_deadline(carriers_.loop().now());
           turn();
       }) {
-    carriers_.after_turn([this] { turn(); });
+    carriers_.after_turn([this] { turn(); },
+                         [this] { return !has_clients_ && instances_.is_idle(); });
 }
 
 NinepServer::~NinepServer() {
@@ -183,6 +184,7 @@ router::ProcessFigures::Clients NinepServer::clients() const {
 void NinepServer::accept(std::unique_ptr<io::Stream> stream, bool write) {
     if (clients_.make_room(router::owner_of(arrival_of_client(*stream, write)), carriers_.router(),
                            "ninepClients", "9P connections")) {
+        has_clients_ = true;
         clients_.add(std::make_unique<Connection>(*this, std::move(stream), write));
     }
 }
@@ -213,6 +215,7 @@ void NinepServer::turn() {
         }
     }
     instances_.turn();  // flush() may have handled more requests
+    has_clients_ = clients_.counters().open > 0;
     arm();
 }
 

@@ -62,6 +62,7 @@ private:
     std::uint64_t told_events_ = 0;    // the number of the last event that the tree knows
     std::set<Connection*> ready_;      // have output
     ClientTable<Connection> clients_;
+    bool has_clients_ = false;  // or had some after the last turn
     io::Timer timer_;
 };
 

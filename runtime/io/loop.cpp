@@ -54,11 +54,20 @@ Loop::Loop() : state_(std::make_unique<LoopState>()) {
     state.after_io = make_handle<uv_check_s>(state, uv_check_init);
     state.wake = make_handle<uv_timer_s>(state, uv_timer_init);
     uv_prepare_start(state.before_wait.get(), [](uv_prepare_t* handle) {
-        end_turn(*static_cast<LoopState*>(handle->data));
+        auto& current = *static_cast<LoopState*>(handle->data);
+        if (!std::exchange(current.has_ended_quickly, false)) {
+            end_turn(current);
+        }
     });
     uv_check_start(state.after_io.get(), [](uv_check_t* handle) {
         auto& current = *static_cast<LoopState*>(handle->data);
-        end_turn(current);
+        if (current.quick_turn_end && current.quick_turn_end()) {
+            // With a timeout of 0, libuv has more callbacks to run before it waits.
+            current.has_ended_quickly = uv_backend_timeout(&current.uv) != 0;
+            current.now_is_stale = true;
+        } else {
+            end_turn(current);
+        }
         ++current.turn;
     });
 }
@@ -66,6 +75,7 @@ Loop::Loop() : state_(std::make_unique<LoopState>()) {
 Loop::~Loop() {
     LoopState& state = *state_;
     state.turn_end = nullptr;
+    state.quick_turn_end = nullptr;
     state.lingering.clear();
     state.before_wait.reset();
     state.after_io.reset();
@@ -99,11 +109,13 @@ void Loop::update() {
 }
 
 void Loop::run() {
+    state_->has_ended_quickly = false;
     uv_run(&state_->uv, UV_RUN_DEFAULT);
 }
 
 void Loop::run_once(base::Duration at_most) {
     LoopState& state = *state_;
+    state.has_ended_quickly = false;
     if (at_most <= base::Duration::zero()) {
         uv_run(&state.uv, UV_RUN_NOWAIT);
     } else {
@@ -126,6 +138,10 @@ void Loop::stop() {
 void Loop::on_turn_end(std::function<void()> callback) {
     state_->turn_end =
         callback ? std::make_shared<std::function<void()>>(std::move(callback)) : nullptr;
+}
+
+void Loop::on_quick_turn_end(std::function<bool()> callback) {
+    state_->quick_turn_end = std::move(callback);
 }
 
 void Loop::on_no_files(std::function<void(const std::string& at)> callback) {

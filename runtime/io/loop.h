@@ -57,6 +57,10 @@ public:
 
     // Replaces the function that is called at the end of each turn. An empty one removes it.
     void on_turn_end(std::function<void()> callback);
+    // `callback` is tried first when sockets have been handled. If it returns true, nothing is left
+    // to do, and the callback of on_turn_end() isn't called until something else happens. It must
+    // not replace itself.
+    void on_quick_turn_end(std::function<bool()> callback);
 
     // Called when the process has so few file descriptors left that a Listener closes a new
     // connection, or lets it wait. `at` is where it listens.

@@ -54,6 +54,8 @@ struct LoopState {
     Handle<uv_timer_s> wake;  // ends the waiting in run_once()
 
     std::shared_ptr<std::function<void()>> turn_end;  // shared, because it may replace itself
+    std::function<bool()> quick_turn_end;
+    bool has_ended_quickly = false;  // and no callback has run since
     std::uint64_t turn = 1;
 
     base::Instant now;
@@ -67,6 +69,7 @@ struct LoopState {
     ReadBuffer decrypted_inner;         // for TLS inside TLS, whose input lies in `decrypted`
     std::vector<uv_buf_t> write_views;  // scratch of SocketStream::write
     base::Bytes record;                 // scratch of TlsStream::write
+    base::Bytes spare_records;          // a large buffer that TlsStreams borrow
 
     std::unordered_map<Linger*, std::unique_ptr<Linger>> lingering;
     std::function<void(const std::string& at)> on_no_files;

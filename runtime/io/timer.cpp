@@ -50,6 +50,7 @@ void Timer::fired(uv_timer_s* handle) {
     self->at_ = base::never;
     const auto callback = self->callback_;
     state.in_timer = true;
+    state.has_ended_quickly = false;
     (*callback)();
     state.in_timer = false;
     if (uv_is_active(reinterpret_cast<uv_handle_t*>(state.wake.get())) != 0) {

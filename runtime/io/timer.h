@@ -23,6 +23,7 @@ public:
     // cancels.
     void set(base::Instant at);
     void cancel();
+    base::Instant at() const { return at_; }
     bool is_set() const { return at_ != base::never; }
 
 private:

@@ -17,9 +17,17 @@ constexpr auto last_words_time = std::chrono::seconds(2);
 constexpr std::size_t record_bytes = std::size_t{16} << 10U;  // the largest TLS record (RFC 8446)
 constexpr std::size_t window = std::size_t{256} << 10U;       // encrypted and not written yet
 constexpr std::size_t most_unread = std::size_t{64} << 10U;   // of TLS's own answers
+constexpr std::size_t kept_records_max = 4096;  // a larger buffer goes back to the loop
 
 std::int64_t now_in_seconds() {
     return static_cast<std::int64_t>(wall_clock_ms() / 1000);
+}
+
+// Looking is much cheaper than clearing.
+void clear_errors() {
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
 }
 
 }  // namespace
@@ -240,8 +248,12 @@ void TlsStream::decrypt() {
         const auto space = shared.space();
         std::size_t size = 0;
         int status = SSL_ERROR_NONE;
-        ERR_clear_error();
+        clear_errors();
         while (size < space.size() && status == SSL_ERROR_NONE) {
+            if (input_.empty() && SSL_has_pending(ssl_) == 0) {
+                status = SSL_ERROR_WANT_READ;
+                break;
+            }
             std::size_t got = 0;
             const int result = SSL_read_ex(ssl_, space.data() + size, space.size() - size, &got);
             status = result == 1 ? SSL_ERROR_NONE : SSL_get_error(ssl_, result);
@@ -404,7 +416,7 @@ void TlsStream::seal(base::ByteView plain) {
     if (doomed_) {
         return;
     }
-    ERR_clear_error();
+    clear_errors();
     std::size_t written = 0;
     const int result = SSL_write_ex(ssl_, plain.data(), plain.size(), &written);
     if (result != 1) {
@@ -417,6 +429,14 @@ void TlsStream::encrypt(std::size_t at_most) {
     base::Bytes& record = loop_.state().record;
     record.clear();
     in_flight_ = 0;
+    if (records_->empty() && left_ > kept_records_max / 2) {
+        base::Bytes& spare = loop_.state().spare_records;
+        if (spare.capacity() > records_->capacity()) {
+            std::swap(*records_, spare);
+        }
+        const std::size_t bytes = std::min(left_, at_most);
+        records_->reserve(bytes + bytes / 64 + 64);  // with the headers and tags
+    }
     while (left_ > 0 && in_flight_ < at_most) {
         const base::ByteView rest = plain_[next_].view().subspan(offset_);
         if (rest.empty()) {
@@ -456,14 +476,17 @@ void TlsStream::send_records() {
         }
         return;
     }
-    std::vector<WriteChunk> chunks(1);
-    chunks.front().shared = {*records_, records_};
-    below_->write(std::move(chunks));
-    chunks.clear();
-    if (below_->busy() || records_->capacity() > record_bytes) {
+    sealed_.emplace_back().shared = {*records_, records_};
+    below_->write(std::move(sealed_));
+    sealed_.clear();
+    if (records_.use_count() > 1) {
         records_ = std::make_shared<base::Bytes>();
-    } else {
-        records_->clear();
+        return;
+    }
+    records_->clear();
+    if (records_->capacity() > kept_records_max) {
+        std::swap(*records_, loop_.state().spare_records);
+        base::Bytes().swap(*records_);
     }
 }
 
@@ -478,7 +501,7 @@ void TlsStream::pump() {
 std::size_t TlsStream::write(std::vector<WriteChunk>&& chunks) {
     ensure(!busy(), "one write at a time");
     ensure(!on_handshake_, "nothing is written before the handshake is done");
-    plain_ = std::move(chunks);
+    plain_.swap(chunks);
     chunks.clear();
     next_ = 0;
     offset_ = 0;

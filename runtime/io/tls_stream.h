@@ -127,6 +127,7 @@ private:
     std::size_t left_ = 0;                  // bytes that aren't encrypted yet
     std::size_t in_flight_ = 0;             // plain bytes in the records that are being written
     std::shared_ptr<base::Bytes> records_;  // encrypted, and not given to the stream below yet
+    std::vector<WriteChunk> sealed_;        // scratch of send_records()
 };
 
 }  // namespace jetway::io

@@ -3,10 +3,11 @@
 //     jetway-floor PORT NEXT_PORT
 //
 // It pairs each connection to PORT with a new one to NEXT_PORT, both on loopback. It reads each
-// envelope as far as its `destination`, and copies the frame to the other connection. It has no
-// table, checks nothing, counts nothing, and its queues have no bound.
+// envelope as far as its `destination`, and passes the frame on, from 8 KiB without a copy. It has
+// no table, checks nothing, counts nothing, and its queues have no bound.
 #include <uv.h>
 
+#include <array>
 #include <csignal>
 #include <cstdio>
 #include <string>
@@ -25,6 +26,7 @@ struct End {
     End* other = nullptr;
     envelope::FrameReader reader{UINT32_MAX};
     base::Bytes output;
+    base::ByteView large;  // frames that follow `output`, where they were read
 
     uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&tcp); }
     uv_handle_t* handle() { return reinterpret_cast<uv_handle_t*>(&tcp); }
@@ -51,21 +53,25 @@ bool has_destination(base::ByteView body) {
     return false;
 }
 
-uv_buf_t buffer_of(base::Bytes& bytes) {
-    return uv_buf_init(reinterpret_cast<char*>(bytes.data()), static_cast<unsigned>(bytes.size()));
+uv_buf_t buffer_of(base::ByteView bytes) {
+    return uv_buf_init(const_cast<char*>(base::as_text(bytes).data()),
+                       static_cast<unsigned>(bytes.size()));
 }
 
 void flush(End& end) {
-    uv_buf_t buffer = buffer_of(end.output);
-    const int written = std::max(0, uv_try_write(end.stream(), &buffer, 1));
-    if (static_cast<std::size_t>(written) < end.output.size()) {
+    const std::array<uv_buf_t, 2> both{buffer_of(end.output), buffer_of(end.large)};
+    const int written =
+        std::max(0, uv_try_write(end.stream(), both.data(), end.large.empty() ? 1 : 2));
+    if (static_cast<std::size_t>(written) < end.output.size() + end.large.size()) {
+        base::append(end.output, end.large);
         auto* rest = new Write{.bytes = {end.output.begin() + written, end.output.end()}};
         rest->request.data = rest;
-        buffer = buffer_of(rest->bytes);
+        const uv_buf_t buffer = buffer_of(rest->bytes);
         uv_write(&rest->request, end.stream(), &buffer, 1,
                  [](uv_write_t* done, int) { delete static_cast<Write*>(done->data); });
     }
     end.output.clear();
+    end.large = {};
 }
 
 void on_read(uv_stream_t* stream, ssize_t count, const uv_buf_t* buffer) {
@@ -80,14 +86,19 @@ void on_read(uv_stream_t* stream, ssize_t count, const uv_buf_t* buffer) {
     const base::ByteView bytes(reinterpret_cast<const std::uint8_t*>(buffer->base),
                                static_cast<std::size_t>(count));
     from.reader.feed(bytes, nullptr, [&to](const envelope::Frame& frame) {
-        if (has_destination(frame.body)) {
-            const std::uint8_t* begin =
-                frame.body.data() - frame.pin.size() - envelope::header_size;
-            base::append(to.output, {begin, frame.body.data() + frame.body.size()});
+        if (!has_destination(frame.body)) {
+            return false;
+        }
+        const std::uint8_t* begin = frame.body.data() - frame.pin.size() - envelope::header_size;
+        const std::uint8_t* end = frame.body.data() + frame.body.size();
+        if (!to.large.empty() || (frame.body.size() >= 8192 && frame.owner == nullptr)) {
+            to.large = {to.large.empty() ? begin : to.large.data(), end};
+        } else {
+            base::append(to.output, {begin, end});
         }
         return true;
     });
-    if (!to.output.empty()) {
+    if (!to.output.empty() || !to.large.empty()) {
         flush(to);
     }
 }

@@ -3,6 +3,7 @@
 #include "envelope/cursor.h"
 #include "envelope/envelope.h"
 #include "envelope/packer.h"
+#include "envelope/usual_envelope.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -66,9 +67,14 @@ void check_address(std::string_view text) {
 
 void envelopes(ByteView bytes) {
     EnvelopeView view;
+    EnvelopeView usual;
+    const bool is_usual = envelope::UsualEnvelopeReader::read(bytes, usual);
     if (envelope::read_envelope(bytes, view) != nullptr) {
+        ensure(!is_usual, "the quick reader takes nothing that the general one refuses");
         return;
     }
+    ensure(!is_usual || (same_but_source(view, usual) && view.source == usual.source),
+           "both readers agree");
     for (const std::string_view text : {view.source, view.destination, view.reply_to}) {
         ensure(within(text, bytes), "the addresses lie in the body");
         check_address(text);

@@ -8,6 +8,7 @@ import { Log } from "./log.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import type { Fields } from "./outbox.js";
 import { type Answer, type Call as ProtocolCall, Protocol } from "./protocol.js";
+import { Sent } from "./sent.js";
 import * as streams from "./streams.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { Work } from "./work.js";
@@ -16,6 +17,7 @@ const TIMEOUT = 5000;
 const TO_CLOSE = 8000;
 const BLOCKED = 1000; // a handler that computes so long without a pause is named in the log
 const SLICE = 1; // ms
+const RESOLVED = Promise.resolve();
 const LONGEST_TIMER = 2 ** 31 - 1;
 
 export interface Options {
@@ -181,11 +183,20 @@ export class BaseClient {
    */
   send(destination: string, data?: unknown, options: Call & { replyTo?: string; id?: Id } = {}): Promise<void> {
     const { replyTo, id } = options;
-    const sent = new Sent((resolve, reject) => {
+    const sent = Sent.make();
+    const done = () => sent.succeed();
+    const failed = (error: unknown) => sent.fail(error, () => this.#log.warn("send", `nothing was sent to ${destination}: ${error}`));
+    try {
       const fields = { replyTo, id: id === undefined ? undefined : new Packed(encode(id)) };
-      this.#call("send", destination, data, options, fields).then(() => resolve(), reject);
-    });
-    sent.otherwise((error) => this.#log.warn("send", `nothing was sent to ${destination}: ${error}`));
+      if (options.signal === undefined) {
+        this.#begin("send", destination, data, options, fields, done, failed);
+        this.#turn();
+      } else {
+        this.#call("send", destination, data, options, fields).then(done, failed);
+      }
+    } catch (error) {
+      failed(error);
+    }
     return sent;
   }
 
@@ -243,13 +254,17 @@ export class BaseClient {
   }
 
   #call(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, fields: Fields = {}): Promise<Arrived[]> {
-    const { headers, signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
-    return this.#until(signal, (done, failed) => {
-      const { replyTo, id } = fields;
-      const packed = { replyTo, id, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
-      const message = this.#protocol.call({ kind, destination, fields: packed, timeout, done, failed }, performance.now());
+    return this.#until(options.signal, (done, failed) => {
+      const message = this.#begin(kind, destination, data, options, fields, done, failed);
       return () => message && this.#protocol.cancel(message);
     });
+  }
+
+  #begin(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, { replyTo, id }: Fields,
+    done: ProtocolCall["done"], failed: ProtocolCall["failed"]): ReturnType<Protocol["call"]> {
+    const { headers, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const fields = { replyTo, id, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
+    return this.#protocol.call({ kind, destination, fields, timeout, done, failed }, performance.now());
   }
 
   // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
@@ -258,51 +273,76 @@ export class BaseClient {
     let sliceEnds = 0;
     return (job) => {
       if (concurrency === 1 && job.since < sliceEnds) {
-        void Promise.resolve().then(() => this.#handle(handler, job));
+        void RESOLVED.then(() => this.#handle(handler, job));
       } else {
         this.#platform.soon(() => {
           sliceEnds = performance.now() + SLICE;
-          void this.#handle(handler, job);
+          this.#handle(handler, job);
         });
       }
     };
   }
 
-  async #handle(handler: Handler, job: Job): Promise<void> {
-    const answer = await this.#answer(handler, job);
-    this.#protocol.finished(job, answer, performance.now());
-    this.#turn();
+  // A handler that returns no promise is done at once.
+  #handle(handler: Handler, job: Job): void {
+    const work = new Work(job);
+    let result: unknown;
+    try {
+      result = this.#run(handler, work);
+      if (typeof (result as PromiseLike<unknown> | undefined)?.then === "function") {
+        Promise.resolve(result).then((value) => this.#succeed(work, value), (error) => this.#fail(work, error));
+        return;
+      }
+    } catch (error) {
+      this.#fail(work, error);
+      return;
+    }
+    this.#succeed(work, result);
   }
 
-  async #answer(handler: Handler, job: Job): Promise<Answer> {
-    const { arrived, at: { service } } = job;
-    const work = new Work(job);
+  #run(handler: Handler, work: Work): unknown {
+    const { job } = work;
     const began = performance.now();
+    if (job.cancelled || began >= (job.deadline ?? Infinity)) {
+      throw new JetwayError(job.cancelled ? "cancelled" : "timeout", "it has not started");
+    }
+    const asked = work.attach(open(job.arrived));
+    if (job.arrived.ticket !== undefined) {
+      return this.#answerInParts(() => handler(asked), work, job.arrived.ticket);
+    }
+    const returned = handler(asked);
+    const took = performance.now() - began;
+    if (took >= BLOCKED) {
+      this.#log.warn("blocked", `a handler of ${job.at.service.name} computed for ${(took / 1000).toFixed(1)} s without a pause. ` +
+        "Meanwhile, the router gets no sign of life. Move such work to a worker");
+    }
+    return returned;
+  }
+
+  #succeed(work: Work, result: unknown): void {
+    const { arrived: { id, envelope }, at: { service } } = work.job;
+    let answer: Answer = {};
     try {
-      if (job.cancelled || began >= (job.deadline ?? Infinity)) {
-        throw new JetwayError(job.cancelled ? "cancelled" : "timeout", "it has not started");
-      }
-      const asked = work.attach(open(arrived));
-      if (arrived.ticket !== undefined) {
-        await this.#answerInParts(() => handler(asked), work, arrived.ticket);
-        return { data: new Packed(encode(null)) };
-      }
-      const returned = handler(asked);
-      const took = performance.now() - began;
-      if (took >= BLOCKED) {
-        this.#log.warn("blocked", `a handler of ${service.name} computed for ${(took / 1000).toFixed(1)} s without a pause. ` +
-          "Meanwhile, the router gets no sign of life. Move such work to a worker");
-      }
-      const result = await returned;
       if (streams.isGenerator(result)) {
         throw new JetwayError("unsupported", `${service.name} answers in parts: use a streamed call`);
       }
-      return result instanceof Reply ? packReply(result) : { data: new Packed(encode(result)) };
+      if (id !== undefined || envelope.replyTo !== undefined) {
+        answer = result instanceof Reply ? packReply(result) : { data: new Packed(encode(result)) };
+      }
     } catch (error) {
-      return { error: this.#errorOf(error, work) };
-    } finally {
-      work.end();
+      answer = { error: this.#errorOf(error, work) };
     }
+    this.#finish(work, answer);
+  }
+
+  #fail(work: Work, error: unknown): void {
+    this.#finish(work, { error: this.#errorOf(error, work) });
+  }
+
+  #finish(work: Work, answer: Answer): void {
+    work.end();
+    this.#protocol.finished(work.job, answer, performance.now());
+    this.#turn();
   }
 
   async #answerInParts(run: () => unknown, work: Work, ticket: string): Promise<void> {
@@ -398,29 +438,11 @@ export class BaseClient {
   }
 }
 
-/** A promise that may be ignored: its failure doesn't end the process. */
-class Sent extends Promise<void> {
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  #awaited = false;
-
-  override then<A = void, B = never>(done?: ((value: void) => A | PromiseLike<A>) | null,
-    failed?: ((error: any) => B | PromiseLike<B>) | null): Promise<A | B> {
-    this.#awaited = true;
-    return super.then(done, failed);
-  }
-
-  /** What to do if it fails, and nobody waits for it. */
-  otherwise(ignored: (error: unknown) => void): void {
-    void super.then(undefined, (error) => this.#awaited || ignored(error));
-  }
-}
-
 /** The envelope with its data. Throws JetwayError `bad-data`. */
 function open({ envelope, data }: Arrived): Envelope {
-  return { ...envelope, data: decode(data) };
+  const opened: Envelope = { ...envelope };
+  opened.data = decode(data);
+  return opened;
 }
 
 function packHeaders(headers: Record<string, string>): Packed {

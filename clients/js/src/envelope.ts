@@ -54,7 +54,10 @@ const NIL = new Uint8Array([0xc0]);
 
 /** Reads an ENVELOPE. Throws JetwayError `bad-data` if it isn't one. */
 export function readEnvelope(frame: Frame): Arrived {
-  const fields: Record<string, unknown> = Object.create(null);
+  const fields: Record<string, unknown> = {
+    source: "", destination: undefined, replyTo: undefined, inReplyTo: undefined, headers: undefined, error: undefined,
+    timeoutMs: undefined, stream: undefined,
+  };
   let id: Packed | undefined;
   let data = NIL as Uint8Array;
   const reader = new Reader(frame.body);
@@ -62,23 +65,27 @@ export function readEnvelope(frame: Frame): Arrived {
     const key = reader.value();
     if (key === "data") {
       // Nobody has checked the data. If it can't be read, the other fields still say whom it concerns.
-      const rest = reader.rest();
+      const { offset } = reader;
       try {
         data = reader.skip();
       } catch {
-        data = rest;
+        data = frame.body.subarray(offset);
         break;
       }
     } else if (key === "id") {
       const bytes = reader.skip();
       id = bytes[0] === NIL[0] ? undefined : new Packed(bytes);
-    } else if (typeof key === "string") {
+    } else if (key === "source") {
+      fields.source = reader.value();
+    } else if (key === "destination") {
+      fields.destination = reader.value();
+    } else if (typeof key === "string" && Object.hasOwn(fields, key)) {
       fields[key] = reader.value();
     } else {
       reader.skip();
     }
   }
-  const { source = "", destination, replyTo, inReplyTo, headers, error } = fields;
+  const { source, destination, replyTo, inReplyTo, headers, error } = fields;
   if (typeof source !== "string" || typeof destination !== "string") {
     throw new JetwayError("bad-data", "an envelope has no destination");
   }

@@ -1,7 +1,7 @@
 // Frames: the pieces that a connection to the router carries. docs/protocol.md describes them.
 
 import { JetwayError } from "./error.js";
-import { encode } from "./msgpack.js";
+import { allocate, encode } from "./msgpack.js";
 
 export const HELLO = 1;
 export const ENVELOPE = 2;
@@ -32,9 +32,28 @@ export interface Frame {
 /** The bytes of one frame. Programs send no flags, no hops and no pin. */
 export function frame(kind: number, body: unknown): Uint8Array {
   const bytes = encode(body, HEADER, "replace");
-  new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length - LENGTH);
   bytes[4] = kind;
+  return withLength(bytes);
+}
+
+function withLength(bytes: Uint8Array): Uint8Array {
+  for (let at = 0; at < LENGTH; at++) {
+    bytes[at] = (bytes.length - LENGTH) >>> (24 - 8 * at);
+  }
   return bytes;
+}
+
+let latest = { destination: "", head: frame(ENVELOPE, { destination: "", data: null }).subarray(0, -1) };
+
+/** An ENVELOPE with only these two fields. `data` is msgpack. */
+export function plainEnvelope(destination: string, data: Uint8Array): Uint8Array {
+  if (destination !== latest.destination) {
+    latest = { destination, head: frame(ENVELOPE, { destination, data: null }).subarray(0, -1) };
+  }
+  const bytes = allocate(latest.head.length + data.length);
+  bytes.set(latest.head);
+  bytes.set(data, latest.head.length);
+  return withLength(bytes);
 }
 
 /** Cuts the bytes of a connection into frames. */

@@ -1,5 +1,6 @@
 import type { Arrived } from "./envelope.js";
 import type { JetwayError } from "./error.js";
+import { Queue } from "./queue.js";
 
 /** A name that the program serves. */
 export interface Service {
@@ -43,7 +44,7 @@ export interface Attachment {
   live: boolean;
   /** Why the router refused it last. */
   refusal: JetwayError | undefined;
-  readonly waiting: Set<Waiting>;
+  readonly waiting: Queue<Waiting>;
   running: number;
 }
 
@@ -62,7 +63,7 @@ export class Inbox {
 
   add(service: Service, deadline: number): Attachment {
     const attachment: Attachment = {
-      service, deadline, served: false, live: false, refusal: undefined, waiting: new Set(), running: 0,
+      service, deadline, served: false, live: false, refusal: undefined, waiting: new Queue(), running: 0,
     };
     this.attachments.set(service.name, attachment);
     return attachment;
@@ -75,6 +76,10 @@ export class Inbox {
 
   /** The service that an envelope is for. */
   find(destination: string): Attachment | undefined {
+    const named = this.attachments.get(destination);
+    if (named !== undefined) {
+      return named;
+    }
     const [name = ""] = destination.split("@", 1);
     const all = [...(name.startsWith("?") || !this.attachments.has(name) ? this.attachments.values() : [])];
     // A rule of the mesh can bring an envelope to another service than its sender wrote.
@@ -89,10 +94,8 @@ export class Inbox {
 
   /** Takes the oldest envelope out, if there is one. */
   shift(attachment: Attachment): Waiting | undefined {
-    const [first] = attachment.waiting;
-    if (first !== undefined) {
-      this.remove(attachment, first);
-    }
+    const first = attachment.waiting.shift();
+    this.bytes -= first?.size ?? 0;
     return first;
   }
 

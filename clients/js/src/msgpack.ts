@@ -37,6 +37,13 @@ type LoneSurrogates = "refuse" | "replace";
 
 /** The value in msgpack, behind `reserved` empty bytes. Throws TypeError if it can't be sent. */
 export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurrogates = "refuse"): Uint8Array {
+  if (value instanceof Uint8Array && value.length < 0x100 && reserved === 0) { // with one copy
+    const packed = allocate(2 + value.length);
+    packed[0] = 0xc4;
+    packed[1] = value.length;
+    packed.set(value, 2);
+    return packed;
+  }
   const writer = spare ?? new Writer();
   spare = undefined; // a toJSON() may come here again
   writer.loneSurrogates = loneSurrogates;
@@ -59,16 +66,26 @@ function definedPairs(object: Record<string, unknown>): unknown[] {
   return pairs;
 }
 
-let pool = new Uint8Array(0); // the unused rest of a buffer that small values share, as Node's Buffers do
+let pool = new ArrayBuffer(0); // small values share it, as Node's Buffers do
+let poolFree = 0;
+
+/** So many empty bytes. */
+export function allocate(size: number): Uint8Array {
+  if (size > POOL / 4) {
+    return new Uint8Array(size);
+  }
+  if (size > poolFree) {
+    pool = new ArrayBuffer(POOL);
+    poolFree = POOL;
+  }
+  poolFree -= size;
+  return new Uint8Array(pool, POOL - poolFree - size, size);
+}
 
 function copy(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > POOL / 4) {
-    return bytes.slice();
-  }
-  const room = bytes.length <= pool.length ? pool : new Uint8Array(POOL);
+  const room = allocate(bytes.length);
   room.set(bytes);
-  pool = room.subarray(bytes.length);
-  return room.subarray(0, bytes.length);
+  return room;
 }
 
 class Writer {
@@ -79,7 +96,9 @@ class Writer {
 
   write(value: unknown, reserved: number): Uint8Array {
     this.#at = 0;
-    this.#bytes.fill(0, this.#grow(reserved), reserved);
+    if (reserved > 0) {
+      this.#bytes.fill(0, this.#grow(reserved), reserved);
+    }
     this.#value(value, 0);
     const written = this.#bytes.subarray(0, this.#at);
     if (this.#bytes.length === SPARE) {
@@ -120,6 +139,8 @@ class Writer {
       for (const item of value) {
         this.#value(item, depth + 1);
       }
+    } else if (value instanceof Uint8Array) {
+      this.#binary(value);
     } else if (ArrayBuffer.isView(value)) {
       this.#binary(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
     } else if (value instanceof Extension) {
@@ -324,13 +345,30 @@ export function decode(bytes: Uint8Array): unknown {
 /** Reads one value after the other. All calls throw JetwayError `bad-data` if there is none. */
 export class Reader {
   #bytes: Uint8Array;
-  #view: DataView;
+  #madeView: DataView | undefined;
   #at = 0;
   #size = 0; // of what #head() has read: bytes, or items
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  // Making one takes as long as reading a small envelope.
+  get #view(): DataView {
+    this.#madeView ??= new DataView(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.byteLength);
+    return this.#madeView;
+  }
+
+  get offset(): number {
+    return this.#at;
+  }
+
+  #unsigned(at: number, size: number): number {
+    let value = 0;
+    for (let i = 0; i < size; i++) {
+      value = value * 256 + this.#bytes[at + i]!;
+    }
+    return value;
   }
 
   get atEnd(): boolean {
@@ -357,11 +395,6 @@ export class Reader {
       }
     }
     return this.#bytes.subarray(begin, this.#at);
-  }
-
-  /** Everything that is left. */
-  rest(): Uint8Array {
-    return this.#bytes.subarray(this.#at);
   }
 
   value(depth = 0): unknown {
@@ -416,15 +449,12 @@ export class Reader {
 
   #integer(signed: boolean): number | bigint {
     const at = this.#take();
-    const view = this.#view;
-    switch (this.#size) {
-      case 1:
-        return signed ? view.getInt8(at) : view.getUint8(at);
-      case 2:
-        return signed ? view.getInt16(at) : view.getUint16(at);
-      case 4:
-        return signed ? view.getInt32(at) : view.getUint32(at);
+    if (this.#size < 8) {
+      const unused = 32 - 8 * this.#size;
+      const value = this.#unsigned(at, this.#size);
+      return signed ? (value << unused) >> unused : value;
     }
+    const view = this.#view;
     const value = signed ? view.getBigInt64(at) : view.getBigUint64(at);
     const number = Number(value);
     return Number.isSafeInteger(number) ? number : value;
@@ -432,8 +462,8 @@ export class Reader {
 
   #text(): string {
     const at = this.#take();
-    if (this.#size < 16) { // as most keys are. TextDecoder is slow for them
-      const ascii = shortAscii(this.#view, at, this.#size);
+    if (this.#size < 48) { // as keys and most addresses are. TextDecoder is slow for them
+      const ascii = shortAscii(this.#bytes, at, this.#size);
       if (ascii !== undefined) {
         return ascii;
       }
@@ -466,10 +496,7 @@ export class Reader {
     const [kind, sizeBytes, fixed] = found;
     this.#size = sizeBytes;
     const at = this.#take();
-    this.#size = fixed;
-    if (sizeBytes > 0) {
-      this.#size += sizeBytes === 1 ? this.#view.getUint8(at) : sizeBytes === 2 ? this.#view.getUint16(at) : this.#view.getUint32(at);
-    }
+    this.#size = fixed + this.#unsigned(at, sizeBytes);
     return kind;
   }
 

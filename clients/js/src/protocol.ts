@@ -12,7 +12,7 @@
 import { type Arrived, readEnvelope } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, PING, PONG, RESUME,
+  ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, plainEnvelope, PING, PONG, RESUME,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
 import { decode, Packed } from "./msgpack.js";
@@ -670,7 +670,8 @@ export class Protocol {
       call.done([]);
       return undefined;
     }
-    const bytes = frame(ENVELOPE, {
+    const isPlain = call?.kind === "send" && replyTo === undefined && id === undefined && headers === undefined;
+    const bytes = isPlain && data !== undefined ? plainEnvelope(destination, data.bytes) : frame(ENVELOPE, {
       source: from?.live ? `${from.service.name}${this.address.slice(this.address.indexOf("@"))}` : undefined,
       destination, replyTo, stream, inReplyTo, headers, error,
       id: asks ? number : id,

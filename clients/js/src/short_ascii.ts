@@ -4,30 +4,30 @@ const SLOTS = 1024; // a power of two
 const cache: string[] = new Array(SLOTS).fill("");
 
 /** The string in `size` bytes from `begin`, or undefined if it isn't ASCII. */
-export function shortAscii(view: DataView, begin: number, size: number): string | undefined {
+export function shortAscii(bytes: Uint8Array, begin: number, size: number): string | undefined {
   let slot = 0;
   for (let i = 0; i < size; i++) {
-    const byte = view.getUint8(begin + i);
+    const byte = bytes[begin + i] as number;
     if (byte >= 0x80) {
       return undefined;
     }
     slot = (slot * 31 + byte) & (SLOTS - 1);
   }
   const cached = cache[slot];
-  if (cached?.length === size && matches(cached, view, begin)) {
+  if (cached?.length === size && matches(cached, bytes, begin)) {
     return cached;
   }
   let ascii = "";
   for (let i = 0; i < size; i++) {
-    ascii += String.fromCharCode(view.getUint8(begin + i));
+    ascii += String.fromCharCode(bytes[begin + i] as number);
   }
   cache[slot] = ascii;
   return ascii;
 }
 
-function matches(ascii: string, view: DataView, begin: number): boolean {
+function matches(ascii: string, bytes: Uint8Array, begin: number): boolean {
   for (let i = 0; i < ascii.length; i++) {
-    if (ascii.charCodeAt(i) !== view.getUint8(begin + i)) {
+    if (ascii.charCodeAt(i) !== (bytes[begin + i] as number)) {
       return false;
     }
   }

@@ -5,7 +5,6 @@ import { JetwayError } from "./error.js";
 import type { Job } from "./inbox.js";
 
 const TIMER_MAX = 2 ** 31 - 1;
-const WORK = Symbol("work");
 
 /** Calls `action` at a time of performance.now(). Returns how to prevent that. */
 export function setDeadline(deadline: number, action: () => void): () => void {
@@ -31,7 +30,10 @@ export class Work {
 
   /** Adds the fields of `Asked`. */
   attach(envelope: Envelope): Asked {
-    return Object.defineProperties(Object.defineProperty(envelope, WORK, { value: this }), FIELDS) as Asked;
+    new Stamp(envelope, this);
+    Object.defineProperty(envelope, "signal", FIELDS.signal);
+    Object.defineProperty(envelope, "deadline", FIELDS.deadline);
+    return Object.defineProperty(envelope, "parts", FIELDS.parts) as Asked;
   }
 
   get signal(): AbortSignal {
@@ -68,12 +70,30 @@ export class Work {
   }
 }
 
+// The fields of a class go onto whatever its base constructor returns. That is much faster than defineProperty().
+const Same = function (object: object) {
+  return object;
+} as unknown as new (object: object) => object;
+
+class Stamp extends Same {
+  readonly #work: Work;
+
+  constructor(envelope: Envelope, work: Work) {
+    super(envelope);
+    this.#work = work;
+  }
+
+  static workOf(stamped: Stamp): Work {
+    return stamped.#work;
+  }
+}
+
 // A program may set a field of its own with such a name.
 function field(name: string, get: (work: Work) => unknown): PropertyDescriptor {
   return {
     configurable: true,
-    get(this: { [WORK]: Work }) {
-      return get(this[WORK]);
+    get(this: Stamp) {
+      return get(Stamp.workOf(this));
     },
     set(value: unknown) {
       Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });

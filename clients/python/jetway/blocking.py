@@ -16,7 +16,8 @@ from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tupl
 from . import client as _asyncio
 from . import forks, streams
 from .engine import Engine, in_main_thread
-from .protocol import Call, Envelope, JetwayError, Reply
+from .lending import Lending
+from .protocol import REQUEST, SEND, Call, Envelope, JetwayError, Reply, checked_headers
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 
@@ -41,6 +42,7 @@ class Client:
         self._thread: Optional[threading.Thread] = None
         self._loop: Optional[asyncio.AbstractEventLoop] = None  # None once the thread is about to end
         self._work: List[Tuple[Callable[[Engine, Any], Call], _Waiter]] = []  # calls for the thread to begin
+        self._lending: Optional[Lending] = None
 
     @property
     def address(self) -> str:
@@ -98,7 +100,8 @@ class Client:
         def begin(engine: Engine, waiter: Any) -> Call:
             now = engine.loop.time()
             return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter)
-        self._call(begin)
+        self._call_directly(SEND, {"destination": destination, **({"replyTo": reply_to} if reply_to else {}),
+                                   **({} if id is None else {"id": id})}, data, headers, seconds, begin)
 
     def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes. Only the main thread heeds signals."""
@@ -142,6 +145,31 @@ class Client:
         def begin(engine: Engine, waiter: Any) -> Call:
             now = engine.loop.time()
             return engine.core.request(destination, data, headers, now, now + seconds, waiter, gather)
+        if gather:
+            return self._call(begin)
+        return self._call_directly(REQUEST, {"destination": destination}, data, headers, seconds, begin)
+
+    def _call_directly(self, kind: str, fields: Dict[str, Any], data: Any, headers: Optional[Dict[str, str]],
+                       seconds: float, begin: Callable[[Engine, Any], Call]) -> Any:
+        """Makes a call on this thread if the socket is lent, and else as _call() does."""
+        lease = self._lending.for_callers if self._lending is not None else None
+        if lease is None or not 0 < seconds < 1e6 or threading.current_thread() is self._thread:
+            return self._call(begin)
+        if headers:
+            fields["headers"] = checked_headers(headers)
+        waiter = _Waiter()
+        try:
+            call = lease.call(kind, fields, data, seconds, waiter)
+            if call is not None and waiter.call is None and not call.open:
+                if call.error is not None:
+                    raise call.error
+                return call.result
+            if call is not None:
+                self._on_thread(lambda: None)
+                return waiter.wait()
+        except KeyboardInterrupt:
+            self._on_thread(lambda: self._cancel(waiter))
+            raise
         return self._call(begin)
 
     # The thread.
@@ -168,6 +196,7 @@ class Client:
         engine = self._client.engine()
         with self._lock:
             work, self._work = self._work, []
+        engine.take_back()
         for begin, waiter in work:
             try:
                 waiter.call = begin(engine, waiter)
@@ -182,9 +211,14 @@ class Client:
             engine.proceed()
 
     def _on_thread(self, function: Callable[[], None]) -> None:
+        def run() -> None:
+            engine = self._client.engine()
+            engine.take_back()
+            function()
+            engine.proceed()
         with self._lock:
             if self._loop is not None:
-                self._loop.call_soon_threadsafe(function)
+                self._loop.call_soon_threadsafe(run)
 
     def _start(self) -> threading.Thread:
         """Starts the thread, if it doesn't run yet."""
@@ -199,7 +233,9 @@ class Client:
 
     def _run(self, loop: asyncio.AbstractEventLoop) -> None:
         async def live() -> None:
-            await self._client.engine().ended
+            engine = self._client.engine()
+            self._lending = engine.lending = Lending(engine)
+            await engine.ended
             with self._lock:
                 self._loop = None
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed

@@ -17,6 +17,7 @@ from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, S
 from . import forks, streams
 from .channel import Channel
 from .find_router import Address, local_router
+from .lending import Lending
 from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Service)
 
@@ -47,7 +48,8 @@ class Engine:
         self._on_connect = _Function.of(on_connect) if on_connect else None
         self._on_error = _Function.of(on_error) if on_error else None
         self._log = _Log()
-        self._workers = _Workers(self.loop)
+        self.workers = _Workers(self.loop)
+        self.lending: Optional[Lending] = None  # only for the blocking client
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
@@ -60,6 +62,7 @@ class Engine:
         self._corked = False            # something was written in this turn of the loop: the rest goes together
         self._writes = 0
         self._timer: Optional[asyncio.TimerHandle] = None
+        self._has_finished_job = False  # since the last proceed()
         self._inherited = False         # this is the copy in a forked child
         self._connecting = self.loop.create_task(self._keep_connected())
 
@@ -77,6 +80,11 @@ class Engine:
         if self._inherited:
             return
         core = self.core
+        lending = self.lending
+        if lending is not None:
+            lending.take_back()
+        has_ended_work = self._has_finished_job
+        self._has_finished_job = False
         while True:
             self._write()
             if not core.events:
@@ -84,7 +92,7 @@ class Engine:
             events, core.events = core.events, []
             for event in events:
                 if type(event) is Call:
-                    waiter = event.waiter
+                    waiter, has_ended_work = event.waiter, True
                     if waiter is None or waiter.done():
                         pass
                     elif event.error is None:
@@ -92,10 +100,7 @@ class Engine:
                     else:
                         waiter.set_exception(event.error)
                 elif type(event) is Job:
-                    self._tasks[event] = self.loop.create_task(self._handle(event))
-                    self._latest = event.service
-                    if self._beat is None:
-                        self._beat = self.loop.call_later(BEAT, self._check_beat)
+                    self.start(event)
                 else:
                     self._heed(event)
         due = core.due
@@ -109,9 +114,30 @@ class Engine:
             (stream.transport.pause_reading if stream.paused else stream.transport.resume_reading)()
         if core.closed and not self.ended.done():
             self._end()
+        elif lending is not None and has_ended_work and stream is not None and not stream.stalled and core.is_idle:
+            lending.offer(stream.transport)
+
+    def start(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> None:
+        """With `running`, a thread has begun the handler already."""
+        self._tasks[job] = self.loop.create_task(self._handle(job, running))
+        self._latest = job.service
+        if self._beat is None:
+            self._beat = self.loop.call_later(BEAT, self._check_beat)
+
+    def write_rest(self, data: bytes) -> None:
+        """Finishes a frame that a borrower has begun."""
+        assert self._stream is not None
+        self._stream.transport.write(data)
+        if not self._stream.stalled and not self._stream.transport.is_closing():
+            self.core.written(self.loop.time())
+
+    def take_back(self) -> None:
+        if self.lending is not None:
+            self.lending.take_back()
 
     def _tick(self) -> None:
         self._timer = None
+        self.take_back()
         self.core.tick(self.loop.time())
         self.proceed()
 
@@ -201,6 +227,7 @@ class Engine:
         """The connection has ended, or could not be opened. The core hears of it before anybody can write to it."""
         if stream is not self._stream or self._pause.done():
             return  # this was said already
+        self.take_back()
         self._stream = None
         if stream is not None:
             stream.transport.abort()
@@ -247,7 +274,7 @@ class Engine:
             self._calling_back.cancel()
         if self._beat is not None:
             self._beat.cancel()
-        self._workers.end()
+        self.workers.end()
 
     # The program's functions.
 
@@ -268,7 +295,7 @@ class Engine:
         deadline = float("inf") if timeout is None else self.loop.time() + timeout
         return self.core.serve(name, _Function.of(handler)._replace(interrupt=interrupt), entry, concurrency, deadline, waiter)
 
-    async def _handle(self, job: Job) -> None:
+    async def _handle(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]]) -> None:
         function, envelope = job.service.handler, job.envelope
         result, problem, timer = None, None, None
         try:
@@ -281,7 +308,7 @@ class Engine:
                     raise JetwayError("cancelled", "it has not started")
                 if envelope.deadline is not None:
                     timer = self.loop.call_at(envelope.deadline, self._interrupt, job)
-            result = await self._run(function, envelope)
+            result = await self._run(function, envelope, running)
             if isinstance(result, (GeneratorType, AsyncGeneratorType)):
                 raise JetwayError("unsupported", f"{job.service.name} answers in parts: use a streamed call")
         except BaseException as error:  # also CancelledError: whoever asked must hear of it
@@ -293,6 +320,7 @@ class Engine:
                 timer.cancel()
             self._job_channels.pop(self._tasks.pop(job), None)
             self.core.finish(job, self.loop.time(), result, problem)
+            self._has_finished_job = True
             self.proceed()
 
     def _error_of(self, job: Job, error: BaseException) -> JetwayError:
@@ -354,22 +382,24 @@ class Engine:
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
         self._calling_back = None
 
-    async def in_thread(self, function: Callable[[Any], Any], argument: Any = None) -> Any:
+    async def in_thread(self, function: Callable[[Any], Any], argument: Any = None,
+                        running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> Any:
         task = asyncio.current_task()
         self._in_threads.add(task)
         try:
-            result, error = await self._workers.run(function, argument)
+            result, error = await (running or self.workers.run(function, argument))
         finally:
             self._in_threads.discard(task)
         if error is not None:
             raise error
         return result
 
-    async def _run(self, function: _Function, argument: Any) -> Any:
+    async def _run(self, function: _Function, argument: Any,
+                   running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> Any:
         if function.on_loop:
             with forks.ChildExits():
                 return await function.function(argument)
-        result = await self.in_thread(function.function, argument)
+        result = await self.in_thread(function.function, argument, running)
         # A plain function can return an awaitable: such as a lambda that calls a coroutine function.
         if inspect.isawaitable(result):
             with forks.ChildExits():
@@ -440,13 +470,25 @@ class _Workers:
 
     def run(self, function: Callable[[Any], Any], argument: Any) -> asyncio.Future[Tuple[Any, Any]]:
         """Calls function(argument) in a thread. The future gets its result and its exception."""
-        self._busy += 1
-        if self._busy > self._threads:
-            self._threads += 1
-            forks.DaemonThread(target=self._serve, name=f"jetway-{self._threads}", daemon=True).start()
-        done: asyncio.Future[Tuple[Any, Any]] = self._loop.create_future()
+        self._ensure_free_thread()
+        done = self.adopt()
         self._work.put((function, argument, done))
         return done
+
+    def borrow(self, function: Callable[[Any], Any], argument: Any) -> None:
+        """The same for a function that returns soon when there is other work. So its thread counts as free."""
+        self._ensure_free_thread()
+        self._work.put((function, argument, None))
+
+    def adopt(self) -> asyncio.Future[Tuple[Any, Any]]:
+        """Counts a thread as busy, until finish() is called with the result."""
+        self._busy += 1
+        return self._loop.create_future()
+
+    def _ensure_free_thread(self) -> None:
+        if self._busy >= self._threads:
+            self._threads += 1
+            forks.DaemonThread(target=self._serve, name=f"jetway-{self._threads}", daemon=True).start()
 
     def end(self) -> None:
         """Ends the threads, each after its present work."""
@@ -466,12 +508,13 @@ class _Workers:
             except BaseException as error:
                 problem = error
             try:
-                self._loop.call_soon_threadsafe(self._ended, done, result, problem)
+                if done is not None:
+                    self._loop.call_soon_threadsafe(self.finish, done, result, problem)
             except RuntimeError:  # the loop is closed
                 return
             del work, function, argument, done, result, problem  # don't keep them until the next work
 
-    def _ended(self, done: asyncio.Future[Tuple[Any, Any]], result: Any, problem: Any) -> None:
+    def finish(self, done: asyncio.Future[Tuple[Any, Any]], result: Any, problem: Any) -> None:
         self._busy -= 1
         if not done.done():
             done.set_result((result, problem))

@@ -117,6 +117,10 @@ class FrameReader:
         self._partial = bytearray()
         self._needed = 0  # bytes that `_partial` must have before it is worth a look
 
+    @property
+    def is_between_frames(self) -> bool:
+        return not self._partial
+
     def read(self, data: bytes) -> Iterator[Frame]:
         """Yields the frames that these bytes complete. Raises JetwayError `bad-frame` or `too-large`."""
         if self._partial:

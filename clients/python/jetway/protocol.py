@@ -146,10 +146,18 @@ class Note(NamedTuple):
 Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Note]
 
 
-def _checked(headers: Dict[str, str]) -> Dict[str, str]:
+def checked_headers(headers: Dict[str, str]) -> Dict[str, str]:
     if not all(isinstance(text, str) for text in (*headers, *headers.values())):
         raise TypeError("the names and values of headers must be strings")
     return headers
+
+
+def wants_answer(envelope: Envelope) -> bool:
+    return (envelope.id is not None or bool(envelope.reply_to)) and envelope.in_reply_to is None and not envelope.error
+
+
+def answer_fields(envelope: Envelope) -> Dict[str, Any]:
+    return {"destination": envelope.reply_to or envelope.source, "inReplyTo": 0 if envelope.id is None else envelope.id}
 
 
 class Core:
@@ -215,7 +223,7 @@ class Core:
         if ticket:
             fields["stream"] = ticket
         if headers:
-            fields["headers"] = _checked(headers)
+            fields["headers"] = checked_headers(headers)
         return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, self._pack(data), deadline,
                                 waiter))
 
@@ -228,7 +236,7 @@ class Core:
         if id is not None:
             fields["id"] = id
         if headers:
-            fields["headers"] = _checked(headers)
+            fields["headers"] = checked_headers(headers)
         self._pack(fields)  # raises an error now and not when it is written
         return self._begin(Call(SEND, next(self._numbers), destination, fields, self._pack(data), deadline, waiter))
 
@@ -308,6 +316,51 @@ class Core:
             for call in list(queue.values()):
                 self._fail(call, "closed", "the client was closed")
         self._proceed(now)
+
+    # For a thread that uses the stream itself: see `jetway.lease`.
+
+    @property
+    def is_idle(self) -> bool:
+        """It is connected, and nothing is under way in either direction."""
+        busy = (self._calls or self._working or self._inbox or self._control or self._ready or self._held or
+                self._writing or self._attaching or self._draining)
+        return bool(self.address) and self._streaming and not busy and self._reader.is_between_frames
+
+    @property
+    def services(self) -> List[Service]:
+        return list(self._services.values())
+
+    @property
+    def max_frame(self) -> int:
+        return self._max_frame
+
+    def next_number(self) -> int:
+        return next(self._numbers)
+
+    def address_of(self, service: Service) -> str:
+        return f"{service.name}@{self._machine}"
+
+    def is_plain_job(self, envelope: Envelope, service: Service, now: float) -> bool:
+        """Whether received() would do nothing with this envelope but start the handler."""
+        deadline = envelope.deadline
+        return (envelope.destination != self.address and envelope.error is None and not hasattr(envelope, "_ticket")
+                and (deadline is None or deadline > now) and self._service_of(envelope.destination) is service)
+
+    def adopt_call(self, call: Call) -> None:
+        """As if take() had returned this call."""
+        self._calls += 1
+        self._at(call.deadline, self._expired, call)
+        if call.kind is REQUEST:
+            self._asked[call.number] = call
+        self._writing.append(call)
+
+    def adopt_job(self, service: Service, envelope: Envelope, began: float) -> Job:
+        """Its handler runs already. finish() must follow as usual."""
+        job = Job(service, envelope, 0, began)
+        service.running[job] = None
+        self._working += 1
+        self._start_watching(began)
+        return job
 
     # What happens to the stream.
 
@@ -508,7 +561,7 @@ class Core:
             self._answers -= len(call.data)
             service = call.waiter
             if service is not None and service.attached:  # else the router puts in this connection's address
-                fields["source"] = f"{service.name}@{self._machine}"
+                fields["source"] = self.address_of(service)
         elif call.kind is not SEND:
             fields["timeoutMs"] = max(1, int((call.deadline - now) * 1000))
         head = self._pack(fields)
@@ -753,9 +806,7 @@ class Core:
         elif self._inbox + size > INBOX_MOST:
             self._answer(envelope, service, now, None, JetwayError("overloaded", "too much waits for this service"))
         else:
-            if not self._watching:
-                self._watching = True
-                self._at(now + LONG_WAIT, self._watch, None)
+            self._start_watching(now)
             service.waiting.append(Job(service, envelope, size, now))
             self._inbox += size
             self._start(service, now)
@@ -791,15 +842,14 @@ class Core:
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,
                 error: Optional[JetwayError]) -> None:
         """Answers an envelope, if it wants an answer."""
-        if (envelope.id is None and not envelope.reply_to) or envelope.in_reply_to is not None or envelope.error:
+        if not wants_answer(envelope):
             return
-        fields: Dict[str, Any] = {"destination": envelope.reply_to or envelope.source,
-                                  "inReplyTo": 0 if envelope.id is None else envelope.id}
+        fields = answer_fields(envelope)
         packed = NIL
         if error is None:
             try:
                 if type(data) is Reply:
-                    data, headers = data.data, _checked(dict(data.headers or {}))
+                    data, headers = data.data, checked_headers(dict(data.headers or {}))
                     self._pack(headers)
                     fields.update({"headers": headers} if headers else {})
                 packed = self._pack(data)
@@ -825,6 +875,11 @@ class Core:
         self._at(call.deadline, self._expired, call)
         queue[call.number] = call
         call.queue = queue
+
+    def _start_watching(self, now: float) -> None:
+        if not self._watching:
+            self._watching = True
+            self._at(now + LONG_WAIT, self._watch, None)
 
     def _watch(self, _: None, now: float) -> None:
         """Notes what waits for a handler for long."""

@@ -131,6 +131,7 @@ async def call(
             raise JetwayError("unsupported", "this machine's router is too old for streamed calls")
         answer = loop.create_future()
         answer.add_done_callback(on_answer)
+        engine.take_back()
         request = core.request(destination, data, headers, loop.time(), deadline, answer, ticket=router["address"])
         engine.proceed()
         late = JetwayError("timeout", f"no handler of {destination} began in time")

@@ -1,0 +1,203 @@
+"""Lets one thread of the blocking client use the socket itself, which saves two thread switches for each message.
+
+The engine lends its socket while the core has nothing under way. The borrower handles only the simplest case, and
+never changes the core. When the lease ends, the engine adopts whatever is half done. So a signal handler or an
+exception can interrupt the borrower anywhere.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import select
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+from itertools import compress
+from operator import methodcaller
+from types import AsyncGeneratorType, GeneratorType
+from typing import Any
+
+import msgpack
+
+from . import forks
+from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope
+from .protocol import REQUEST, SEND, Call, Core, Service, answer_fields, wants_answer
+
+POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
+READ_SIZE = 64 << 10
+
+_call = methodcaller("__call__")
+
+
+class Exchange:
+    """What a borrower has begun."""
+
+    __slots__ = ("call", "frame", "written", "received", "envelope", "began")
+
+    def __init__(self, call: Call | None = None, frame: bytes = b"") -> None:
+        self.call = call
+        self.frame = frame
+        self.written: list[int] = []  # how many bytes of `frame`, once it is known
+        self.received: list[bytes] = []  # nobody has handled them
+        self.envelope: Envelope | None = None  # its handler runs
+        self.began = 0.0
+
+
+class Lease:
+    def __init__(self, core: Core, descriptor: int) -> None:
+        self.uses = 0
+        self._core = core
+        self._descriptor = descriptor
+        self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
+        self._poller = select.poll()
+        self._poller.register(descriptor, select.POLLIN)
+        self._permit = [True]  # empty once the lease has ended
+        self._socket_lock = threading.Lock()
+        self._borrower = threading.Lock()
+        self._exchanges: list[Exchange] = []  # at most one; whoever pops it finishes it
+
+    def end(self) -> Exchange | None:
+        """For the engine. The borrower doesn't touch the socket afterwards."""
+        with self._socket_lock:
+            self._permit.clear()
+            return self._claim()
+
+    def call(self, kind: str, fields: dict[str, Any], data: Any, timeout: float, waiter: Any) -> Call | None:
+        """Sends, and for a request reads the answer. Returns None if nothing was written.
+
+        If the call is still open, have the lease ended: the engine then finishes the call for `waiter`.
+        """
+        if not self._borrower.acquire(False):
+            return None
+        # Only success releases `_borrower`, since the socket may be in any state otherwise.
+        number = self._core.next_number()
+        if kind is REQUEST:
+            fields.update(id=number, timeoutMs=max(1, int(timeout * 1000)))
+        frame = self._frame(fields, data)
+        if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE
+            return None
+        call = Call(kind, number, fields["destination"], fields, b"", time.monotonic() + timeout, waiter)
+        exchange = Exchange(call, frame)
+        self._exchanges.append(exchange)
+        self._use_socket(os.write, frame, exchange.written)
+        if not exchange.written:
+            return None
+        answer = None
+        if exchange.written[0] < len(frame) or (kind is not SEND and (answer := self._read_answer(exchange)) is None):
+            return call
+        if self._claim() is not None:
+            call.open, call.result, call.error = False, answer, answer.error if answer else None
+            self.uses += 1
+            self._borrower.release()
+        return call
+
+    def serve(self, service: Service) -> tuple[Any, BaseException | None] | None:
+        """Runs a handler for one envelope after the other. Returns what came of it, if that isn't answered."""
+        source = self._core.address_of(service)
+        while self._permit and self._poller.poll(POLL_TIMEOUT_MS):
+            envelope = self._read_job(service)
+            if envelope is None:
+                return None
+            try:
+                with forks.ChildExits():
+                    result = service.handler.function(envelope)
+            except BaseException as error:
+                return None, error
+            if not self._answer(envelope, source, result):
+                return result, None
+        return None
+
+    def _claim(self) -> Exchange | None:
+        try:
+            return self._exchanges.pop()
+        except IndexError:
+            return None
+
+    def _use_socket(self, function: Callable[[int, Any], Any], argument: Any, results: list[Any]) -> None:
+        """Appends function(descriptor, argument) to `results`, unless the lease has ended or the socket fails.
+
+        Python runs signal handlers only between bytecodes. These three steps have none between them.
+        """
+        use = partial(results.extend, map(function, (self._descriptor,), compress((argument,), self._permit)))
+        steps: list[object] = []
+        try:
+            steps.extend(map(_call, (self._socket_lock.acquire, use, self._socket_lock.release)))
+        except OSError:
+            if len(steps) != 1:  # a signal handler has raised it
+                raise
+            self._socket_lock.release()
+
+    def _frame(self, fields: dict[str, Any], data: Any) -> bytes:
+        """Empty if the router wouldn't take it."""
+        body = self._pack({**fields, "data": data})
+        length = AFTER_LENGTH + len(body)
+        return HEADER.pack(length, ENVELOPE, 0, 0, 0) + body if length <= self._core.max_frame else b""
+
+    def _read_answer(self, exchange: Exchange) -> Envelope | None:
+        if self._poller.poll(POLL_TIMEOUT_MS):
+            self._use_socket(os.read, READ_SIZE, exchange.received)
+        answer = _single_envelope(exchange)
+        if answer is None or exchange.call is None or answer.destination != self._core.address:
+            return None
+        return answer if type(answer.in_reply_to) is int and answer.in_reply_to == exchange.call.number else None
+
+    # Handlers run in threads that get no signals.
+
+    def _read_job(self, service: Service) -> Envelope | None:
+        exchange = Exchange()
+        with self._socket_lock:
+            if not self._permit:
+                return None
+            try:
+                exchange.received.append(os.read(self._descriptor, READ_SIZE))
+            except OSError:
+                return None
+            self._exchanges.append(exchange)
+            exchange.began = time.monotonic()
+            envelope = _single_envelope(exchange)
+            if envelope is None or not self._core.is_plain_job(envelope, service, exchange.began):
+                return None
+            exchange.received.clear()
+            exchange.envelope = envelope
+            return envelope
+
+    def _answer(self, envelope: Envelope, source: str, result: Any) -> bool:
+        if isinstance(result, (Reply, GeneratorType, AsyncGeneratorType)) or inspect.isawaitable(result):
+            return False
+        frame = b""
+        if wants_answer(envelope):
+            try:
+                frame = self._frame({**answer_fields(envelope), "source": source}, result)
+            except Exception:  # the core says what is wrong
+                return False
+            if not frame:
+                return False
+        with self._socket_lock:
+            if not self._permit:
+                return False
+            try:
+                written = os.write(self._descriptor, frame) if frame else 0
+            except OSError:
+                return False
+            self._exchanges.clear()
+            self.uses += 1
+            if written < len(frame):
+                self._exchanges.append(rest := Exchange(frame=frame))
+                rest.written.append(written)
+                self._permit.clear()
+        return True
+
+
+def _single_envelope(exchange: Exchange) -> Envelope | None:
+    """None unless exactly one whole envelope was received."""
+    if not exchange.received or len(data := exchange.received[0]) <= HEADER.size:
+        return None
+    length, kind, flags, _, pin = HEADER.unpack_from(data)
+    if kind != ENVELOPE or pin != 0 or 4 + length != len(data):
+        return None
+    try:
+        return read_envelope(data[HEADER.size:], flags, exchange.began)
+    except (UnreadableData, ValueError):
+        return None

@@ -1,0 +1,22 @@
+#include <doctest/doctest.h>
+
+#include "sim/run.h"
+
+namespace jetway::sim {
+
+TEST_SUITE("sim.shortcut") {
+    TEST_CASE("routers write the same bytes with and without the shortcut") {
+        std::uint64_t sent = 0;
+        for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS / 2; ++seed) {
+            CAPTURE(seed);
+            const Outcome with = run(seed, {.most_machines = 6});
+            const Outcome without = run(seed, {.most_machines = 6, .takes_shortcuts = false});
+            CHECK(with.output_hash == without.output_hash);
+            CHECK(with.fingerprint == without.fingerprint);
+            sent += with.sent;
+        }
+        CHECK(sent > 0);
+    }
+}
+
+}  // namespace jetway::sim
