@@ -229,9 +229,14 @@ private:
 
     // forwarder_shortcut.cpp
     struct Shortcut;
-    bool shortcut_from_service(Connection& from, const envelope::Frame& frame, base::Instant now);
-    bool shortcut_from_router(const envelope::Frame& frame, base::Instant now);
-    const Destinations::Slot* read_quickly(base::ByteView body, envelope::EnvelopeView& view) const;
+    bool shortcut_from_service(Connection& from, const envelope::Frame& frame,
+                               const envelope::EnvelopeView& view, base::Instant now);
+    bool shortcut_to_here(const envelope::Frame& frame, const envelope::EnvelopeView& view,
+                          base::Instant now);
+    bool shortcut_onward(const envelope::Frame& frame, base::Instant now);
+    bool shortcut_with_other_keys(Connection& from, const envelope::Frame& frame,
+                                  base::Instant now);
+    const Destinations::Slot* plain_destination(const envelope::EnvelopeView& view) const;
     bool forward_quickly(Shortcut frame, const MachineEntry& machine, base::Instant now);
     bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
                          const Destinations::Slot& to, std::uint32_t turns, base::Instant now);

@@ -25,6 +25,7 @@ struct Forwarder::Shortcut {
     envelope::Header header;
     base::ByteView head;
     base::ByteView rest;
+    std::string_view added_source{};  // is in `head`
 
     std::size_t size() const {
         return envelope::header_size + header.pin.size() + head.size() + rest.size();
@@ -61,7 +62,7 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
         has_instance ? in_turn(to.service->here, to.service->turn + turns) : to.client;
     Connection* taker = connections_.find(id);
     if (taker == nullptr || taker->unhealthy || !transmitter_.has_room(*taker, frame.size()) ||
-        answer_watch_.watches(id) || !duplicates_.empty() ||
+        !duplicates_.empty() ||
         (!has_instance && !base::is_same_text(taker->client, {to.text.data(), to.service_size}))) {
         return false;
     }
@@ -72,22 +73,19 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
     connections_.list_for_write(*taker);
     taker->forwarding.last_envelope = now;
     taker->forwarding.open_requests.on_delivered(view);
+    if (answer_watch_.watches(id)) {
+        envelope::EnvelopeView seen = view;  // a copy, so that `view` stays in registers
+        seen.source = seen.source.empty() ? frame.added_source : seen.source;
+        answer_watch_.on_delivered(seen, now);
+    }
     ++taker->forwarding.envelopes_out;
     ++counters_.delivered;
     return true;
 }
 
 // Returns nullptr if the envelope needs the general path.
-inline const Destinations::Slot* Forwarder::read_quickly(base::ByteView body,
-                                                         envelope::EnvelopeView& view) const {
-    if (!envelope::UsualEnvelopeReader::read(body, view)) {
-        envelope::EnvelopeView other;  // apart, so that `view` can stay in registers
-        if (envelope::read_envelope(body, other) != nullptr || !other.reply_to.empty() ||
-            !other.stream.empty()) {
-            return nullptr;
-        }
-        view = other;
-    }
+inline const Destinations::Slot* Forwarder::plain_destination(
+    const envelope::EnvelopeView& view) const {
     if (!view.in_reply_to.empty() && !(in_flight_.empty() && pools_.empty())) {
         return nullptr;
     }
@@ -96,14 +94,14 @@ inline const Destinations::Slot* Forwarder::read_quickly(base::ByteView body,
 }
 
 inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::Frame& frame,
+                                             const envelope::EnvelopeView& view,
                                              base::Instant now) {
     ForwardingState& state = from.forwarding;
     if ((frame.flags & envelope::flag::trace) != 0 || !state.protected_callers.empty() ||
         (state.envelopes_in + 1) % AnswerWatch::every == 0) {
         return false;
     }
-    envelope::EnvelopeView view;
-    const Destinations::Slot* to = read_quickly(frame.body, view);
+    const Destinations::Slot* to = plain_destination(view);
     if (to == nullptr ||
         (from.rules != nullptr && from.rules->send && to->text != state.allowed_destination)) {
         return false;
@@ -115,6 +113,7 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         source_head_[0] = static_cast<std::uint8_t>(frame.body[0] + 1);
         std::copy(from.source_entry.begin(), from.source_entry.end(), source_head_.begin() + 1);
         out.head = source_head_;
+        out.added_source = from.address;
         out.rest = frame.body.subspan(1);
     } else if (view.source.empty() || !base::is_same_text(view.source, state.own_source)) {
         return false;
@@ -145,21 +144,10 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     return true;
 }
 
-inline bool Forwarder::shortcut_from_router(const envelope::Frame& frame, base::Instant now) {
-    if ((frame.flags & ~envelope::flag::reroutable) != 0) {
-        return false;
-    }
+inline bool Forwarder::shortcut_to_here(const envelope::Frame& frame,
+                                        const envelope::EnvelopeView& view, base::Instant now) {
+    const Destinations::Slot* to = plain_destination(view);
     const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
-    if (!base::is_same_text(frame.pin, options_.machine)) {
-        const MachineEntry* machine = table().machine(frame.pin);
-        if (machine == nullptr || !forward_quickly(out, *machine, now)) {
-            return false;
-        }
-        passage_.last_transit = now;
-        return true;
-    }
-    envelope::EnvelopeView view;
-    const Destinations::Slot* to = read_quickly(frame.body, view);
     if (to == nullptr || (view.source.starts_with('r') && view.source.starts_with("router")) ||
         !deliver_quickly(out, view, *to, 0, now)) {
         return false;
@@ -168,19 +156,53 @@ inline bool Forwarder::shortcut_from_router(const envelope::Frame& frame, base::
     return true;
 }
 
+inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Instant now) {
+    const MachineEntry* machine = table().machine(frame.pin);
+    const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
+    if (machine == nullptr || !forward_quickly(out, *machine, now)) {
+        return false;
+    }
+    passage_.last_transit = now;
+    return true;
+}
+
+// A copy of its own, so that the usual view can stay in registers.
+[[gnu::flatten, gnu::noinline]] bool Forwarder::shortcut_with_other_keys(
+    Connection& from, const envelope::Frame& frame, base::Instant now) {
+    envelope::EnvelopeView view;
+    if (envelope::read_envelope(frame.body, view) != nullptr || !view.reply_to.empty() ||
+        !view.stream.empty()) {
+        return false;
+    }
+    return from.terminal.is_router() ? shortcut_to_here(frame, view, now)
+                                     : shortcut_from_service(from, frame, view, now);
+}
+
 // `flatten`, because the compiler takes code behind so many conditions for rare.
 [[gnu::flatten, gnu::hot]] bool Forwarder::take_shortcut(Connection& from,
                                                          const envelope::Frame& frame,
                                                          base::Instant now) {
+    const bool is_from_router = from.terminal.is_router();
     if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts || from.is_tunnel ||
         !flow_.empty() || !options_.access.empty() ||
-        !(from.terminal.is_router() ? shortcut_from_router(frame, now)
-                                    : shortcut_from_service(from, frame, now))) {
+        (is_from_router && (frame.flags & ~envelope::flag::reroutable) != 0)) {
         return false;
     }
-    ++counters_.received;
-    ++from.forwarding.envelopes_in;
-    return true;
+    bool is_done = false;
+    if (is_from_router && !base::is_same_text(frame.pin, options_.machine)) {
+        is_done = shortcut_onward(frame, now);
+    } else if (envelope::EnvelopeView view;
+               !envelope::UsualEnvelopeReader::read(frame.body, view)) {
+        is_done = shortcut_with_other_keys(from, frame, now);
+    } else {
+        is_done = is_from_router ? shortcut_to_here(frame, view, now)
+                                 : shortcut_from_service(from, frame, view, now);
+    }
+    if (is_done) {
+        ++counters_.received;
+        ++from.forwarding.envelopes_in;
+    }
+    return is_done;
 }
 
 }  // namespace jetway::router

@@ -223,6 +223,9 @@ void run(const Options& options) {
     End caller(open_socket(options.caller_port, false), wire, wire.requests, wire.caller_greeting);
     End service(is_proxy ? ::accept(service_fd, nullptr, nullptr) : service_fd, wire, {wire.answer},
                 wire.service_greeting);
+    caller.send(0);
+    service.send(0);
+    ::poll(nullptr, 0, 30);  // ZeroMQ takes no message together with the greeting
     const int timeout_ms = options.system == "nats" ? 50 : silence_timeout_ms;
     await_way(caller, service, timeout_ms);
     await_way(service, caller, timeout_ms);

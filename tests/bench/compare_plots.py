@@ -14,6 +14,10 @@ def line(axes, name, xs, ys):
               linewidth=2.5 if name == "Jetway" else 1.3)
 
 
+def names_in(results):
+    return [name for name in COLOURS if name in next(iter(results.values()))]
+
+
 def ticks(axes, values, labels):
     axes.set_xscale("log")
     axes.set_xticks(values, labels)
@@ -22,7 +26,7 @@ def ticks(axes, values, labels):
 
 def rate(figure, results):
     absolute, relative = figure.subplots(1, 2)
-    for name in next(iter(results.values())):
+    for name in names_in(results):
         line(absolute, name, list(results), [row[name]["rate"] for row in results.values()])
         line(relative, name, list(results), [row[name]["rate"] / row["floor"]["rate"] for row in results.values()])
     absolute.set(yscale="log", title="Messages a second")
@@ -37,7 +41,7 @@ def rate(figure, results):
 def latency(figure, results):
     both = figure.subplots(1, 2, sharey=True)
     for axes, percentile, title in zip(both, ("p50", "p99"), ("Median", "99th percentile"), strict=True):
-        for name in next(iter(results.values())):
+        for name in names_in(results):
             line(axes, name, *([row[name][key] for row in results.values()] for key in ("rate", percentile)))
         axes.set(xscale="log", yscale="log", title=title,
                  xlabel=f"round trips a second, with {', '.join(map(str, results))} outstanding")

@@ -62,6 +62,7 @@ def frame(kind, body):
 class System:
     arguments: list  # for jetway-compare-load
     processes: list
+    ports: list = ()  # of routers
 
     def cpu_seconds(self):
         return sum(int(Path(f"/proc/{one.pid}/schedstat").read_text().split()[0]) for one in self.processes) / 1e9
@@ -98,7 +99,7 @@ class Systems(contextlib.ExitStack):
 
     def routers(self, count=1, jetway=None, scheme="tcp", wrapper=()):
         """A line of routers. `wrapper` stands before each command."""
-        jetway, names, ports = jetway or self.jetway, "abc"[:count], run.free_ports(2 * count)
+        jetway, names, ports = jetway or self.jetway, "abcd"[:count], run.free_ports(2 * count)
         machines = {}
         for index, name in enumerate(names):
             terminals = [{"name": "programs", "type": "local", "address": f"tcp://127.0.0.1:{ports[index]}"}]
@@ -108,12 +109,21 @@ class Systems(contextlib.ExitStack):
             machines[name] = {"terminals": terminals}
         file, certificates = self.folder / f"{ports[0]}.yml", self.folder / f"{ports[0]}-certificates"
         security = {"security": {"certificates": str(certificates)}} if scheme == "tls" else {}
-        file.write_text(json.dumps({"machines": machines, **security}))
+        file.write_text(json.dumps({"machines": machines, "limits": {"terminals": 10_000}, **security}))
         if security:
             subprocess.run([jetway, "certs", file, "--out", certificates], check=True, capture_output=True)
         processes = [self.start(port, *wrapper, jetway, "run", file, "--machine", name, "--socket",
                                 self.folder / f"{port}.sock") for name, port in zip(names, ports, strict=False)]
-        return System(["jetway", ports[0], ports[count - 1], "--far", names[-1]], processes)
+        return System(["jetway", ports[0], ports[count - 1], "--far", names[-1]], processes, ports[:count])
+
+    def hub(self, services):
+        """A router with idle neighbours that have these services. One machine's catalog can't hold 100,000."""
+        line = self.routers(4)
+        for index, port in enumerate(line.ports[1:]):
+            self.attach(port, numbers=range(index, services, 3))
+        status = [self.jetway, "status", "--json", "--socket", self.folder / f"{line.ports[0]}.sock"]
+        run.wait_until(lambda: json.loads(subprocess.check_output(status))["services"] >= services, "the services")
+        return System(["jetway", line.ports[0], line.ports[0]], line.processes[:1], line.ports)
 
     def proxies(self, count, command_for):
         ports = run.free_ports(count + 1)
@@ -138,14 +148,12 @@ class Systems(contextlib.ExitStack):
         ports = run.free_ports(2)
         return System(["zeromq", *ports], [self.start(ports[1], sys.executable, "-c", ZEROMQ_PROXY, *ports)])
 
-    def attach(self, router, connections=0, services=0):
-        """Adds idle connections and services to a router."""
-        groups = [range(first, min(services, first + NAMES_PER_CONNECTION))
-                  for first in range(0, services, NAMES_PER_CONNECTION)]
-        for index, numbers in enumerate(groups + [()] * connections):
-            source = (f"127.0.0.{2 + index % 200}", 0)  # one address gets only a share of the router
-            client = self.enter_context(socket.create_connection(("127.0.0.1", router.arguments[1]), 20, source))
-            entries = [{"name": f"idle-{number}"} for number in numbers]
+    def attach(self, port, connections=0, numbers=()):
+        """Adds idle connections, and idle services with these numbers, to a router."""
+        groups = [numbers[at:at + NAMES_PER_CONNECTION] for at in range(0, len(numbers), NAMES_PER_CONNECTION)]
+        for group in groups + [()] * connections:
+            client = self.enter_context(socket.create_connection(("127.0.0.1", port), 20))
+            entries = [{"name": f"idle-{number}"} for number in group]
             client.sendall(frame(HELLO, msgpack.packb({"protocol": [1], "role": "service", "services": entries})))
             if (answer := client.recv(4096))[4] != HELLO:
                 sys.exit(f"the router refuses: {answer!r}")

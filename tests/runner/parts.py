@@ -171,7 +171,7 @@ EXTRA = {
     "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)]),
     "cluster": Part(lambda: [python_job("tests/cluster", limit=900)]),  # the files share a Docker engine
     "mixed-mesh": Part(mixed_mesh),
-    "benchmarks": Part(list, ("benchmarks",)),
+    "benchmarks": Part(lambda: [Job("costs", ["tests/bench/costs"], counts.python)], ("benchmarks",)),
     "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
     "soak": Part(soak, ("benchmarks",)),
 }

@@ -440,8 +440,13 @@ export class BaseClient {
 
 /** The envelope with its data. Throws JetwayError `bad-data`. */
 function open({ envelope, data }: Arrived): Envelope {
-  const opened: Envelope = { ...envelope };
-  opened.data = decode(data);
+  const { source, destination, duplicate } = envelope;
+  const opened: Envelope = { source, destination, data: decode(data), duplicate }; // after a spread, more keys are slow
+  for (const key in envelope) {
+    if (key !== "source" && key !== "destination" && key !== "data" && key !== "duplicate") {
+      (opened as unknown as Record<string, unknown>)[key] = envelope[key as keyof Envelope];
+    }
+  }
   return opened;
 }
 

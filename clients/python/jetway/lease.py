@@ -7,7 +7,6 @@ exception can interrupt the borrower anywhere.
 
 from __future__ import annotations
 
-import inspect
 import os
 import select
 import threading
@@ -26,6 +25,7 @@ from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, Unreadabl
 from .protocol import REQUEST, SEND, Call, Core, Service, answer_fields, wants_answer
 
 POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
+BATCH_TIMEOUT = 0.01  # the same if the envelopes of one read take longer: a PING or CANCEL may wait
 READ_SIZE = 64 << 10
 
 _call = methodcaller("__call__")
@@ -96,16 +96,15 @@ class Lease:
     def serve(self, service: Service) -> tuple[Any, BaseException | None] | None:
         """Runs a handler for one envelope after the other. Returns what came of it, if that isn't answered."""
         source = self._core.address_of(service)
-        while self._permit and self._poller.poll(POLL_TIMEOUT_MS):
-            envelope = self._read_job(service)
-            if envelope is None:
-                return None
+        exchange = Exchange()
+        self._exchanges.append(exchange)
+        while (envelope := self._next_job(exchange, service)) is not None:
             try:
                 with forks.ChildExits():
                     result = service.handler.function(envelope)
             except BaseException as error:
                 return None, error
-            if not self._answer(envelope, source, result):
+            if not self._answer(exchange, envelope, source, result):
                 return result, None
         return None
 
@@ -138,33 +137,41 @@ class Lease:
     def _read_answer(self, exchange: Exchange) -> Envelope | None:
         if self._poller.poll(POLL_TIMEOUT_MS):
             self._use_socket(os.read, READ_SIZE, exchange.received)
-        answer = _single_envelope(exchange)
+        frames = _split_envelopes(exchange.received[0]) if exchange.received else []
+        answer = _envelope_of(frames[0], 0.0) if len(frames) == 1 else None
         if answer is None or exchange.call is None or answer.destination != self._core.address:
             return None
         return answer if type(answer.in_reply_to) is int and answer.in_reply_to == exchange.call.number else None
 
     # Handlers run in threads that get no signals.
 
-    def _read_job(self, service: Service) -> Envelope | None:
-        exchange = Exchange()
+    def _next_job(self, exchange: Exchange, service: Service) -> Envelope | None:
+        if not exchange.received and not (self._permit and self._poller.poll(POLL_TIMEOUT_MS)):
+            return None
         with self._socket_lock:
             if not self._permit:
                 return None
-            try:
-                exchange.received.append(os.read(self._descriptor, READ_SIZE))
-            except OSError:
+            now = time.monotonic()
+            if not exchange.received:
+                try:
+                    data = os.read(self._descriptor, READ_SIZE)
+                except OSError:
+                    return None
+                exchange.began = now
+                frames = _split_envelopes(data)
+                exchange.received.extend(frames or [data])
+                if not frames:
+                    return None
+            envelope = _envelope_of(exchange.received[0], exchange.began)
+            is_stale = now - exchange.began > BATCH_TIMEOUT
+            if is_stale or envelope is None or not self._core.is_plain_job(envelope, service, now):
                 return None
-            self._exchanges.append(exchange)
-            exchange.began = time.monotonic()
-            envelope = _single_envelope(exchange)
-            if envelope is None or not self._core.is_plain_job(envelope, service, exchange.began):
-                return None
-            exchange.received.clear()
+            del exchange.received[0]
             exchange.envelope = envelope
             return envelope
 
-    def _answer(self, envelope: Envelope, source: str, result: Any) -> bool:
-        if isinstance(result, (Reply, GeneratorType, AsyncGeneratorType)) or inspect.isawaitable(result):
+    def _answer(self, exchange: Exchange, envelope: Envelope, source: str, result: Any) -> bool:
+        if isinstance(result, (Reply, GeneratorType, AsyncGeneratorType)) or hasattr(result, "__await__"):
             return False
         frame = b""
         if wants_answer(envelope):
@@ -181,23 +188,28 @@ class Lease:
                 written = os.write(self._descriptor, frame) if frame else 0
             except OSError:
                 return False
-            self._exchanges.clear()
+            exchange.envelope = None
             self.uses += 1
             if written < len(frame):
-                self._exchanges.append(rest := Exchange(frame=frame))
-                rest.written.append(written)
+                exchange.frame, exchange.written = frame, [written]
                 self._permit.clear()
         return True
 
 
-def _single_envelope(exchange: Exchange) -> Envelope | None:
-    """None unless exactly one whole envelope was received."""
-    if not exchange.received or len(data := exchange.received[0]) <= HEADER.size:
-        return None
-    length, kind, flags, _, pin = HEADER.unpack_from(data)
-    if kind != ENVELOPE or pin != 0 or 4 + length != len(data):
-        return None
+def _split_envelopes(data: bytes) -> list[bytes]:
+    """The frames in these bytes, if all are whole envelopes."""
+    frames, at = [], 0
+    while at + HEADER.size < len(data):
+        length, kind, _, _, pin = HEADER.unpack_from(data, at)
+        if kind != ENVELOPE or pin != 0 or length <= AFTER_LENGTH:
+            return []
+        frames.append(data[at:at + 4 + length])
+        at += 4 + length
+    return frames if at == len(data) else []
+
+
+def _envelope_of(frame: bytes, now: float) -> Envelope | None:
     try:
-        return read_envelope(data[HEADER.size:], flags, exchange.began)
+        return read_envelope(frame[HEADER.size:], HEADER.unpack_from(frame)[2], now)
     except (UnreadableData, ValueError):
         return None
