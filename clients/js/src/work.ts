@@ -71,11 +71,11 @@ export class Work {
 }
 
 // The fields of a class go onto whatever its base constructor returns. That is much faster than defineProperty().
-const Same = function (object: object) {
+function same(object: object): object {
   return object;
-} as unknown as new (object: object) => object;
+}
 
-class Stamp extends Same {
+class Stamp extends (same as unknown as new (object: object) => object) {
   readonly #work: Work;
 
   constructor(envelope: Envelope, work: Work) {
