@@ -213,6 +213,7 @@ base::Result<PlanStudy> study_plan(std::string file, const config::Deployment& d
     study.reach = std::move(*reach);
     study.took = rehearsal.took();
     study.is_simulated = rehearsal.is_simulated();
+    study.hop_limit = simulated_options(deployment).hop_limit;
     method.progress("single points of failure");
     study.single_points = find_single_points(study.topology, study.reach);
     study.findings = find_slips(deployment, study.reach);

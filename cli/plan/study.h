@@ -66,6 +66,7 @@ struct PlanStudy {
     Reach reach;            // while nothing fails
     base::Duration took{};  // simulated time until the routes settled
     bool is_simulated = true;
+    std::uint32_t hop_limit = UINT32_MAX;
     std::vector<SinglePoint> single_points;
     PlanFindings findings;
     std::vector<ServiceAccess> access;

@@ -32,6 +32,7 @@ public:
 
     std::string take() {
         add_head();
+        add_too_far();
         if (all_) {
             add_pairs();
         } else if (study_.reach.machines.size() <= most_machines) {
@@ -102,6 +103,18 @@ private:
         if (!all_) {
             add_line("the farthest: " + farthest->first.first + " → " + farthest->first.second +
                      ", " + way_text_of(farthest->second));
+        }
+    }
+
+    // The router that delivers an envelope uses up a hop, too.
+    void add_too_far() {
+        const auto count = std::ranges::count_if(study_.reach.ways, [this](const auto& one) {
+            return one.second.hops >= study_.hop_limit;
+        });
+        if (count > 0) {
+            add_line("too long for the hop limit of " + std::to_string(study_.hop_limit) + ": " +
+                         console::format_plural(static_cast<std::size_t>(count), "way"),
+                     console::Tone::bad);
         }
     }
 

@@ -5,6 +5,8 @@
 #include <sstream>
 
 #include "base/random.h"
+#include "cli/plan/output.h"
+#include "cli/plan/study.h"
 
 namespace jetway::cli {
 
@@ -28,6 +30,23 @@ config::Deployment random_deployment(base::Random& random, std::size_t machines)
 }  // namespace
 
 TEST_SUITE("cli.shortest_paths") {
+    TEST_CASE("a long line is computed, and its routes beyond the hop limit are reported") {
+        std::ostringstream text;
+        text << "machines:\n  m0: {}\n";
+        for (int i = 1; i < 201; ++i) {
+            text << "  m" << i << ": {terminals: [{name: to-m" << i - 1
+                 << ", type: network, address: '127.0.0." << i << ":9001'}]}\n";
+        }
+        const auto deployment =
+            config::parse_deployment(text.str()).deployment.value_or(config::Deployment());
+        REQUIRE(deployment.machines.size() == 201);
+        const base::Result<PlanStudy> study = study_plan("line.yml", deployment, {});
+        REQUIRE(study);
+        const std::string shown = plan_text(*study, false, false);
+        CHECK(shown.find("shortest paths, not simulated") != std::string::npos);
+        CHECK(shown.find("hop limit of 32: 28730 ways") != std::string::npos);  // 169 * 170
+    }
+
     TEST_CASE("computed routes cost what simulated routers find, also after failures") {
         for (std::uint64_t seed = 1; seed <= 10; ++seed) {
             CAPTURE(seed);

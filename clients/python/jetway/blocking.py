@@ -10,8 +10,9 @@ import asyncio
 import signal
 import ssl
 import threading
+from collections import deque
 from types import TracebackType
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, Type
+from typing import Any, Callable, Deque, Dict, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
 from . import forks, streams
@@ -38,10 +39,10 @@ class Client:
         _asyncio.clients.add(self)
 
     def _reset(self) -> None:
-        self._lock = threading.Lock()       # guards the three below
+        self._lock = threading.Lock()       # only for the start: a signal handler may make a call at any time
         self._thread: Optional[threading.Thread] = None
         self._loop: Optional[asyncio.AbstractEventLoop] = None  # None once the thread is about to end
-        self._work: List[Tuple[Callable[[Engine, Any], Call], _Waiter]] = []  # calls for the thread to begin
+        self._work: Deque[Tuple[Callable[[Engine, Any], Call], _Waiter]] = deque()  # calls for the thread to begin
         self._lending: Optional[Lending] = None
 
     @property
@@ -73,7 +74,8 @@ class Client:
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
         `timeout` is for the handler to begin. Leaving the loop early cancels the call.
         """
-        self._start()
+        if self._thread is None:
+            self._start()
         loop = self._loop
         if loop is None:
             raise JetwayError("closed", "this client was closed")
@@ -120,12 +122,16 @@ class Client:
                 forks.forget_signal(number)
 
     def close(self, timeout: float = 8.0) -> None:
-        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects."""
+        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
+
+        In a handler it returns at once.
+        """
         if self._thread is None:
             self._client.begin_close(timeout)
         else:
             self._on_thread(lambda: self._client.begin_close(timeout))
-            self._thread.join()
+            if self._lending is None or not self._lending.is_handler_thread():
+                self._thread.join()
 
     def __enter__(self) -> "Client":
         return self
@@ -180,13 +186,10 @@ class Client:
         if threading.get_ident() == thread.ident:
             raise RuntimeError("an `async def` handler can't wait for this client: write it as a plain `def`")
         waiter = _Waiter()
-        with self._lock:
-            if self._loop is None:
-                raise JetwayError("closed", "this client was closed")
-            self._work.append((begin, waiter))
-            if len(self._work) == 1:
-                self._loop.call_soon_threadsafe(self._begin_calls)
+        self._work.append((begin, waiter))
         try:
+            if not self._schedule(self._begin_calls):
+                self._refuse_calls()
             return waiter.wait()
         except KeyboardInterrupt:
             self._on_thread(lambda: self._cancel(waiter))
@@ -194,15 +197,32 @@ class Client:
 
     def _begin_calls(self) -> None:
         engine = self._client.engine()
-        with self._lock:
-            work, self._work = self._work, []
         engine.take_back()
-        for begin, waiter in work:
+        for begin, waiter in self._take_work():
             try:
                 waiter.call = begin(engine, waiter)
             except Exception as error:  # such as data that can't be packed
                 waiter.set_exception(error)
         engine.proceed()
+
+    def _refuse_calls(self) -> None:
+        for _, waiter in self._take_work():
+            waiter.set_exception(JetwayError("closed", "this client was closed"))
+
+    def _take_work(self) -> Iterator[Tuple[Callable[[Engine, Any], Call], "_Waiter"]]:
+        for _ in range(len(self._work)):
+            try:
+                yield self._work.popleft()
+            except IndexError:  # another thread was quicker
+                return
+
+    def _schedule(self, function: Callable[[], None]) -> bool:
+        """Returns False if the thread has ended."""
+        loop = self._loop
+        try:
+            return loop is not None and loop.call_soon_threadsafe(function) is not None
+        except RuntimeError:  # the loop is closed
+            return False
 
     def _cancel(self, waiter: "_Waiter") -> None:
         if waiter.call is not None:
@@ -216,9 +236,7 @@ class Client:
             engine.take_back()
             function()
             engine.proceed()
-        with self._lock:
-            if self._loop is not None:
-                self._loop.call_soon_threadsafe(run)
+        self._schedule(run)
 
     def _start(self) -> threading.Thread:
         """Starts the thread, if it doesn't run yet."""
@@ -236,14 +254,15 @@ class Client:
             engine = self._client.engine()
             self._lending = engine.lending = Lending(engine)
             await engine.ended
-            with self._lock:
-                self._loop = None
+            self._loop = None
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed
         asyncio.set_event_loop(loop)
         try:
             loop.run_until_complete(live())
         finally:
+            self._loop = None
             loop.close()
+            self._refuse_calls()
 
 
 class _Waiter:

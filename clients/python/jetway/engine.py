@@ -466,7 +466,8 @@ class _Workers:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._work: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self._threads = self._busy = 0
+        self.threads: Set[threading.Thread] = set()
+        self._busy = 0
 
     def run(self, function: Callable[[Any], Any], argument: Any) -> asyncio.Future[Tuple[Any, Any]]:
         """Calls function(argument) in a thread. The future gets its result and its exception."""
@@ -486,13 +487,14 @@ class _Workers:
         return self._loop.create_future()
 
     def _ensure_free_thread(self) -> None:
-        if self._busy >= self._threads:
-            self._threads += 1
-            forks.DaemonThread(target=self._serve, name=f"jetway-{self._threads}", daemon=True).start()
+        if self._busy >= len(self.threads):
+            thread = forks.DaemonThread(target=self._serve, name=f"jetway-{len(self.threads) + 1}", daemon=True)
+            self.threads.add(thread)
+            thread.start()
 
     def end(self) -> None:
         """Ends the threads, each after its present work."""
-        for _ in range(self._threads):
+        for _ in self.threads:
             self._work.put(None)
 
     def _serve(self) -> None:

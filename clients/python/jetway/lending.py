@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import select
+import threading
 from typing import TYPE_CHECKING, Any
 
 from .lease import Lease
@@ -27,6 +28,10 @@ class Lending:
         self._service: Service | None = None  # whose thread borrows
         self._adopted: dict[Lease, asyncio.Future[tuple[Any, Any]]] = {}  # handlers that outlive their lease
         self._backoff = self._chances_left = 1
+
+    def is_handler_thread(self) -> bool:
+        """Any thread may ask."""
+        return threading.current_thread() in self._engine.workers.threads
 
     def offer(self, transport: asyncio.Transport) -> None:
         """Call it when the core is idle. A client with several names, or one that asks and serves, isn't lent."""

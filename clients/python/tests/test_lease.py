@@ -87,8 +87,9 @@ class Leases(unittest.TestCase):
         ended = threading.Semaphore(0)
 
         def handler(envelope):
-            if envelope.data == "interrupt":
-                signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+            if envelope.data == "slow":
+                return ended.acquire(timeout=30)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
             outcomes.append(envelope.cancelled.wait(20))
             ended.release()
         self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
@@ -101,7 +102,30 @@ class Leases(unittest.TestCase):
         self.warm_up()
         with self.assertRaises(JetwayError) as raised:
             self.caller.request("s", "slow", timeout=0.2)
+        ended.release()
         self.assertEqual(raised.exception.code, "timeout")
+
+    def test_a_signal_handler_can_ask_at_any_line_of_a_request(self):
+        self.serve(lambda envelope: envelope.data)
+        answers = []
+
+        def trace(frame, event, _):
+            if frame.f_globals["__name__"] not in ("jetway.lease", "jetway.blocking"):
+                return None
+            if event == "line":
+                answers.append(self.caller.request("s", "inner").data)
+            return trace
+        self.warm_up()
+        sys.settrace(trace)
+        try:
+            self.assertEqual(self.caller.request("s", "outer").data, "outer")
+        finally:
+            sys.settrace(None)
+        self.assertEqual(set(answers), {"inner"})
+
+    def test_a_handler_can_close_its_client(self):
+        self.serve(lambda _: self.service.close() or "bye")
+        self.assertEqual(self.caller.request("s", "close").data, "bye")
 
     def test_an_exception_at_any_line_loses_and_doubles_nothing_else(self):
         seen = []
