@@ -254,6 +254,8 @@ class Engine:
             return
         if not stream.stalled:
             self.core.written(now)
+            if self.core.has_goodbye_due:  # this was the last answer
+                self.loop.call_soon(self.proceed)
         if self.core.finished and stream.transport.can_write_eof():
             stream.transport.write_eof()
 

@@ -510,6 +510,10 @@ class Core:
         return self._calls + self._working > 1 or bool(self._ready)
 
     @property
+    def has_goodbye_due(self) -> bool:
+        return self._goodbye == "due"
+
+    @property
     def finished(self) -> bool:
         """take() has returned GOODBYE: close the sending half of the stream, and read the rest."""
         return self._goodbye == "taken"

@@ -6,10 +6,11 @@ import sys
 import threading
 import unittest
 from pathlib import Path
+from unittest import mock
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
 
-from harness import World  # noqa: E402
+from harness import World, until  # noqa: E402
 from jetway import Reply, blocking  # noqa: E402
 from jetway.blocking import JetwayError  # noqa: E402
 
@@ -123,9 +124,16 @@ class Leases(unittest.TestCase):
             sys.settrace(None)
         self.assertEqual(set(answers), {"inner"})
 
-    def test_a_handler_can_close_its_client(self):
-        self.serve(lambda _: self.service.close() or "bye")
+    @mock.patch("jetway.protocol.LONG_WAIT", 3600)  # so that no timer helps
+    def test_a_handler_can_close_its_client_which_ends_after_the_answer(self):
+        def handler(_):
+            self.service.close(3600)
+            until(lambda: self.service._client._engine.core._draining, 30, "the drain")
+            self.service.request("echo")  # the PONG for its DETACH comes before this answer
+            return "bye"
+        self.serve(handler)
         self.assertEqual(self.caller.request("s", "close").data, "bye")
+        until(lambda: not self.service.address, 20, "its end")
 
     def test_an_exception_at_any_line_loses_and_doubles_nothing_else(self):
         seen = []
