@@ -60,7 +60,7 @@ std::vector<std::string> traffic_of(std::uint64_t seed, bool takes_shortcuts) {
         mesh.run();
         for (std::size_t i = 0; i < peers.size(); ++i) {
             for (const Got& got : peers[i]->envelopes()) {
-                seen.push_back(std::to_string(i * 65536 + got.flags * 256U + got.hops) +
+                seen.push_back(std::to_string(i * 65536 + std::size_t{got.flags} * 256 + got.hops) +
                                std::string(base::as_text(got.body)));
                 addresses.emplace_back(got.view().source);
             }
