@@ -75,7 +75,7 @@ void StreamedCommand::start() {
                           .output_socket = output_.child_side->get()});
 }
 
-// What a command no longer reads is dropped.
+// Passes the caller's parts to the command, or drops them if it has closed its stdin.
 void StreamedCommand::feed() {
     io::Stream* input = input_.stream && input_.stream->is_open() ? input_.stream.get() : nullptr;
     if (input == nullptr) {

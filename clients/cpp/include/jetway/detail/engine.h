@@ -355,7 +355,7 @@ private:
         }
     }
 
-    // What the handler answers is the last part. The request's own answer only frees its slot.
+    // Sends the handler's result as the last part. It answers the request only to free the slot.
     void handle_stream(const Job& job) {
         constexpr Duration join_timeout = std::chrono::seconds(30);
         const auto channel = std::make_shared<Channel>("cancelled");
