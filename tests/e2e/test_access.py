@@ -98,12 +98,24 @@ class Messages(AccessMesh):
             a.ask("register", service="db", address="tcp://127.0.0.1:1")
 
     def test_a_slow_service_slows_its_caller_down_and_loses_nothing(self):
-        self.deployment(DB_RULE + "\nlimits: {queue: 256KiB}")
+        self.deployment(DB_RULE)
         a, c, _ = self.start()
         db = c.client("db", timeout=20)
         self.sees(a, "db")
-        client, count = a.client(timeout=20), 3000
-        sending = self.world.in_background(lambda: [client.send("db", [n, bytes(2000)]) for n in range(count)])
+        client, count = a.client(timeout=20), 0
+
+        def send(numbers):
+            for n in numbers:
+                client.send("db", [n, bytes(2000)])
+
+        # In steps, because a queue has headroom for only so much that is in flight when its HOLD leaves.
+        while c.ask("status")["holds"]["told"] == 0:
+            send(range(count, count + 200))
+            count += 200
+            until(lambda sent=count: c.ask("status")["counters"]["received"] >= sent)
+        until(lambda: a.ask("status")["holds"]["destinations"] > 0, what="a HOLD through the tunnel")
+        sending = self.world.in_background(send, range(count, count + 1000))
+        count += 1000
         until(lambda: a.ask("status")["holds"]["told"] > 0, what="a HOLD at the caller")
         self.assertEqual([db.receive().data[0] for _ in range(count)], list(range(count)))
         sending.join()
