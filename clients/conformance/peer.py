@@ -14,9 +14,9 @@ class Peer:
         self.address = None
         self._note, self._writer, self._reading = note, None, None
 
-    async def connect(self, path):
+    async def connect(self, path, **features):
         reader, self._writer = await asyncio.open_unix_connection(path)
-        self.send("HELLO", {"protocol": [1], "role": "service", "services": []})
+        self.send("HELLO", {"protocol": [1], "role": "service", "services": [], **features})
         _, _, body = await read_frame(reader)
         self.address = unpack(body)["address"]
         self._reading = asyncio.ensure_future(self._read(reader))

@@ -217,6 +217,11 @@ class Play:
     async def _peer_sends(self, _, kind, text):
         self.peer.send(kind, fill(value(text), self.bound))
 
+    async def _peer_knows(self, _, feature):
+        self.peer.close()
+        await self.peer.connect(self.peer_socket, **{feature: True})
+        self.bound["$peer"] = self.peer.address
+
     async def _peer_attaches(self, patience, *names):
         self.peer.send("ATTACH", {"services": list(names)})
         self.peer.send("PING", "attached")

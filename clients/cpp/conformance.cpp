@@ -334,8 +334,9 @@ private:
     }
 
     json stream(const json& order) {
-        jetway::Stream call = client_->stream(
-            order.at("to"), from_json(order.value("data", json())), duration(order));
+        jetway::Stream call =
+            client_->stream(order.at("to"), from_json(order.value("data", json())), duration(order),
+                            order.value("headers", jetway::Headers()));
         std::thread writer([&] { write_parts(call, order); });
         json line = json::object();
         json got = json::array();
@@ -416,6 +417,12 @@ private:
             client_->serve(name, [](const Envelope& asked) {
                 return jetway::Reply{asked.data, asked.headers};
             });
+        } else if (kind == "stamp") {
+            client_->serve(name, [](const Envelope& asked) {
+                return jetway::Reply{{}, asked.data.as<jetway::Headers>()};
+            });
+        } else if (kind == "relay") {
+            client_->serve(name, [this](const Envelope& asked) { relay(asked.data); });
         } else if (kind == "until-cancelled") {
             client_->serve(name, [begin](const Envelope& asked) {
                 begin(asked);
@@ -431,6 +438,25 @@ private:
                                return handle(kind, asked.data);
                            },
                            {concurrency});
+        }
+    }
+
+    void relay(const Value& data) {
+        const auto by = data["by"].as<std::string>();
+        const auto to = data["to"].as<std::string>();
+        const auto headers =
+            data["headers"].is_nil() ? jetway::Headers() : data["headers"].as<jetway::Headers>();
+        if (by == "send") {
+            client_->send(to, data["data"], {}, {}, headers);
+        } else if (by == "request") {
+            client_->request(to, data["data"], jetway::Duration(), headers);
+        } else if (by == "request_all") {
+            client_->request_all(to, data["data"], jetway::Duration(200), headers);
+        } else {
+            jetway::Stream call = client_->stream(to, data["data"], {}, headers);
+            call.finish();
+            while (call.read()) {
+            }
         }
     }
 

@@ -40,6 +40,16 @@ const handlers = {
   },
   ask: async ({ data }) => (await client.request(data.to, data.data)).data,
   reply: ({ data, headers }) => new Reply(data, headers),
+  stamp: ({ data }) => new Reply(null, data),
+  async relay({ data: { by, to, data, headers } }) {
+    if (by === "stream") {
+      for await (const _part of client.stream(to, data, { headers }));
+    } else if (by === "request_all") {
+      await client.requestAll(to, data, { headers, timeout: 200 });
+    } else {
+      await client[by](to, data, { headers });
+    }
+  },
   async "until-cancelled"({ data, signal }) {
     await new Promise((resolve) => signal.addEventListener("abort", resolve));
     say({ event: "cancelled", data });
@@ -81,10 +91,10 @@ const orders = {
     const answers = await client.requestAll(to, data, { timeout: ms(timeout), signal });
     return { answers: answers.map(({ source, data, error }) => ({ source, data: toJson(data), error: error?.code })) };
   },
-  async stream({ to, data, parts, bytes, take, timeout, signal }) {
+  async stream({ to, data, parts, bytes, take, headers, timeout, signal }) {
     const got = [];
     try {
-      const options = { parts: bytes?.map((size) => new Uint8Array(size)) ?? parts, timeout: ms(timeout), signal };
+      const options = { parts: bytes?.map((size) => new Uint8Array(size)) ?? parts, headers, timeout: ms(timeout), signal };
       for await (const part of client.stream(to, data, options)) {
         if (got.push(part instanceof Uint8Array ? part.length : part) === take) {
           break;

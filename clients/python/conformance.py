@@ -119,7 +119,8 @@ class Driver:
     async def do_stream(self, order):
         parts = [bytes(size) for size in order["bytes"]] if "bytes" in order else order.get("parts")
         client = self.client.client if self.blocking else self.client
-        call = client.stream(order["to"], order.get("data"), parts=parts, timeout=order.get("timeout"))
+        call = client.stream(order["to"], order.get("data"), parts=parts, headers=order.get("headers"),
+                             timeout=order.get("timeout"))
         got = []
 
         def has_enough(part):
@@ -199,6 +200,24 @@ class Driver:
             begins(envelope)
             return self.client.client.request(envelope.data["to"], envelope.data.get("data")).data
 
+        def call_by(client, data):
+            timeout = 0.2 if data["by"] == "request_all" else None
+            return getattr(client, data["by"])(data["to"], data.get("data"), headers=data.get("headers"),
+                                               timeout=timeout)
+
+        async def relay(envelope):
+            call = call_by(self.client, envelope.data)
+            if envelope.data["by"] == "stream":
+                async for _ in call:
+                    pass
+            else:
+                await call
+
+        def relay_blocking(envelope):
+            call = call_by(self.client.client, envelope.data)
+            if envelope.data["by"] == "stream":
+                list(call)
+
         async def until_cancelled(envelope):
             begins(envelope)
             try:
@@ -223,6 +242,8 @@ class Driver:
         return {"wait": wait, "ask": ask_blocking if self.blocking else ask, "count": count, "count-and-refuse": count,
                 "until-cancelled": until_cancelled_blocking if self.blocking else until_cancelled,
                 "parts": (lambda envelope: (part for part in envelope.parts)) if self.blocking else parts,
+                "relay": relay_blocking if self.blocking else relay,
+                "stamp": lambda envelope: jetway.Reply(None, envelope.data),
                 "size": lambda envelope: sum(map(len, envelope.parts)),
                 "reply": lambda envelope: jetway.Reply(envelope.data, envelope.headers)}.get(kind, handle)
 
