@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import Any, Callable, Deque, Dict, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
-from . import forks, streams
+from . import forks, streams, trace
 from .engine import Engine, in_main_thread
 from .lending import Lending
 from .protocol import REQUEST, SEND, Call, Envelope, JetwayError, Reply, checked_headers
@@ -79,6 +79,7 @@ class Client:
         loop = self._loop
         if loop is None:
             raise JetwayError("closed", "this client was closed")
+        headers = trace.outgoing(headers)
         return streams.call_from_thread(
             loop, lambda: self._client.stream(destination, data, parts=parts, headers=headers, timeout=timeout))
 
@@ -98,6 +99,7 @@ class Client:
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
         """
         seconds = self._client.timeout if timeout is None else timeout
+        headers = trace.outgoing(headers)
 
         def begin(engine: Engine, waiter: Any) -> Call:
             now = engine.loop.time()
@@ -147,6 +149,7 @@ class Client:
     def _ask(self, destination: str, data: Any, headers: Optional[Dict[str, str]], timeout: Optional[float],
              gather: bool) -> Any:
         seconds = self._client.timeout if timeout is None else timeout
+        headers = trace.outgoing(headers)
 
         def begin(engine: Engine, waiter: Any) -> Call:
             now = engine.loop.time()

@@ -11,7 +11,7 @@ import weakref
 from types import TracebackType
 from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
 
-from . import forks, streams
+from . import forks, streams, trace
 from .engine import Engine, in_main_thread
 from .find_router import named_router
 from .protocol import Call, Envelope, JetwayError
@@ -68,7 +68,7 @@ class Client:
         engine = self.engine()
         waiter = engine.loop.create_future()
         now = engine.loop.time()
-        call = engine.core.request(destination, data, headers, now,
+        call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter)
         answer: Envelope = await self._end(call, waiter)
         return answer
@@ -80,7 +80,7 @@ class Client:
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
         `timeout` is for the handler to begin. Leaving the loop early cancels the call.
         """
-        return streams.call(self.engine(), destination, data, parts, headers,
+        return streams.call(self.engine(), destination, data, parts, trace.outgoing(headers),
                             self.timeout if timeout is None else timeout)
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
@@ -92,7 +92,7 @@ class Client:
         engine = self.engine()
         waiter = engine.loop.create_future()
         now = engine.loop.time()
-        call = engine.core.request(destination, data, headers, now,
+        call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter, gather=True)
         answers: List[Envelope] = await self._end(call, waiter)
         return answers
@@ -106,7 +106,7 @@ class Client:
         engine = self.engine()
         waiter = engine.loop.create_future()
         now = engine.loop.time()
-        call = engine.core.send(destination, data, reply_to, id, headers, now,
+        call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
                                 now + (self.timeout if timeout is None else timeout), waiter)
         await self._end(call, waiter)
 

@@ -14,10 +14,11 @@ from collections import deque
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Set, Tuple
 
-from . import forks, streams
+from . import forks, streams, trace
 from .channel import Channel
 from .find_router import Address, local_router
 from .lending import Lending
+from .messages import trace_of
 from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Service)
 
@@ -79,6 +80,8 @@ class Engine:
         """Carries out what the core wants. Call it after each call to the core."""
         if self._inherited:
             return
+        if trace.current.get() is not None:  # timers, readers and callbacks must not inherit a handler's context
+            return trace.within(None, self.proceed)
         core = self.core
         lending = self.lending
         if lending is not None:
@@ -164,6 +167,7 @@ class Engine:
     # The connection.
 
     async def _keep_connected(self) -> None:
+        trace.enter(None)  # a handler may have made this client
         while True:
             self._pause = self.loop.create_future()
             try:
@@ -300,6 +304,7 @@ class Engine:
     async def _handle(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]]) -> None:
         function, envelope = job.service.handler, job.envelope
         result, problem, timer = None, None, None
+        trace.enter(trace_of(envelope))
         try:
             if hasattr(envelope, "_ticket"):
                 await streams.answer(self, envelope, lambda asked: self._run(function, asked),
@@ -475,13 +480,13 @@ class _Workers:
         """Calls function(argument) in a thread. The future gets its result and its exception."""
         self._ensure_free_thread()
         done = self.adopt()
-        self._work.put((function, argument, done))
+        self._work.put((function, argument, done, trace.current.get()))
         return done
 
     def borrow(self, function: Callable[[Any], Any], argument: Any) -> None:
         """The same for a function that returns soon when there is other work. So its thread counts as free."""
         self._ensure_free_thread()
-        self._work.put((function, argument, None))
+        self._work.put((function, argument, None, None))
 
     def adopt(self) -> asyncio.Future[Tuple[Any, Any]]:
         """Counts a thread as busy, until finish() is called with the result."""
@@ -504,7 +509,8 @@ class _Workers:
             work = self._work.get()
             if work is None:
                 return
-            function, argument, done = work
+            function, argument, done, context = work
+            trace.enter(context)
             result, problem = None, None
             try:
                 with forks.ChildExits():

@@ -20,8 +20,8 @@ from typing import Any
 
 import msgpack
 
-from . import forks
-from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope
+from . import forks, trace
+from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope, trace_of
 from .protocol import REQUEST, SEND, Call, Core, Service, answer_fields, wants_answer
 
 POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
@@ -99,6 +99,7 @@ class Lease:
         exchange = Exchange()
         self._exchanges.append(exchange)
         while (envelope := self._next_job(exchange, service)) is not None:
+            trace.enter(trace_of(envelope))
             try:
                 with forks.ChildExits():
                     result = service.handler.function(envelope)

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Any, Callable, NoReturn, TypeVar, Union
 
+from . import trace
 from .messages import AFTER_LENGTH, ATTACH, DETACH, ENVELOPE, HEADER, Envelope, JetwayError, unpack
 from .protocol import Core, HangUp
 
@@ -195,7 +196,7 @@ class LegacyClient:
         error: dict[str, str] | None = None,
     ) -> None:
         """Sends one envelope. A refusal comes to receive()."""
-        fields = zip(KEYS, (source, destination, reply_to, id, in_reply_to, headers, error, data))
+        fields = zip(KEYS, (source, destination, reply_to, id, in_reply_to, trace.outgoing(headers), error, data))
         self._connection.write(ENVELOPE, {key: value for key, value in fields if value is not None}, self._deadline())
 
     def request(
@@ -231,7 +232,8 @@ class LegacyClient:
     def reply(
         self, envelope: Envelope, data: Any = None, source: str | None = None, error: dict[str, str] | None = None
     ) -> None:
-        self.send(envelope.reply_to or envelope.source, data, source=source, in_reply_to=envelope.id, error=error)
+        destination, context = envelope.reply_to or envelope.source, trace.in_headers(envelope.headers)
+        trace.within(context, self.send, destination, data, source=source, in_reply_to=envelope.id, error=error)
 
     def serve(self, handler: Callable[[Envelope], Any]) -> NoReturn:
         """Answers with what the handler returns, unless that is None. Raises JetwayError when the connection ends."""
@@ -242,8 +244,9 @@ class LegacyClient:
                 if error.code != "timeout":
                     raise
                 continue
-            if envelope.error is None and envelope.in_reply_to is None and (answer := handler(envelope)) is not None:
-                self.reply(envelope, answer)
+            if envelope.error is None and envelope.in_reply_to is None:
+                if (answer := trace.within(trace.in_headers(envelope.headers), handler, envelope)) is not None:
+                    self.reply(envelope, answer)
 
     def attach(self, *services: Any, timeout: float | None = None) -> None:
         """Adds services. Raises JetwayError `forbidden` if the router refuses one."""

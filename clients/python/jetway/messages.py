@@ -8,6 +8,7 @@ from typing import Any, Dict, Iterator, NamedTuple, Optional
 
 import msgpack
 
+from . import trace
 from .cancellation import Cancellation
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
@@ -41,7 +42,7 @@ class JetwayError(Exception):
 class Envelope:
     """One message. Texts are empty, and other fields are None, where the sender gave nothing."""
 
-    __slots__ = ("_cancelled", "_parts", "_ticket", "__dict__", "__weakref__")  # vars() has only the fields
+    __slots__ = ("_cancelled", "_parts", "_ticket", "_trace", "__dict__", "__weakref__")  # vars() has only the fields
 
     source: str = ""
     destination: str = ""
@@ -68,6 +69,11 @@ class Envelope:
     def parts(self) -> Any:
         """In a handler: what the caller of a streamed call sends. Use `for`, or `async for` in an `async def`."""
         return getattr(self, "_parts", _NoParts())
+
+
+def trace_of(envelope: Envelope) -> trace.Trace:
+    """The trace context as it came, whatever a handler does to the headers."""
+    return getattr(envelope, "_trace", None)
 
 
 class _NoParts:
@@ -178,9 +184,10 @@ def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
     envelope = Envelope(source, _text(get("destination")), _text(get("replyTo")), get("id"), get("inReplyTo"),
                         headers if isinstance(headers, dict) else {}, get("data"), _error(get("error"), source),
                         bool(flags & POSSIBLE_DUPLICATE))
+    context: Any = envelope
+    context._trace = trace.in_headers(headers) if headers else None
     if envelope.in_reply_to is None:
         timeout, ticket = get("timeoutMs"), get("stream")
-        context: Any = envelope
         context._cancelled = Cancellation(now + timeout / 1000 if type(timeout) is int else None)
         if type(ticket) is str and ticket.startswith("client-call-"):
             context._ticket = ticket

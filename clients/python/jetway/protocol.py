@@ -22,9 +22,10 @@ from typing import Any, Callable, Deque, Dict, List, NamedTuple, Optional, Seque
 
 import msgpack
 
+from . import trace
 from .messages import (ATTACH, CANCEL, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
                        AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, frame,
-                       read_envelope, unpack)
+                       read_envelope, trace_of, unpack)
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
            "Cancelled", "Note", "Problem", "Reply", "frame", "read_envelope", "unpack"]
@@ -64,7 +65,9 @@ class Call:
     """
 
     __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
-                 "error")
+                 "error", "trace")
+
+    trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
 
     def __init__(self, kind: str, number: int, destination: str, fields: Dict[str, Any], data: bytes, deadline: float,
                  waiter: Any = None) -> None:
@@ -157,7 +160,11 @@ def wants_answer(envelope: Envelope) -> bool:
 
 
 def answer_fields(envelope: Envelope) -> Dict[str, Any]:
-    return {"destination": envelope.reply_to or envelope.source, "inReplyTo": 0 if envelope.id is None else envelope.id}
+    fields = {"destination": envelope.reply_to or envelope.source,
+              "inReplyTo": 0 if envelope.id is None else envelope.id}
+    if context := trace_of(envelope):
+        fields["headers"] = context
+    return fields
 
 
 class Core:
@@ -586,8 +593,12 @@ class Core:
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
             if "error" not in call.fields:  # not `too-large`: that would say that nothing was done
                 call.fields.pop("headers", None)
+                call.fields.update({"headers": call.trace} if call.trace else {})
                 self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
-                                   call.waiter, now)
+                                   call.waiter, now, call.trace)
+            elif call.trace:  # the context itself may be too large
+                del call.fields["headers"]
+                self._queue_answer(call.fields, NIL, call.waiter, now, None)
         else:
             self._fail(call, "too-large", message)
 
@@ -855,7 +866,7 @@ class Core:
                 if type(data) is Reply:
                     data, headers = data.data, checked_headers(dict(data.headers or {}))
                     self._pack(headers)
-                    fields.update({"headers": headers} if headers else {})
+                    fields.update({"headers": trace.merged(headers, trace_of(envelope))} if headers else {})
                 packed = self._pack(data)
             except Exception as problem:  # anything can be in `data`, and raise anything
                 error = JetwayError("failed", type(problem).__name__)
@@ -865,10 +876,12 @@ class Core:
             fields["error"] = {"code": str(error.code), "message": str(error.message)}
             if error.at:
                 fields["error"]["at"] = error.at
-        self._queue_answer(fields, packed, service, now)
+        self._queue_answer(fields, packed, service, now, trace_of(envelope))
 
-    def _queue_answer(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], now: float) -> None:
+    def _queue_answer(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], now: float,
+                      context: trace.Trace) -> None:
         call = Call(ANSWER, next(self._numbers), fields["destination"], fields, data, now + ANSWER_WAITS, service)
+        call.trace = context
         queue = self._queue_for(call) if self._held else self._ready
         if self._answers + len(data) > MOST_ANSWERS and self._answers and (queue is not self._ready or
                                                                            not self.address):
