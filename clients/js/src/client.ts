@@ -10,6 +10,7 @@ import type { Fields } from "./outbox.js";
 import { type Answer, type Call as ProtocolCall, Protocol } from "./protocol.js";
 import { Sent } from "./sent.js";
 import * as streams from "./streams.js";
+import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { Work } from "./work.js";
 
@@ -74,7 +75,7 @@ export class BaseClient {
     this.#platform = platform;
     this.#options = options;
     this.#protocol = new Protocol({
-      open: () => this.#open(),
+      open: () => within(undefined, () => this.#open()), // a handler may make the first call
       drop: () => this.#drop(),
       finish: () => this.#transport?.finish(),
       connected: (address) => this.#tell(() => options.onConnect?.(address)),
@@ -129,7 +130,8 @@ export class BaseClient {
    * The handler gets `parts`. `timeout` is for the handler to begin. Leaving the loop early cancels the call.
    */
   async *stream<T = any>(destination: string, data?: unknown, options: Call & { parts?: streams.Parts } = {}): AsyncGenerator<T, void> {
-    const { headers, parts = [], signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const { parts = [], signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const headers = withTrace(options.headers, currentTrace());
     const deadline = performance.now() + timeout;
     const fields = { headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
     // An error of a Node stream that has no listener ends the process. Reading it throws the error later.
@@ -262,7 +264,8 @@ export class BaseClient {
 
   #begin(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, { replyTo, id }: Fields,
     done: ProtocolCall["done"], failed: ProtocolCall["failed"]): ReturnType<Protocol["call"]> {
-    const { headers, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const { timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const headers = withTrace(options.headers, currentTrace());
     const fields = { replyTo, id, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
     return this.#protocol.call({ kind, destination, fields, timeout, done, failed }, performance.now());
   }
@@ -288,7 +291,7 @@ export class BaseClient {
     const work = new Work(job);
     let result: unknown;
     try {
-      result = this.#run(handler, work);
+      result = within(job.arrived.trace, () => this.#run(handler, work));
       if (typeof (result as PromiseLike<unknown> | undefined)?.then === "function") {
         Promise.resolve(result).then((value) => this.#succeed(work, value), (error) => this.#fail(work, error));
         return;
@@ -320,14 +323,14 @@ export class BaseClient {
   }
 
   #succeed(work: Work, result: unknown): void {
-    const { arrived: { id, envelope }, at: { service } } = work.job;
+    const { arrived: { id, envelope, trace }, at: { service } } = work.job;
     let answer: Answer = {};
     try {
       if (streams.isGenerator(result)) {
         throw new JetwayError("unsupported", `${service.name} answers in parts: use a streamed call`);
       }
       if (id !== undefined || envelope.replyTo !== undefined) {
-        answer = result instanceof Reply ? packReply(result) : { data: new Packed(encode(result)) };
+        answer = result instanceof Reply ? packReply(result, trace) : { data: new Packed(encode(result)) };
       }
     } catch (error) {
       answer = { error: this.#errorOf(error, work) };
@@ -369,7 +372,7 @@ export class BaseClient {
   #tell(call: () => void): void {
     this.#platform.soon(() => {
       try {
-        call();
+        within(undefined, call);
       } catch (error) {
         this.#log.error("callback", "onConnect or onError failed", error);
       }
@@ -429,11 +432,11 @@ export class BaseClient {
     } else if (wake < this.#timerAt) {
       clearTimeout(this.#timer);
       this.#timerAt = wake;
-      this.#timer = setTimeout(() => {
+      this.#timer = within(undefined, () => setTimeout(() => {
         this.#timerAt = Infinity;
         this.#protocol.tick(performance.now());
         this.#turn();
-      }, Math.min(Math.max(0, wake - performance.now()), LONGEST_TIMER));
+      }, Math.min(Math.max(0, wake - performance.now()), LONGEST_TIMER)));
     }
   }
 }
@@ -457,8 +460,8 @@ function packHeaders(headers: Record<string, string>): Packed {
   return new Packed(encode(headers));
 }
 
-function packReply({ data, headers }: Reply): Answer {
-  return { headers: packHeaders({ ...headers }), data: new Packed(encode(data)) };
+function packReply({ data, headers }: Reply, trace: Trace | undefined): Answer {
+  return { headers: packHeaders({ ...withTrace(headers, trace) }), data: new Packed(encode(data)) };
 }
 
 // An error from the wire has the stack of the socket. This gives it the stack of the program's call.

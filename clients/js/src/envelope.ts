@@ -1,6 +1,7 @@
 import { JetwayError } from "./error.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
 import { decode, Packed, Reader } from "./msgpack.js";
+import { type Trace, traceOf } from "./trace.js";
 
 export type Id = number | bigint | string | Uint8Array;
 
@@ -48,6 +49,7 @@ export interface Arrived {
   readonly timeout: number | undefined;
   /** Of a streamed call: where its caller waits. */
   readonly ticket: string | undefined;
+  readonly trace: Trace | undefined;
 }
 
 const NIL = new Uint8Array([0xc0]);
@@ -111,5 +113,5 @@ export function readEnvelope(frame: Frame): Arrived {
   const { timeoutMs, stream } = fields;
   const timeout = typeof timeoutMs === "number" && inReplyTo == null ? timeoutMs : undefined;
   const ticket = typeof stream === "string" && stream.startsWith("client-call-") ? stream : undefined;
-  return { envelope, id, data, refused, timeout, ticket };
+  return { envelope, id, data, refused, timeout, ticket, trace: traceOf(headers) };
 }

@@ -1,5 +1,6 @@
 // The client for Node.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
@@ -8,10 +9,13 @@ import { BaseClient, type Options } from "./client.js";
 import { findRouter, routerFolder } from "./find_router.js";
 import { onSignal } from "./signals.js";
 import { overSocket } from "./socket.js";
+import { keepTraceIn, type Trace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { connectWebSocket } from "./websocket.js";
 
 export * from "./exports.js";
+
+keepTraceIn(new AsyncLocalStorage<Trace | undefined>());
 
 export class Client extends BaseClient {
   /**

@@ -3,6 +3,7 @@
 import { JetwayError } from "./error.js";
 import * as wire from "./frames.js";
 import { decode, encode, Packed } from "./msgpack.js";
+import { currentTrace, traceOf, within, withTrace } from "./trace.js";
 
 /** @deprecated */
 export const VERSION = 1;
@@ -88,7 +89,7 @@ export class Jetway {
   }
 
   static async connect(url: string, options: ConnectOptions = {}): Promise<Jetway> {
-    const router = new Jetway(url, options);
+    const router = within(undefined, () => new Jetway(url, options));
     try {
       await router.#expect(0, router.#timeout, `no HELLO from ${url}`);
     } catch (error) {
@@ -99,6 +100,7 @@ export class Jetway {
   }
 
   send(destination: string, data?: unknown, { replyTo, id, headers, source, inReplyTo, error }: Fields = {}): void {
+    headers = withTrace(headers, currentTrace());
     const fields = Object.entries({ source, destination, replyTo, id, inReplyTo, headers, error, data });
     const bytes = this.#pack(wire.ENVELOPE, Object.fromEntries(fields.filter(([, value]) => value !== undefined)));
     const waiting = this.#held.get(destination);
@@ -124,7 +126,8 @@ export class Jetway {
   }
 
   reply(envelope: Fields, data?: unknown, { source, error }: Fields = {}): void {
-    this.send(envelope.replyTo ?? envelope.source ?? "", data, { source, error, inReplyTo: envelope.id });
+    const fields = { source, error, inReplyTo: envelope.id, headers: traceOf(envelope.headers) };
+    within(undefined, () => this.send(envelope.replyTo ?? envelope.source ?? "", data, fields));
   }
 
   attach(...services: unknown[]): void {
@@ -236,12 +239,12 @@ export class Jetway {
     } else if (this.#handler !== null && error === undefined && inReplyTo === undefined) {
       this.#answer(envelope).catch((thrown) => console.error("jetway: the handler failed:", thrown));
     } else {
-      this.onenvelope?.(envelope);
+      within(traceOf(envelope.headers), () => this.onenvelope?.(envelope));
     }
   }
 
   async #answer(envelope: Fields): Promise<void> {
-    const answer = await this.#handler?.(envelope);
+    const answer = await within(traceOf(envelope.headers), () => this.#handler?.(envelope));
     if (answer !== undefined) {
       this.reply(envelope, answer);
     }

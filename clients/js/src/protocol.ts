@@ -15,8 +15,9 @@ import {
   ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, plainEnvelope, PING, PONG, RESUME,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
-import { decode, Packed } from "./msgpack.js";
+import { decode, encode, Packed } from "./msgpack.js";
 import { type Fields, mostBytes, Outbox } from "./outbox.js";
+import type { Trace } from "./trace.js";
 
 const MiB = 1 << 20;
 const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refused
@@ -80,6 +81,7 @@ export interface Message {
   readonly deadline: number;
   readonly call?: Call;
   readonly from?: Attachment | undefined;
+  readonly trace?: Trace | undefined; // of an answer: for the error that replaces it if it is too large
   readonly number: number; // the id, if it is a request
   readonly answers: Arrived[];
   written: boolean; // that has begun
@@ -705,7 +707,8 @@ export class Protocol {
     const error = { code: "failed", message: `the answer ${text}` };
     this.#messages.delete(message);
     this.#host.warn("answer", `${error.message}: ${message.destination} got an error instead`);
-    this.#post(this.#reply(message.destination, { inReplyTo: inReplyTo!, error }, now, message.from));
+    const headers = packTrace(message.trace); // only once: the context itself may be too large
+    this.#post(this.#reply(message.destination, { inReplyTo: inReplyTo!, headers, error }, now, message.from));
   }
 
   #expire(message: Message): void {
@@ -835,11 +838,12 @@ export class Protocol {
 
   // Answers an envelope if it wants an answer. Answers and errors never get one.
   #answer(arrived: Arrived, answer: Answer, now: number, from?: Attachment): void {
-    const { envelope: { error, inReplyTo, replyTo, source }, id } = arrived;
+    const { envelope: { error, inReplyTo, replyTo, source }, id, trace } = arrived;
     if (inReplyTo !== undefined || error !== undefined || (id === undefined && replyTo === undefined)) {
       return;
     }
-    const message = this.#reply(replyTo ?? source, { inReplyTo: id ?? 0, ...answer }, now, from);
+    const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error };
+    const message = this.#reply(replyTo ?? source, fields, now, from, trace);
     const waits = this.#phase !== "up" || this.#outbox.held(message.destination);
     if (waits && this.#outbox.bytes > 0 && this.#outbox.bytes + message.size > MOST_ANSWERS) {
       this.#host.warn("answer", `an answer to ${message.destination} was dropped: ${MOST_ANSWERS / MiB} MiB wait already`);
@@ -848,12 +852,16 @@ export class Protocol {
     }
   }
 
-  #reply(destination: string, fields: Fields, now: number, from: Attachment | undefined): Message {
+  #reply(destination: string, fields: Fields, now: number, from: Attachment | undefined, trace?: Trace): Message {
     return {
       destination, fields, from, size: mostBytes(destination, fields), deadline: now + ANSWER_WAITS, number: 0, answers: [],
-      written: false,
+      written: false, trace,
     };
   }
+}
+
+function packTrace(trace: Trace | undefined): Packed | undefined {
+  return trace && new Packed(encode(trace));
 }
 
 function cancelJob(job: Job): void {

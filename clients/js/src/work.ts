@@ -3,6 +3,7 @@
 import type { Asked, Envelope } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job } from "./inbox.js";
+import { within } from "./trace.js";
 
 const TIMER_MAX = 2 ** 31 - 1;
 
@@ -61,7 +62,7 @@ export class Work {
   cancel(): void {
     this.job.cancelled = true;
     this.onCancel?.();
-    this.#controller?.abort(new JetwayError("cancelled", "the caller has cancelled"));
+    within(this.job.arrived.trace, () => this.#controller?.abort(new JetwayError("cancelled", "the caller has cancelled")));
   }
 
   end(): void {
