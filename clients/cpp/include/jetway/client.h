@@ -97,7 +97,11 @@ public:
                           const Headers& headers = {}) {
         return engine().start(
             call(detail::Call::Kind::request, destination, data, timeout, headers),
-            [done = std::move(done)](const detail::Outcome& outcome) { done(read(outcome)); });
+            [done = std::move(done),
+             trace = detail::TraceScope::current()](const detail::Outcome& outcome) {
+                const detail::TraceScope scope(trace);
+                done(read(outcome));
+            });
     }
 
     // Ends a request with the error `cancelled`, and tells its handler. Does nothing if it has ended.
@@ -245,7 +249,7 @@ private:
               Duration timeout, const Headers& headers) const {
         call.destination = destination;
         call.timeout = timeout > Duration::zero() ? timeout : options_.timeout;
-        detail::pack_fields(call, headers, nullptr, data);
+        detail::pack_fields(call, headers, detail::TraceScope::current(), nullptr, data);
     }
 
     static Envelope open(const detail::Incoming& answer) {

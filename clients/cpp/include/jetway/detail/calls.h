@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "jetway/detail/frame.h"
+#include "jetway/detail/trace.h"
 
 namespace jetway::detail {
 
@@ -39,6 +40,7 @@ struct Call {
     std::string destination;
     std::string service;  // of an answer: the service that gives it
     Value in_reply_to;    // of an answer
+    Trace trace;          // of an answer: for the error that replaces it if it is too large
     std::size_t fields = 0;
     Bytes rest;  // the other `fields` of the envelope, packed
     Duration timeout{};
@@ -72,6 +74,16 @@ inline void pack_fields(Call& call, const Headers& headers, const JetwayError* e
     packer.text("data").value(data);
     call.fields += headers.empty() ? 1U : 2U;
     call.fields += error != nullptr ? 1U : 0U;
+}
+
+// The same, with a trace context.
+inline void pack_fields(Call& call, const Headers& headers, const Trace& trace,
+                        const JetwayError* error, const Value& data) {
+    if (trace) {
+        pack_fields(call, with_trace(headers, *trace), error, data);
+    } else {
+        pack_fields(call, headers, error, data);
+    }
 }
 
 // Keeps every call until it is done. Each is in one of these steps:
@@ -372,7 +384,7 @@ private:
             const JetwayError failure("failed", error.message);
             call.rest.clear();
             call.fields = 0;
-            pack_fields(call, {}, &failure, {});
+            pack_fields(call, {}, std::exchange(call.trace, nullptr), &failure, {});
             write(output, id, entry, now);
             return;
         }

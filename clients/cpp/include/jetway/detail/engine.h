@@ -178,6 +178,7 @@ public:
             const std::function<void()> task = std::move(due_.front());
             due_.pop_front();
             lock.unlock();
+            const TraceScope untraced(nullptr);
             guard("a callback", task);
             return true;
         }
@@ -333,15 +334,17 @@ private:
     }
 
     void handle(const Job& job) {
+        const Trace trace = trace_of(job.incoming.envelope.headers);
+        const TraceScope scope(trace);
         if (const std::optional<JetwayError> late = job.why_not_start()) {
-            answer(job.number, {}, &*late);
+            answer(job.number, trace, {}, &*late);
         } else if (!job.incoming.ticket.empty()) {
-            handle_stream(job);
+            handle_stream(job, trace);
         } else {
             run_handler(job, nullptr,
-                        [self = shared_from_this(), number = job.number](
+                        [self = shared_from_this(), number = job.number, trace](
                             const Value& data, const JetwayError* error, const Headers& headers) {
-                            self->answer(number, data, error, headers);
+                            self->answer(number, trace, data, error, headers);
                         });
         }
     }
@@ -356,7 +359,7 @@ private:
     }
 
     // Sends the handler's result as the last part. It answers the request only to free the slot.
-    void handle_stream(const Job& job) {
+    void handle_stream(const Job& job, const Trace& trace) {
         constexpr Duration join_timeout = std::chrono::seconds(30);
         const auto channel = std::make_shared<Channel>("cancelled");
         try {
@@ -364,20 +367,20 @@ private:
                           Clock::now() + join_timeout);
             channel->greet_caller();
         } catch (const JetwayError& error) {
-            return answer(job.number, {}, &error);
+            return answer(job.number, trace, {}, &error);
         }
         const Cancellation cancellation = job.incoming.envelope.cancellation;
         cancellation.follow_stream([channel] { return channel->is_broken(); },
                                    [channel] { channel->abort(); });
         Stream stream(channel);
         run_handler(job, &stream,
-                    [self = shared_from_this(), number = job.number, channel, cancellation](
+                    [self = shared_from_this(), number = job.number, trace, channel, cancellation](
                         const Value& data, const JetwayError* error, const Headers&) {
                         cancellation.follow_stream({}, [channel] { channel->abort(); });
                         if (!self->is_foreign()) {
                             end_stream(*channel, data, error);
                         }
-                        self->answer(number, {}, nullptr);
+                        self->answer(number, trace, {}, nullptr);
                     });
     }
 
@@ -427,13 +430,13 @@ private:
         return failure;
     }
 
-    void answer(std::uint64_t job, const Value& data, const JetwayError* error,
+    void answer(std::uint64_t job, const Trace& trace, const Value& data, const JetwayError* error,
                 const Headers& headers = {}) {
         if (is_foreign()) {
             return;  // the parent answers
         }
         Call call;
-        pack_fields(call, headers, error, data);
+        pack_fields(call, headers, trace, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);
         services_.answer(job, std::move(call), Clock::now());
         wire_.flush();
@@ -484,6 +487,7 @@ private:
         std::unique_lock<std::mutex> lock(mutex_);
         const std::deque<Log::Line> lines = log_.take();
         lock.unlock();
+        const TraceScope untraced(nullptr);
         for (const auto& [level, text] : lines) {
             options_.log(level, text);
         }

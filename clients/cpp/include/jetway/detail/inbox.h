@@ -33,6 +33,7 @@ struct Asked {
     Time since;
     std::string source;
     Cancellation cancellation;
+    Trace trace;
 };
 
 struct Job {
@@ -188,7 +189,8 @@ public:
                 envelope.id.is_nil() ? Value(0) : envelope.id,
                 since,
                 envelope.source,
-                envelope.cancellation};
+                envelope.cancellation,
+                trace_of(envelope.headers)};
     }
 
 private:

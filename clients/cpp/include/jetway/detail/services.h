@@ -118,13 +118,14 @@ private:
         call.destination = asked.asker;
         call.service = asked.service;
         call.in_reply_to = asked.id;
+        call.trace = asked.trace;
         call.timeout = Calls::answers_wait;
         protocol_.calls().start(std::move(call), now);
     }
 
     void refuse(const Asked& asked, const JetwayError& error, Time now) {
         Call call;
-        pack_fields(call, {}, &error, {});
+        pack_fields(call, {}, asked.trace, &error, {});
         answer(asked, std::move(call), now);
     }
 
