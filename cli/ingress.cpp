@@ -28,6 +28,8 @@ namespace {
 int serve_ingress(const IngressOptions& options, ingress::RunOptions run) {
     run.file = options.file;
     run.kept_rules = options.kept_rules;
+    run.machine = options.machine;
+    run.site.tracing = options.tracing;
     run.starts_haproxy = !options.no_start;
     run.needs_router = !options.machine.empty();
     run.find_router = [&options] {

@@ -36,6 +36,7 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.file = in_folder(ingress.routes);
     options.certificate = in_folder(ingress.certificate);
     options.plane = ingress.control_plane;
+    options.tracing = machine->router.tracing;
     if (!machine->state.empty()) {
         options.kept_rules = in_folder(machine->state) + "/" + machine->name + ".ingress";
     }

@@ -27,6 +27,7 @@ struct IngressOptions {
     std::string kept_rules;  // a copy of the last good rules, in `state`; may be empty
     std::string certificate;
     std::string plane;
+    tracing::Options tracing;
     bool no_start = false;
     bool stop = false;
     RouterOptions router;

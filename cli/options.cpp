@@ -2,6 +2,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "base/spelling.h"
 #include "base/units.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
@@ -94,6 +95,31 @@ base::Bytes pack_headers(const std::vector<std::string>& headers) {
             .text(std::string_view(header).substr(equals + 1));
     }
     return raw;
+}
+
+std::vector<std::string> with_trace_context(std::vector<std::string> headers,
+                                            std::string_view traceparent,
+                                            std::string_view tracestate) {
+    const auto has = [&headers](std::string_view start) {
+        return std::ranges::any_of(headers, [start](const std::string& header) {
+            return base::lower_case(header).starts_with(start);
+        });
+    };
+    if (!traceparent.empty() && !has("traceparent=")) {
+        headers.push_back(std::string("traceparent=").append(traceparent));
+        if (!tracestate.empty() && !has("tracestate=")) {
+            headers.push_back(std::string("tracestate=").append(tracestate));
+        }
+    }
+    return headers;
+}
+
+std::vector<std::string> with_trace_context(std::vector<std::string> headers) {
+    const auto variable = [](const char* name) {
+        const char* value = std::getenv(name);
+        return value != nullptr ? value : "";
+    };
+    return with_trace_context(std::move(headers), variable("TRACEPARENT"), variable("TRACESTATE"));
 }
 
 CLI::Validator destination_check() {

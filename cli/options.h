@@ -36,6 +36,12 @@ void add_log_options(CLI::App& verb, std::string& format, std::string& level);
 void add_headers(CLI::App& app, std::vector<std::string>& headers);
 // The headers as a msgpack map; empty if there are none.
 base::Bytes pack_headers(const std::vector<std::string>& headers);
+// Adds the trace context, unless the headers have one of their own.
+std::vector<std::string> with_trace_context(std::vector<std::string> headers,
+                                            std::string_view traceparent,
+                                            std::string_view tracestate);
+// The same with the context in TRACEPARENT and TRACESTATE, as `jetway serve --exec` sets them.
+std::vector<std::string> with_trace_context(std::vector<std::string> headers);
 
 CLI::Validator destination_check();
 CLI::Validator connection_check();    // it may end in a port

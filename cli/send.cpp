@@ -64,7 +64,7 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
         refusal = why;
         ++refused;
     }});
-    const base::Bytes headers = pack_headers(what.headers);
+    const base::Bytes headers = pack_headers(with_trace_context(what.headers));
     envelope::EnvelopeFields fields;
     fields.destination = what.destination;
     fields.reply_to = what.reply_to;
@@ -138,7 +138,7 @@ public:
               bool to_terminal)
         : client_(client),
           options_(options),
-          headers_(pack_headers(options.envelope.headers)),
+          headers_(pack_headers(with_trace_context(options.envelope.headers))),
           to_terminal_(to_terminal) {
         fields_.destination = options_.envelope.destination;
         fields_.headers = headers_;

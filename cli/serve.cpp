@@ -19,6 +19,7 @@
 #include "faces/console/text.h"
 #include "runtime/client/client.h"
 #include "runtime/io/signals.h"
+#include "tracing/context.h"
 
 namespace jetway::cli {
 
@@ -247,7 +248,9 @@ base::Bytes headers_for(const envelope::EnvelopeView& view, const ServeOptions& 
             headers.push_back(std::string(name).append("=").append(value));
         }
     }
-    return pack_headers(headers);
+    return pack_headers(with_trace_context(
+        std::move(headers), envelope::find_header(view.headers, tracing::header_name),
+        envelope::find_header(view.headers, tracing::state_header_name)));
 }
 
 // `x-frame` becomes JETWAY_HEADER_X_FRAME. Headers that no environment can hold are left out.
@@ -270,6 +273,10 @@ void add_header_variables(base::ByteView headers, ExecPool::Job& job) {
         }
         room -= variable.size() + value.size();
         job.environment.emplace_back(std::move(variable), value);
+        if (name == tracing::header_name || name == tracing::state_header_name) {
+            job.environment.emplace_back(
+                name == tracing::header_name ? "TRACEPARENT" : "TRACESTATE", value);
+        }
     }
 }
 
@@ -324,7 +331,8 @@ void unset_header_variables() {
     std::vector<std::string> names;
     for (char** entry = environ; *entry != nullptr; ++entry) {
         const std::string_view variable = *entry;
-        if (variable.starts_with("JETWAY_HEADER_")) {
+        if (variable.starts_with("JETWAY_HEADER_") || variable.starts_with("TRACEPARENT=") ||
+            variable.starts_with("TRACESTATE=")) {
             names.emplace_back(variable.substr(0, variable.find('=')));
         }
     }

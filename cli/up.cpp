@@ -87,6 +87,18 @@ std::vector<RouterGroup::Member> ingresses_of(const config::Deployment& deployme
     return members;
 }
 
+// The web page of the first machine that serves HTTP over TCP; empty if none does.
+std::string page_url(const config::Deployment& deployment) {
+    for (const config::MachineConfig& machine : deployment.machines) {
+        for (const config::Listener& listener : machine.admin.listen) {
+            if (!listener.address.is_unix_socket()) {
+                return config::web_text(listener.address) + "/ui";
+            }
+        }
+    }
+    return {};
+}
+
 void print_mapping(const std::vector<std::pair<std::string, std::string>>& mapping,
                    const std::vector<RouterGroup::Member>& members, bool colour) {
     std::string text;
@@ -117,15 +129,15 @@ public:
           typed_(runtime_.loop()),
           group_(runtime_, json, colour) {}
 
-    int run() {
-        const int exit_code = start_all() ? attend() : exit_negative;
+    int run(const std::string& page) {
+        const int exit_code = start_all(page) ? attend() : exit_negative;
         group_.stop(grace_);
         return exit_code;
     }
 
 private:
     // Returns false, with a complaint, if one of them doesn't start. A signal is no failure.
-    bool start_all() {
+    bool start_all(const std::string& page) {
         const base::Instant deadline = runtime_.now() + start_limit;
         const auto starts = [this](const RouterGroup::Member& member) {
             return disturbed() || start(member);
@@ -143,6 +155,7 @@ private:
             return false;
         }
         if (!signalled_) {
+            print(page.empty() ? "" : "The mesh in a browser: " + page + "\n");
             print("all " + std::to_string(members_.size()) +
                   " routers answer. Try: jetway routes --socket " + members_.front().socket +
                   "   Ctrl-C ends them.\n");
@@ -306,7 +319,7 @@ int run_up(UpOptions options, const Context& context) {
     print_mapping(mapping, members, context.colour);
     return Up(members, ingresses_of(mapped, options, members), grace + beyond_grace, json,
               context.colour && logs_to_terminal)
-        .run();
+        .run(page_url(mapped));
 }
 
 }  // namespace

@@ -3,6 +3,8 @@
 #pragma once
 
 #include <algorithm>
+#include <charconv>
+#include <cmath>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -247,6 +249,56 @@ struct Urls {
                    base::parse_address(text.substr(scheme.size())).has_value();
         };
         return section.read_list(name, {"a URL such as `http://10.0.0.1:2379`", is_url});
+    }
+};
+
+struct CollectorUrl {
+    static std::string values() { return "`http://host:port` or `https://host:port/path`"; }
+    static std::string text(const std::string& value) { return value; }
+    static std::optional<std::string> read(const Section& section, std::string_view name) {
+        constexpr std::string_view what =
+            "a URL such as `http://collector.example:4318`, or `none`";
+        auto text = section.read_text(name, what);
+        if (text == "none") {
+            return "";
+        }
+        if (text && !tracing::parse_endpoint(*text)) {
+            section.problems().add(
+                section.place_of(name),
+                std::string(name) + ": " + expected_not(what, *section.find(name)));
+            return std::nullopt;
+        }
+        return text;
+    }
+};
+
+// Its value is in parts per million.
+struct Percentage {
+    static constexpr double per_percent = 10'000;
+
+    static std::string values() { return "`0%` to `100%`, such as `0.1%`"; }
+    static std::string text(std::uint32_t value) {
+        std::string digits = std::to_string(value / per_percent);
+        digits.erase(digits.find_last_not_of('0') + 1);
+        return digits.substr(0, digits.find_last_not_of('.') + 1) + "%";
+    }
+    static std::optional<std::uint32_t> read(const Section& section, std::string_view name) {
+        constexpr std::string_view what = "`0%`, or a percentage from `0.0001%` to `100%`";
+        const auto text = section.read_text(name, what);
+        if (!text) {
+            return std::nullopt;
+        }
+        double percent = -1;
+        const char* end = text->data() + text->size();
+        std::string_view unit(std::from_chars(text->data(), end, percent).ptr, end);
+        if ((unit != "%" && unit != " %") ||
+            !(percent == 0 || (percent >= 0.0001 && percent <= 100))) {
+            section.problems().add(
+                section.place_of(name),
+                std::string(name) + ": " + expected_not(what, *section.find(name)));
+            return std::nullopt;
+        }
+        return static_cast<std::uint32_t>(std::lround(percent * per_percent));
     }
 };
 

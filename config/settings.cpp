@@ -97,6 +97,16 @@ std::vector<Setting> make_settings() {
                 "nowhere."),
         setting("admin.remote", Machines{}, FIELD(router.control.remote),
                 "Machines whose users may change this router, over links with TLS."),
+        setting(
+            "tracing.endpoint", CollectorUrl{}, FIELD(router.tracing.endpoint),
+            "The OTLP/HTTP collector that gets this machine's [spans](tracing.md). `none` turns "
+            "tracing off for one machine."),
+        setting(
+            "tracing.sample", Percentage{}, FIELD(router.tracing.sampled_per_million),
+            "The share of messages, connections and ingress requests that start a trace, if they "
+            "have no `traceparent`."),
+        setting("tracing.max_rate", many, FIELD(router.tracing.max_rate),
+                "Traces that the router starts in a second, at most."),
         setting("ninep.listen", Listeners{"9P"}, FIELD(ninep),
                 "Where the router serves the [`/svc` tree](svc.md), besides its own Unix socket."),
         setting("names.listen", Addresses{.listens = true}, FIELD(names.listen),
@@ -197,6 +207,9 @@ std::vector<Setting> make_settings() {
             "The default [adapts](wide-area.md#timeouts)."),
         setting("limits.services", many, FIELD(router.terminal.services),
                 "Services that one connection may attach."),
+        setting(
+            "limits.metered_services", Count{0, 10'000}, FIELD(router.metered_services),
+            "Services with [metrics](admin.md#services) of their own. The others share one set."),
         setting("limits.machines", many, FIELD(router.gossip.max_machines),
                 "Machines that the router keeps routes to."),
         setting("limits.terminals", many, FIELD(router.terminals),

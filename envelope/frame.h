@@ -42,7 +42,8 @@ inline constexpr std::uint8_t reroutable = 1;
 inline constexpr std::uint8_t trace = 2;
 inline constexpr std::uint8_t possible_duplicate = 4;
 inline constexpr std::uint8_t dry = 8;
-inline constexpr std::uint8_t all = 15;
+inline constexpr std::uint8_t sampled = 16;
+inline constexpr std::uint8_t all = 31;
 }  // namespace flag
 
 // A PIECE has its lane in `hops`, and flags of its own.

@@ -8,7 +8,8 @@ namespace jetway::envelope {
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     Packer(to)
-        .map(3U + (request.peer.empty() ? 0U : 1U) + (request.port == 0 ? 0U : 1U))
+        .map(3U + (request.peer.empty() ? 0U : 1U) + (request.port == 0 ? 0U : 1U) +
+             (request.traceparent.empty() ? 0U : 1U))
         .text("service")
         .text(request.service)
         .text("address")
@@ -20,6 +21,9 @@ void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     }
     if (request.port != 0) {
         Packer(to).text("port").number(request.port);
+    }
+    if (!request.traceparent.empty()) {  // last, where relays look for it
+        Packer(to).text("traceparent").text(request.traceparent);
     }
 }
 
@@ -37,11 +41,12 @@ base::Result<StreamRequest> read_stream_request(base::ByteView body) {
             request.port = static_cast<std::uint16_t>(port);
             continue;
         }
-        std::string* const field = key == "service"   ? &request.service
-                                   : key == "address" ? &request.address
-                                   : key == "from"    ? &request.from
-                                   : key == "peer"    ? &request.peer
-                                                      : nullptr;
+        std::string* const field = key == "service"       ? &request.service
+                                   : key == "address"     ? &request.address
+                                   : key == "from"        ? &request.from
+                                   : key == "peer"        ? &request.peer
+                                   : key == "traceparent" ? &request.traceparent
+                                                          : nullptr;
         whole = whole && (field == nullptr ? cursor.skip() : read_short_text(cursor, *field));
     }
     if (!whole || request.service.empty() || request.address.empty()) {

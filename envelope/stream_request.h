@@ -22,6 +22,7 @@ struct StreamRequest {
     std::string from{};     // who asks, for people: `user 1000`
     std::string peer{};     // its IP address and port, for the PROXY protocol; may be empty
     std::uint16_t port = 0;  // a further port of the instance; 0: that of `address`
+    std::string traceparent{};  // if the stream is sampled
 };
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request);

@@ -8,6 +8,7 @@
 #include "ingress/conditions.h"
 #include "ingress/placements.h"
 #include "ingress/quoting.h"
+#include "ingress/spans.h"
 
 namespace jetway::ingress {
 
@@ -47,7 +48,9 @@ frontend ingress from usual
 )";
 
 constexpr std::string_view access_log = R"(    log stdout len 8192 format raw local0
-    log-format '{"time":%[date(0,ms)],"requestId":"%[var(txn.id),json(utf8s)]","method":"%[var(txn.method),json(utf8s)]","path":"%[var(txn.logged),json(utf8s)]","key":"%[var(txn.key),json(utf8s)]","routedTo":"%[var(txn.to)]","reason":"%[var(txn.why)]","table":"%[var(txn.version)]","endpoint":"%s","status":%ST,"end":"%tsc","retries":"%rc","ms":{"queue":%Tw,"connect":%Tc,"answer":%Tr,"all":%Ta},"bytes":%B}'
+    log-format '{"time":%[date(0,ms)],"requestId":"%[var(txn.id),json(utf8s)]","method":"%[var(txn.method),json(utf8s)]","path":"%[var(txn.logged),json(utf8s)]","key":"%[var(txn.key),json(utf8s)]","routedTo":"%[var(txn.to)]","reason":"%[var(txn.why)]","table":"%[var(txn.version)]","endpoint":"%s","status":%ST,"end":"%tsc","retries":"%rc","ms":{"queue":%Tw,"connect":%Tc,"answer":%Tr,"all":%Ta},"bytes":%B)";
+
+constexpr std::string_view after_log_format = R"(}'
     http-request set-var(txn.method) method
     http-request set-var(txn.logged) path,bytes(0,800)
 
@@ -76,10 +79,16 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
     acl traced req.fhdr(traceparent) -m reg ^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$
     http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._-]{8,64}$ }
     http-request set-var(txn.id) uuid unless { var(txn.id) -m found }
-    http-request set-var(txn.trace) uuid,regsub(-,,g) unless traced
+)";
+
+constexpr std::string_view without_tracing =
+    R"(    http-request set-var(txn.trace) uuid,regsub(-,,g) unless traced
     http-request set-var(txn.span) uuid,regsub(-,,g),bytes(0,16) unless traced
     http-request set-header traceparent 00-%[var(txn.trace)]-%[var(txn.span)]-01 unless traced
-    http-request set-header X-Request-Id %[var(txn.id)]
+)";
+
+constexpr std::string_view after_tracing =
+    R"(    http-request set-header X-Request-Id %[var(txn.id)]
     http-request del-header x-forwarded- -m beg
     http-request del-header forwarded
     http-request del-header x-real-ip
@@ -265,6 +274,8 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
             "\n\n# After a reload, the new process gets the state of limits and breakers from the "
             "old one.\npeers processes\n    bind " +
             quote("unix@" + site.folder + "/peers.sock") + "\n    server this\n";
+    const bool is_tracing = site.tracing.is_on();
+    text += is_tracing ? span_ring(site.spans()) : "";
     text += ingress_defaults;
     text += shared_sections();
     text += frontend_start;
@@ -276,6 +287,11 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
             "text/plain string \"there are no rules yet: the control plane has not sent any\\n\"\n";
     }
     text += access_log;
+    text += is_tracing ? span_log_fields() : "";
+    text += after_log_format;
+    text +=
+        is_tracing ? span_rules(site.tracing.sampled_per_million) : std::string(without_tracing);
+    text += after_tracing;
     text += routing.services.empty() ? "    acl message always_false\n"
                                      : "    acl message path_beg /svc/\n";
     text += routes_of(routing) + key_of(routing);

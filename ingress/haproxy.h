@@ -12,6 +12,7 @@
 
 #include "ingress/routing.h"
 #include "ingress/service_rules.h"
+#include "tracing/options.h"
 
 namespace jetway::ingress {
 
@@ -23,8 +24,10 @@ struct Site {
     // `certificate_state` is another text.
     std::string certificate{};
     std::string certificate_state{};
+    tracing::Options tracing{};
 
     std::string messages() const { return folder + "/messages.sock"; }  // for /svc
+    std::string spans() const { return folder + "/spans.sock"; }
 };
 
 // What HAProxy can't find out about an endpoint as other programs do.

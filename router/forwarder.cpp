@@ -50,6 +50,12 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
         transit.origin = Origin::router;
         transit.trust = Trust::link;
         transit.pin = frame.pin;
+        std::shared_ptr<base::Bytes> sampled;
+        // An older router on the way clears the flag.
+        if (tracer_.is_on() &&
+            ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
+            begin_span(transit, nullptr, sampled, now);
+        }
         from.is_tunnel ? from_tunnel(from, transit, now) : from_router(transit, now);
     } else {
         from.forwarding.last_envelope = now;
@@ -96,6 +102,14 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
         transit.is_protected =
             transit.view.is_answer() && callers.contains(transit.view.destination);
     }
+    if (const envelope::EnvelopeView& view = transit.view; !view.in_reply_to.empty()) {
+        note_answer(request_key(view.destination, view.in_reply_to), view.source, view.error,
+                    transit.body.size(), now);
+    }
+    std::shared_ptr<base::Bytes> sampled;
+    if (tracer_.is_on()) {
+        begin_span(transit, &from.forwarding, sampled, now);
+    }
     bind(transit, now);
 }
 
@@ -133,6 +147,10 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.is_protected =
         is_protected || (!transit.dry() && access_.own_callers().contains(fields.destination) &&
                          envelope::split_address(fields.source).machine == options_.machine);
+    std::shared_ptr<base::Bytes> sampled;
+    if (tracer_.is_on()) {
+        begin_span(transit, nullptr, sampled, now);
+    }
     if (parse(transit, now)) {
         bind(transit, now);
     }
@@ -272,7 +290,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
     }
     switch (decision.outcome) {
         case Decision::Outcome::delivered:
-            deliver(transit, *connections_.find(decision.terminal), now);
+            deliver(transit, *connections_.find(decision.terminal), to.service, now);
             break;
         case Decision::Outcome::forwarded:
             forward(transit, decision.link, now);
@@ -344,6 +362,9 @@ void Forwarder::note_request(const Transit& transit, const Destination& to,
 // `service@*`: every machine that has the service gets a copy.
 void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
     counters_.originated += to.service->reachable.size() - 1;
+    if (!transit.span.empty()) {
+        end_span(transit, "broadcast", {}, now);
+    }
     for (const std::uint32_t index : to.service->reachable) {
         const MachineEntry& machine = destinations_.table().machine_at(index);
         Transit copy = transit;
@@ -393,6 +414,9 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
         passage_.last_transit = now;
     }
     flow_.on_queued(*next, transit, now);
+    if (!transit.span.empty()) {
+        end_span(transit, "forward", next->machine, now);
+    }
     if (transit.traced()) {
         report_trace(transit, next->name, "forwarded", now);
     }
@@ -419,11 +443,15 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
 
 // Sends an envelope to a service or client of this machine.
 [[gnu::always_inline]] inline void Forwarder::deliver(Transit& transit, Connection& to,
+                                                      const ServiceEntry* service,
                                                       base::Instant now) {
     if (!transit.dry()) {
         duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
         const envelope::Header header{
-            .kind = Kind::envelope, .flags = transit.flags, .hops = transit.hops, .pin = {}};
+            .kind = Kind::envelope,
+            .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
+            .hops = transit.hops,
+            .pin = {}};
         if (!transmitter_.send(to, header, transit, now)) {
             refuse(transit, Refusal::overloaded, "the queue to the service is full", now);
             return;
@@ -433,6 +461,13 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
         flow_.on_queued(to, transit, now);
         if (answer_watch_.watches(to.terminal.id())) {
             answer_watch_.on_delivered(transit.view, now);
+        }
+        if (service != nullptr) {
+            count_request(*service, transit.view, transit.view.answer_to(), transit.body.size(),
+                          now);
+        }
+        if (!transit.span.empty()) {
+            end_span_at_answer(transit, now);
         }
     }
     ++to.forwarding.envelopes_out;
@@ -493,12 +528,14 @@ void Forwarder::deliver_to_echo(Transit& transit, base::Instant now) {
               0, now);
 }
 
-[[gnu::always_inline]] inline void Forwarder::count_delivered(const Transit& transit,
-                                                              std::string_view to,
+[[gnu::always_inline]] inline void Forwarder::count_delivered(Transit& transit, std::string_view to,
                                                               base::Instant now) {
     ++counters_.delivered;
     const std::uint8_t limit = options_.hop_limit;
     passage_.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);
+    if (!transit.span.empty()) {
+        end_span(transit, "deliver", {}, now);
+    }
     if (transit.traced()) {
         report_trace(transit, to, "delivered", now);
     }

@@ -36,6 +36,8 @@
 #include "router/refusals.h"
 #include "router/returning.h"
 #include "router/route_table.h"
+#include "router/service_meters.h"
+#include "router/tracer.h"
 #include "router/transit.h"
 #include "router/transmitter.h"
 #include "router/worker_pools.h"
@@ -179,7 +181,15 @@ public:
     void turn_took(base::Duration time);
     // Trace reports say how long an envelope was here. For that they need a clock; without one they
     // say 0.
-    void set_clock(std::function<base::Instant()> clock) { clock_ = std::move(clock); }
+    void set_clock(std::function<base::Instant()> clock) {
+        tracer_.set_clock(clock);
+        clock_ = std::move(clock);
+    }
+
+    Tracer& tracer() { return tracer_; }
+    const Tracer& tracer() const { return tracer_; }
+    ServiceMeters& meters() { return meters_; }
+    const ServiceMeters& meters() const { return meters_; }
 
     const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
         return refusals_.by_service();
@@ -221,11 +231,11 @@ private:
     void forward(Transit& transit, LinkId to, base::Instant now);
     bool keep_if_held(Transit& transit, base::Instant now);
     void deliver_here(Transit& transit, base::Instant now);
-    void deliver(Transit& transit, Connection& to, base::Instant now);
+    void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::Instant now);
     void deliver_to_router(Transit& transit, base::Instant now);
     void deliver_by_http(Transit& transit, const Destination& to, base::Instant now);
     void deliver_to_echo(Transit& transit, base::Instant now);
-    void count_delivered(const Transit& transit, std::string_view to, base::Instant now);
+    void count_delivered(Transit& transit, std::string_view to, base::Instant now);
 
     // forwarder_shortcut.cpp
     struct Shortcut;
@@ -260,6 +270,33 @@ private:
     void cancel_job(const PoolJob& job, base::Instant now) override;
     void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
                     base::Instant now);
+
+    // forwarder_tracing.cpp
+    // `body` then owns the changed envelope. Only an envelope with a `sender` can start a trace.
+    void begin_span(Transit& transit, ForwardingState* sender, std::shared_ptr<base::Bytes>& body,
+                    base::Instant now);
+    static tracing::Span span_of(const Transit& transit, std::string_view verb,
+                                 tracing::Span::Kind kind = tracing::Span::Kind::internal);
+    void end_span(Transit& transit, std::string_view verb, std::string_view next_hop,
+                  base::Instant now);
+    void end_span_at_answer(Transit& transit, base::Instant now);
+    // A service of this machine has answered.
+    void note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
+                     std::size_t size, base::Instant now);
+    // Listeners of `service@*` need not answer, and a streamed call answers by its stream.
+    static bool expects_answer(const envelope::EnvelopeView& view) {
+        return !view.id.empty() && !view.is_answer() && view.stream.empty() &&
+               !view.destination.ends_with('*');
+    }
+    void count_request(const ServiceEntry& service, const envelope::EnvelopeView& view,
+                       std::string_view answer_to, std::size_t size, base::Instant now) {
+        ServiceMeter& meter = *meters_.of(service);
+        ++meter.requests;
+        meter.bytes_in += size;
+        if (expects_answer(view)) {
+            meters_.on_request(meter, request_key(answer_to, view.id), view.timeout_ms, now);
+        }
+    }
 
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
@@ -307,6 +344,8 @@ private:
     AddressCheck addresses_;
     AccessCheck access_;
     WorkerPools pools_;
+    ServiceMeters meters_{options_.metered_services};
+    Tracer tracer_{options_.tracing};
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Tunnels* tunnels_ = nullptr;
     std::function<base::Instant()> clock_;

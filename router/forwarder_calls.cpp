@@ -43,6 +43,9 @@ void Forwarder::copy_to_instances(Transit& transit, const Destination& to, const
     if (decision.outcome != Decision::Outcome::delivered || to.service == nullptr) {
         return carry_out(transit, to, decision, now);
     }
+    if (!transit.span.empty()) {
+        end_span(transit, "deliver", {}, now);
+    }
     for (const TerminalId terminal : to.service->here) {
         const Connection* instance = connections_.find(terminal);
         if (instance == nullptr || !instance->terminal.up()) {
@@ -185,6 +188,9 @@ void Forwarder::cancel_here(std::string_view service, const envelope::Cancel& ca
         pools_.drop_waiting(cancel, now)) {
         return;
     }
+    const std::uint64_t request = request_key(cancel.address, cancel.id);
+    meters_.on_cancel(request, now);
+    tracer_.on_answer(request, cancelled_code, "the caller no longer waits", now);
     base::Bytes body;
     envelope::append_cancel_for_service(body, cancel);
     for (const Offer& offer : known->offers) {

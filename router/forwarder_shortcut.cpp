@@ -68,6 +68,8 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
     }
     if (has_instance) {
         ++to.service->turn;
+        count_request(*to.service, view, view.source.empty() ? frame.added_source : view.source,
+                      frame.head.size() + frame.rest.size(), now);
     }
     taker->terminal.send_small(frame.header, frame.head, frame.rest, now, nullptr);
     connections_.list_for_write(*taker);
@@ -98,7 +100,8 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
                                              base::Instant now) {
     ForwardingState& state = from.forwarding;
     if ((frame.flags & envelope::flag::trace) != 0 || !state.protected_callers.empty() ||
-        (state.envelopes_in + 1) % AnswerWatch::every == 0) {
+        (state.envelopes_in + 1) % AnswerWatch::every == 0 ||
+        state.envelopes_in + 1 >= state.next_sampled) {
         return false;
     }
     const Destinations::Slot* to = plain_destination(view);
@@ -141,6 +144,10 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     }
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
+    if (!view.in_reply_to.empty()) {
+        note_answer(request_key(view.destination, view.in_reply_to), view.source, view.error,
+                    out.head.size() + out.rest.size(), now);
+    }
     return true;
 }
 
@@ -171,7 +178,9 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
     Connection& from, const envelope::Frame& frame, base::Instant now) {
     envelope::EnvelopeView view;
     if (envelope::read_envelope(frame.body, view) != nullptr || !view.reply_to.empty() ||
-        !view.stream.empty()) {
+        !view.stream.empty() ||
+        (tracer_.is_on() &&
+         tracing::read_sampled(envelope::find_header(view.headers, tracing::header_name)))) {
         return false;
     }
     return from.terminal.is_router() ? shortcut_to_here(frame, view, now)

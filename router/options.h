@@ -17,6 +17,7 @@
 #include "services/drains.h"
 #include "services/registrations.h"
 #include "terminal/options.h"
+#include "tracing/options.h"
 
 namespace jetway::router {
 
@@ -68,6 +69,8 @@ struct Options {
     // How long a request without an answer counts as in flight.
     base::Duration request_timeout = std::chrono::seconds(30);
     terminal::Options terminal;
+    tracing::Options tracing{};
+    std::size_t metered_services = 200;  // limits.metered_services
 };
 
 }  // namespace jetway::router

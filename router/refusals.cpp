@@ -100,7 +100,15 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
         view = {};
     }
     refusals_.count(view.destination, refusal);
+    if (!transit.span.empty()) {
+        tracer_.end(span_of(transit, "refuse").fail(refusal_code(refusal), message), now);
+    }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
+        if (const auto meter =
+                meters_.find(table(), envelope::split_address(view.destination).service)) {
+            ++meter->requests;
+            ++meter->refused;
+        }
         refusals_.log().note(refusal, view.destination, view.source,
                              from != nullptr ? std::string_view(from->terminal.name()) : "",
                              message, now);

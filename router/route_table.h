@@ -34,6 +34,8 @@
 
 namespace jetway::router {
 
+struct ServiceMeter;
+
 // A machine that has been announced.
 struct MachineEntry {
     std::string name;
@@ -98,7 +100,8 @@ struct ServiceEntry {
     std::shared_ptr<const services::Policy> policy;  // never null in a finished table
     std::uint64_t policy_revision = 0;               // 0 if the policy is the default one
     std::string policy_machine;                      // where the policy was set
-    mutable std::uint32_t turn = 0;  // counts the choices: forwarding writes nothing else here
+    mutable std::uint32_t turn = 0;  // counts the choices: forwarding writes only this and `meter`
+    mutable std::shared_ptr<ServiceMeter> meter;  // null until ServiceMeters::of()
 
     // Each capability by ability_of(), and the cost of the way to the nearest instance that has it.
     std::vector<std::pair<std::uint64_t, std::uint16_t>> capabilities;

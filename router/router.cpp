@@ -57,6 +57,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  history_, feed_.log(), traffic_, revocations_, *this, std::move(figures), now},
                 forwarder_) {
     forwarder_.set_tunnels(tunnels_);
+    forwarder_.tracer().seed(random);
+    streams_.set_tracer(forwarder_.tracer());
     set_gossip_rules();
     deploy_services();
     record({Event::start, {}, {}});
@@ -243,6 +245,7 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
     envelope::Packer(connection.source_entry).text("source").text(connection.address);
     connection.terminal.accept(connection.client, hello);
     connection.knows_calls = hello.calls;
+    forwarder_.tracer().choose_next(connection.forwarding);
     envelope::Hello ours = hello_to_client(options_);
     ours.address = connection.address;
     connection.terminal.say_hello(ours, now_);
@@ -698,7 +701,10 @@ void Router::reconfigure(Options options, base::Instant now) {
     std::swap(options_, options);
     gossip_.set_options(options_.gossip, now);
     set_gossip_rules();
-    connections_.for_each([this](Connection& connection) { apply_rules(connection); });
+    connections_.for_each([this](Connection& connection) {
+        apply_rules(connection);
+        forwarder_.tracer().choose_next(connection.forwarding);
+    });
     peering_.reconfigure(now);
     deploy_services();
     record({Event::reconfigure, {}, {}});

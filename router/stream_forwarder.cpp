@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "streams/message.h"
+
 namespace jetway::router {
 
 namespace {
@@ -47,7 +49,7 @@ void StreamForwarder::on_frame(const Connection& from, const envelope::Frame& fr
         return;
     }
     const Neighbour* next = next_to(frame.pin);
-    const std::optional<Refusal> why = pass_on(outgoing, next, options_.terminal.queue, now);
+    const std::optional<Refusal> why = relay(outgoing, next, now);
     if (next == nullptr) {
         ++traffic_.streams().dropped[static_cast<std::size_t>(*why)];
         return;
@@ -59,6 +61,35 @@ void StreamForwarder::on_frame(const Connection& from, const envelope::Frame& fr
             counters->forwarded.add(outgoing.size());
         }
     }
+}
+
+// A relay doesn't know when a stream ends. So its span is that of the message that opens it.
+std::optional<Refusal> StreamForwarder::relay(const Outgoing& frame, const Neighbour* next,
+                                              base::Instant now) {
+    const std::size_t queue = options_.terminal.queue;
+    const std::optional<streams::Message> message = tracer_ != nullptr && tracer_->is_on()
+                                                        ? streams::read_message(frame.data, nullptr)
+                                                        : std::nullopt;
+    if (!message || message->kind != streams::Message::Kind::open) {
+        return pass_on(frame, next, queue, now);
+    }
+    const auto request = envelope::read_stream_request(message->bytes);
+    const std::string_view text = base::as_text(frame.data);
+    const tracing::SpanIds ids = request && text.ends_with(request->traceparent)
+                                     ? tracer_->continue_trace(request->traceparent)
+                                     : tracing::SpanIds{};
+    if (ids.empty()) {
+        return pass_on(frame, next, queue, now);
+    }
+    const base::Bytes body = tracing::with_span(
+        frame.data, text.substr(text.size() - request->traceparent.size()), ids.own.span);
+    const std::optional<Refusal> why = pass_on(
+        {.machine = frame.machine, .hops = frame.hops, .head = {}, .data = body}, next, queue, now);
+    tracing::Span span(ids, tracing::Span::Kind::internal, "relay", request->service, now);
+    why ? span.fail(refusal_code(*why), "the frame that opens the stream was dropped")
+        : span.set("jetway.next_hop", next->machine);
+    tracer_->end(span, now);
+    return why;
 }
 
 // Queues the frame for the next router, unless the queue would then have more than `most` bytes.

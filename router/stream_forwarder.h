@@ -24,6 +24,7 @@
 #include "router/counters.h"
 #include "router/neighbour.h"
 #include "router/options.h"
+#include "router/tracer.h"
 #include "router/traffic.h"
 
 namespace jetway::router {
@@ -39,6 +40,9 @@ public:
           neighbours_(neighbours),
           gossip_(gossip),
           traffic_(traffic) {}
+
+    // Without this, a relay makes no spans. `tracer` is borrowed.
+    void set_tracer(Tracer& tracer) { tracer_ = &tracer; }
 
     using Sent = envelope::StreamSent;
     // Sends a frame to another machine. Its body is `head`, which is copied, and then `data`, which
@@ -94,6 +98,7 @@ private:
 
     std::optional<Refusal> pass_on(const Outgoing& frame, const Neighbour* next, std::size_t most,
                                    base::Instant now);
+    std::optional<Refusal> relay(const Outgoing& frame, const Neighbour* next, base::Instant now);
     const Neighbour* next_to(std::string_view machine) const;
     // The counters of all links, and those of the links to that neighbour.
     std::array<StreamCounters*, 2> counters_with(std::string_view neighbour) {
@@ -105,6 +110,7 @@ private:
     const NeighbourTable& neighbours_;
     const gossip::Gossip& gossip_;
     Traffic& traffic_;
+    Tracer* tracer_ = nullptr;
     Handler handler_;
     OnWayChanged on_way_changed_;
     OnWayChanged on_way_suspect_;

@@ -12,6 +12,7 @@
 #include "envelope/envelope.h"
 #include "envelope/frame.h"
 #include "terminal/terminal.h"
+#include "tracing/span.h"
 
 namespace jetway::router {
 
@@ -42,6 +43,7 @@ struct Transit {
     Trust trust = Trust::local;
     bool is_protected = false;  // it travels only through a tunnel
     bool is_denied = false;     // by an access rule: the error goes to its `source`
+    tracing::SpanIds span{};    // of this router, until it ends
 
     bool reroutable() const { return (flags & envelope::flag::reroutable) != 0; }
     bool traced() const { return (flags & envelope::flag::trace) != 0; }

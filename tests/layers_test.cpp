@@ -19,7 +19,8 @@ namespace fs = std::filesystem;
 
 const fs::path root = source_root;
 
-const std::set<std::string> mesh = {"base", "envelope", "terminal", "gossip", "services", "router"};
+const std::set<std::string> mesh = {"base",     "envelope", "terminal", "gossip",
+                                    "services", "router",   "tracing"};
 
 std::set<std::string> mesh_and(std::set<std::string> more) {
     more.insert(mesh.begin(), mesh.end());
@@ -33,9 +34,10 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"gossip", {"base", "envelope"}},
     {"services", {"base", "envelope"}},
     {"streams", {"base", "envelope"}},
+    {"tracing", {"base", "envelope"}},
     {"names", {"base"}},
     {"enrollment", {"base", "envelope"}},
-    {"router", {"base", "envelope", "terminal", "gossip", "services", "streams"}},
+    {"router", {"base", "envelope", "terminal", "gossip", "services", "streams", "tracing"}},
     {"discovery", mesh},
     {"config", mesh_and({"http"})},
     {"ingress", mesh_and({"config", "http"})},
@@ -50,7 +52,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"runtime/transport", {"base", "envelope", "terminal", "http", "runtime/io"}},
     {"runtime/haproxy", {"base", "services", "ingress", "runtime/io"}},
     {"runtime/ingress",
-     {"base", "envelope", "services", "config", "ingress", "faces/console", "faces/http",
+     {"base", "envelope", "services", "config", "ingress", "faces/console", "faces/http", "tracing",
       "runtime/io", "runtime/transport", "runtime/client", "runtime/daemon", "runtime/haproxy"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
     {"runtime/daemon", mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc",
@@ -63,9 +65,9 @@ const std::map<std::string, std::set<std::string>> may_include = {
 };
 
 const std::set<std::string> pure = {
-    "base",   "envelope", "terminal", "gossip",    "services",   "streams", "names",      "router",
-    "config", "ingress", "ninep",    "mounts",   "faces/svc", "faces/http", "faces/console", "sim",
-    "discovery", "http"};
+    "base",          "envelope", "terminal",  "gossip", "services", "streams",   "names",
+    "router",        "config",   "ingress",   "ninep",  "mounts",   "faces/svc", "faces/http",
+    "faces/console", "sim",      "discovery", "http",   "tracing"};
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {

@@ -194,6 +194,10 @@ HttpResponse respond(const MessageRequest& request,
     }
     HttpResponse response = with_data(request, answer->data);
     response.fields = fields_of(answer->headers, not_passed_on);
+    // Clients copy these into every answer. Outside the mesh, they belong to requests only.
+    std::erase_if(response.fields, [](const auto& field) {
+        return field.first == "traceparent" || field.first == "tracestate";
+    });
     return response;
 }
 

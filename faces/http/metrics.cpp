@@ -49,6 +49,8 @@ public:
     std::string write() {
         about();
         envelopes();
+        services();
+        spans();
         stream_ends();
         streams();
         times();
@@ -177,11 +179,14 @@ private:
 
     void histogram(std::string_view name, std::string_view help, const Json& from) {
         out_.begin(name, "histogram", help);
+        add_times({}, from);
+    }
+    void add_times(MetricsText::Labels labels, const Json& from) {
         std::vector<double> bounds;
         for (const Json& bound : at(from, "boundsMicroseconds")) {
             bounds.push_back(number(bound) / 1e6);
         }
-        out_.add_histogram({}, bounds, counts_of(at(from, "counts")),
+        out_.add_histogram(labels, bounds, counts_of(at(from, "counts")),
                            number(from, "sumMicroseconds") * micro);
     }
 
@@ -401,6 +406,58 @@ private:
                 "Times that somebody was refused or disconnected because of a limit.");
         each(at(all_, "limitsReached"), "limit");
         counter("jetway_events_total", "Events since the router's start.", number(all_, "events"));
+    }
+
+    // A router of an earlier version has none.
+    void services() {
+        const Json& rows = at(all_, "serviceMetrics");
+        const auto column = [&](std::string_view key) {
+            for (const Json& row : rows) {
+                out_.add({{"service", text(row, "name")}}, number(row, key));
+            }
+        };
+        counter("jetway_service_requests_total",
+                "Messages and HTTP requests that this router delivered or refused.");
+        column("requests");
+        counter("jetway_service_errors_total", "Requests and connections that failed, by cause.");
+        for (const Json& row : rows) {
+            for (const auto& [cause, count] : at(row, "errors").items()) {
+                out_.add({{"service", text(row, "name")}, {"cause", cause}}, number(count));
+            }
+        }
+        out_.begin("jetway_service_response_seconds", "histogram",
+                   "Time from the delivery of a request to its answer.");
+        for (const Json& row : rows) {
+            add_times({{"service", text(row, "name")}}, at(row, "responseTime"));
+        }
+        counter("jetway_service_connections_total",
+                "Connections that this router made to instances, or refused.");
+        column("connections");
+        gauge("jetway_service_open_connections", "Open connections to instances here.");
+        column("openConnections");
+        counter("jetway_service_bytes_total", "Bytes to and from instances here.");
+        for (const Json& row : rows) {
+            const std::string name = text(row, "name");
+            out_.add({{"service", name}, {"direction", "in"}}, number(row, "bytesIn"));
+            out_.add({{"service", name}, {"direction", "out"}}, number(row, "bytesOut"));
+        }
+        std::map<std::string, double> breakers;
+        for (const Json& row : at(all_, "openBreakers")) {
+            ++breakers[text(row, "service")];
+        }
+        gauge("jetway_service_open_breakers", "Instances whose breaker at this router is open.");
+        for (const auto& [service, count] : breakers) {
+            out_.add({{"service", service}}, count);
+        }
+    }
+
+    void spans() {
+        const Json& spans = at(all_, "spans");
+        counter("jetway_spans_exported_total", "Spans that the collector took.",
+                number(spans, "exported"));
+        counter("jetway_spans_dropped_total",
+                "Spans that found the queue full, or that the collector didn't take.");
+        each(at(spans, "dropped"), "cause");
     }
 
     // These metrics have the names that all Prometheus client libraries use.

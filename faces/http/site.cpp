@@ -8,6 +8,7 @@
 #include "envelope/address.h"
 #include "envelope/digest.h"
 #include "faces/http/metrics.h"
+#include "faces/http/page.h"
 #include "http/query.h"
 
 namespace jetway::http {
@@ -233,6 +234,17 @@ std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visi
     const bool reads = method == "GET" || method == "HEAD";
     const std::string& path = query->path;
     Question question;
+    if (std::optional<HttpResponse> file = page_response(path)) {
+        return reads ? std::move(*file) : not_allowed("GET, HEAD", "expected GET");
+    }
+    if (path == "/api/v1/doctor") {
+        if (!reads || !query->args.empty()) {
+            return reads ? http_error(400, "bad-request", "doctor has no arguments")
+                         : not_allowed("GET, HEAD", "expected GET");
+        }
+        question.made_for = Question::For::doctor;
+        return question;
+    }
     if (path.starts_with(api)) {
         question.request.name = path.substr(api.size());
         if (router::find_request(question.request.name) == nullptr) {

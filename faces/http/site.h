@@ -4,6 +4,8 @@
 //     GET  /metrics               statistics for Prometheus; at=MACHINE: those of another router
 //     GET  /metrics/SERVICE       the metrics of one instance: at=MACHINE&instance=NUMBER
 //     GET  /sd/prometheus         where Prometheus finds all of these
+//     GET  /ui                    the web page
+//     GET  /api/v1/doctor         the findings of `jetway doctor`
 //     GET  /healthz               200 while the router runs
 //     GET  /readyz                200, or 503 and why
 //     GET  /api/v1/NAME?ARG=…     a control request that only reads
@@ -41,7 +43,7 @@ struct Entrance {
 
 // A question to a router.
 struct Question {
-    enum class For { api, metrics, readiness, discovery, instance };
+    enum class For { api, metrics, readiness, discovery, instance, doctor };
     For made_for = For::api;
     std::string machine;  // empty: this one
     router::ControlRequest request;

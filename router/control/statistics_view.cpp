@@ -1,6 +1,6 @@
 // The answers to `status` and `statistics`, and functions that all answers share. `statistics` has
-// a row for each terminal and neighbour, but none for clients, services or routes. So its size
-// doesn't grow with them.
+// a row for each terminal and neighbour, a bounded number for services, and none for clients or
+// routes. So its size doesn't grow with them.
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
@@ -148,6 +148,50 @@ Json links_json(const RouterState& router) {
                                        link.peer));
         }
     }
+    return rows;
+}
+
+Json service_metrics_json(const RouterState& router) {
+    Json rows = Json::array();
+    for (const auto& [name, meter] : router.forwarder.meters().read(router.now)) {
+        rows.push_back(
+            {{"name", name},
+             {"requests", meter.requests},
+             {"errors",
+              {{"failed", meter.failed}, {"timeout", meter.timed_out}, {"refused", meter.refused}}},
+             {"responseTime", histogram_json(meter.response_time)},
+             {"connections", meter.connections},
+             {"openConnections", meter.open_connections},
+             {"bytesIn", meter.bytes_in},
+             {"bytesOut", meter.bytes_out}});
+    }
+    return rows;
+}
+
+// The instances that this router sends nothing to for now.
+Json open_breakers_json(const RouterState& router) {
+    const RouteTable& table = router.forwarder.table();
+    Json rows = Json::array();
+    table.for_each_service([&](const ServiceEntry& service) {
+        if (!service.policy->breaker.on()) {
+            return;
+        }
+        for (const Offer& offer : service.offers) {
+            const std::string& machine = table.machine_at(offer.machine).name;
+            const ServiceBalance* balance = service.balancing.get();
+            const bool is_open =
+                offer.reach != nullptr
+                    ? service.connecting->breakers.is_open(offer.reach->id, router.now)
+                    : balance != nullptr &&
+                          (balance->breakers.is_open(breaker_of(machine), router.now) ||
+                           balance->breakers_here.is_open(offer.here, router.now));
+            if (is_open && rows.size() < router.options.metered_services) {
+                rows.push_back({{"service", service.name},
+                                {"machineId", machine},
+                                {"instance", offer.instance}});
+            }
+        }
+    });
     return rows;
 }
 
@@ -372,6 +416,11 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
         answer["streamEnds"]["events"][event] = count;
     }
     answer["events"] = router.events.newest();
+    answer["serviceMetrics"] = service_metrics_json(router);
+    answer["openBreakers"] = open_breakers_json(router);
+    const tracing::SpanQueue::Counters& spans = router.forwarder.tracer().queue().counters();
+    answer["spans"] = {{"exported", spans.exported},
+                       {"dropped", {{"queue", spans.overflowed}, {"collector", spans.failed}}}};
     return packed(answer);
 }
 

@@ -143,6 +143,12 @@ void AdminServer::ask(Connection& client, const http::Question& question) {
     if (question.made_for == http::Question::For::instance) {
         return scrape(client, question);
     }
+    if (question.made_for == http::Question::For::doctor) {
+        return doctor_.run(&client,
+                           [&client, question](const base::Result<envelope::Json>& answer) {
+                               client.answer(http::respond(question, answer));
+                           });
+    }
     if (router::find_request(question.request.name)->answer ==
         router::RequestKind::Answer::reports) {
         way_requests_.ask(&client, question.request,
@@ -220,6 +226,7 @@ void AdminServer::on_timeout() {
 
 void AdminServer::remove(Connection* client, bool stalled) {
     way_requests_.forget(client);
+    doctor_.cancel(client);
     for (const std::uint64_t id : pending_.ids()) {
         if (pending_.find(id)->client == client) {
             pending_.take(id);

@@ -12,6 +12,7 @@
 #include "base/pending_requests.h"
 #include "faces/http/site.h"
 #include "runtime/daemon/clients.h"
+#include "runtime/daemon/doctor_requests.h"
 #include "runtime/daemon/in_process.h"
 #include "runtime/daemon/scrape.h"
 #include "runtime/daemon/way_requests.h"
@@ -62,6 +63,7 @@ private:
     ByteStreams& streams_;
     std::unique_ptr<InProcessClient> terminal_;  // sends the requests to other machines
     WayRequests way_requests_;                   // pings and traces
+    DoctorRequests doctor_{carriers_};
     base::PendingRequests<PendingQuestion> pending_;
     io::Timer timeout_;
     std::uint64_t denied_ = 0;  // requests

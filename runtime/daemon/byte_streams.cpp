@@ -112,9 +112,11 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
 }
 
 base::Result<std::string> ByteStreams::join(std::unique_ptr<io::Stream> program,
-                                            const std::string& service, const std::string& owner) {
-    return join(std::make_unique<StreamSocket>(*this, streams_, std::move(program)), service,
-                Caller{.owner = owner, .is_authorized = true});
+                                            const std::string& service, const std::string& owner,
+                                            std::string_view traceparent) {
+    return join(
+        std::make_unique<StreamSocket>(*this, streams_, std::move(program)), service,
+        Caller{.owner = owner, .is_authorized = true, .traceparent = std::string(traceparent)});
 }
 
 base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> program,
@@ -154,6 +156,7 @@ base::Result<std::string> ByteStreams::join(std::unique_ptr<StreamSocket> progra
     if (!stream) {
         program->reset(stream.error());
         ++refused_;
+        count_refused(target.to);
         report("stream refused", target.to, caller.owner, stream.error());
         return stream.error();
     }
@@ -190,13 +193,15 @@ base::Result<streams::StreamId> ByteStreams::choose(const StreamTarget& target,
               .address = instance->address.text(),
               .from = caller.owner,
               .peer = routable_peer(caller.peer, instance->machine),
-              .port = target.port},
+              .port = target.port,
+              .traceparent = caller.traceparent},
              socket, caller.is_authorized);
     if (stream) {
         tried.push_back(instance->id);
         Program& program = programs_.at(*stream);
         program.to = target;
         program.peer = caller.peer;
+        program.traceparent = caller.traceparent;
         program.tried = std::move(tried);
         program.chosen_at = carriers_.loop().now();
         program.chosen = std::move(instance->stream);
@@ -244,7 +249,11 @@ base::Result<streams::StreamId> ByteStreams::open(Program program,
     }
     uses_protected_ = uses_protected_ || program.is_protected;
     base::Bytes request;
-    envelope::append_stream_request(request, instance);
+    envelope::StreamRequest traced = instance;
+    if (std::string own = begin_span(program, instance); !own.empty()) {
+        traced.traceparent = std::move(own);
+    }
+    envelope::append_stream_request(request, traced);
     const base::Result<StreamId> stream =
         streams_for(program.is_protected)
             .open(program.machine, request, handler, carriers_.loop().now());
@@ -377,14 +386,15 @@ bool ByteStreams::on_refused(StreamSocket& socket, const base::Error& why) {
         note_outcome(refused, false, refused.chosen_at);
     }
     const base::Result<StreamId> next = choose(
-        refused.to, {refused.owner, refused.peer, refused.is_authorized}, socket, refused.tried);
+        refused.to, {refused.owner, refused.peer, refused.is_authorized, refused.traceparent},
+        socket, refused.tried);
     if (!next) {
         return false;
     }
     const StreamId before = socket.stream();
     programs_.at(*next).socket = std::move(programs_.at(before).socket);
     socket.try_again(streams_of(*next), *next);
-    remove(before);
+    remove(before, &why);
     return true;
 }
 
@@ -398,15 +408,19 @@ void ByteStreams::on_gone(StreamSocket& socket, const base::Error* why) {
     if (const auto program = programs_.find(socket.stream()); program != programs_.end()) {
         log_finished(program->second, why);
     }
-    remove(socket.stream());
+    remove(socket.stream(), why);
 }
 
-void ByteStreams::remove(StreamId stream) {
+void ByteStreams::remove(StreamId stream, const base::Error* why) {
     const auto found = programs_.find(stream);
     if (found == programs_.end()) {
         return;
     }
     Program& program = found->second;
+    end_span(program, why);
+    if (program.meter != nullptr) {
+        --program.meter->open_connections;
+    }
     if (program.opened_here) {
         const auto owner = owners_.find(program.owner);
         if (--owner->second == 0) {
@@ -477,7 +491,7 @@ void ByteStreams::reset_if(
             program.socket->reset(why);
             log_finished(program, &why);
         }
-        remove(stream);
+        remove(stream, &why);
         if (handler != nullptr && why.code != "shutdown") {
             handler->on_broken(why);
         }

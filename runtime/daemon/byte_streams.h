@@ -50,7 +50,7 @@ public:
     // `owner` is the one whose stream it is. It serves an envelope, whose sender has passed the
     // access rules. So this machine itself needs no right to call its own instances.
     base::Result<std::string> join(std::unique_ptr<io::Stream> program, const std::string& service,
-                                   const std::string& owner);
+                                   const std::string& owner, std::string_view traceparent = {});
     // For a program inside this router: opens a stream to an instance at another machine. Use
     // streams_of() for everything else, and call close() at the end, even if the stream is gone. Call
     // wake() after anything that you did outside of a call of `handler`.
@@ -116,6 +116,9 @@ private:
         streams::Handler* handler = nullptr;  // of a program inside this router
         std::string peer{};                   // see envelope::StreamRequest
         std::optional<services::HttpWatch> watch{};
+        std::shared_ptr<router::ServiceMeter> meter{};  // only at the instance's end
+        std::unique_ptr<tracing::Span> span{};          // if it is sampled
+        std::string traceparent{};                      // the caller's
     };
     using Caller = StreamCaller;
     // A stream that another machine has opened.
@@ -196,8 +199,14 @@ private:
     std::optional<services::HttpWatch> watch_for(
         const router::Router::ChosenInstance& instance) const;
     void note_outcome(const Program& program, bool is_good, base::Instant since);
+    // byte_streams_metrics.cpp
+    std::string begin_span(Program& program, const envelope::StreamRequest& request);
+    void end_span(Program& program, const base::Error* why);
+    void begin_metering(Program& program);
+    void count_refused(std::string_view destination);
+    void meter(Program& program, StreamSocket::Event event, base::ByteView bytes);
 
-    void remove(StreamId stream);
+    void remove(StreamId stream, const base::Error* why = nullptr);
     void turn();
     bool has_news() const;
     bool is_idle() const;  // turn() would do nothing

@@ -53,6 +53,7 @@ void ByteStreams::join_caller(std::unique_ptr<StreamSocket> handler, const envel
     }
     handler->join(streams_of(*stream), *stream, false);
     programs_.at(*stream).socket = std::move(handler);
+    begin_metering(programs_.at(*stream));
 }
 
 void ByteStreams::accept_handler(const Asked& asked, const envelope::Ticket& ticket) {

@@ -126,6 +126,9 @@ void ByteStreams::on_watched(StreamSocket& socket, StreamSocket::Event event,
     if (found == programs_.end()) {
         return;
     }
+    if (found->second.meter != nullptr) {
+        return meter(found->second, event, bytes);
+    }
     std::optional<services::HttpWatch>& watch = found->second.watch;
     if (!watch) {
         return;

@@ -45,6 +45,7 @@ void ByteStreams::dial(const Asked& asked) {
                     .peer = request->peer};
     if (const router::Refused why = why_forbidden(program)) {
         ++refused_;
+        count_refused(program.service);
         router.note_forbidden(program.service, program.owner, "streams", *why,
                               carriers_.loop().now());
         return mesh.reset(asked.stream, {"forbidden", *why});
@@ -66,6 +67,10 @@ void ByteStreams::dial(const Asked& asked) {
         }
         endpoint.port = request->port;
     }
+    if (request->port == 0 && instance->where.scheme == envelope::InstanceAddress::Scheme::http) {
+        program.watch.emplace(router.options().request_timeout);
+    }
+    begin_span(program, *request);
     program.dialler = std::make_unique<io::Dialler>(
         carriers_.loop(), endpoint, instance_dial_timeout,
         [this, stream = asked.stream, is_checked = request->port == 0,
@@ -82,13 +87,15 @@ void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& insta
     router::Router& router = carriers_.router();
     if (!socket) {
         const base::Error& why = socket.error();
-        mesh.reset(stream,
-                   {std::string(not_reached),
-                    instance.first + " at " + router.options().machine + ": " + why.detail});
+        const base::Error refusal{
+            std::string(not_reached),
+            instance.first + " at " + router.options().machine + ": " + why.detail};
+        mesh.reset(stream, refusal);
+        count_refused(instance.first);
         if (is_checked) {
             router.on_probed(instance, outcome_of(why), why.detail, carriers_.loop().now());
         }
-        remove(stream);
+        remove(stream, &refusal);
         return;
     }
     Program& program = programs_.at(stream);
@@ -109,6 +116,9 @@ void ByteStreams::accept(StreamId stream, std::unique_ptr<io::Stream> socket) {
     program.dialler = nullptr;
     program.socket = std::make_unique<StreamSocket>(*this, mesh, std::move(socket));
     if (mesh.accept(stream, *program.socket)) {
+        if (!program.address.empty()) {
+            begin_metering(program);
+        }
         program.socket->join(mesh, stream, true);
     } else {
         remove(stream);  // the other end has given up

@@ -42,9 +42,10 @@ void HttpCall::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream) {
     io::TlsStream::Options options;
     options.expected = request_.server.host.empty() ? "localhost" : request_.server.host;
     options.expected_may_be_address = true;
-    options.any_certificate = true;
+    options.any_certificate = request_.trust == nullptr;
     stream_ = std::make_unique<io::TlsStream>(
-        loop_, std::move(stream_), io::TlsContext::without_trust(), std::move(options),
+        loop_, std::move(stream_),
+        request_.trust ? request_.trust : io::TlsContext::without_trust(), std::move(options),
         [this](const base::Result<void>& shaken) { shaken ? ask() : finish(shaken.error()); });
 }
 

@@ -1,5 +1,5 @@
 // HttpCall: one request over HTTP, to a server on TCP or a Unix socket. Over TLS, the server may show
-// any certificate.
+// any certificate, unless the request has `trust`.
 //
 // `on_done` gets the status of the answer. It is called exactly once, never from the constructor, and
 // may destroy the HttpCall. The destructor cancels. Errors: those of io::Dialler and io::TlsStream,
@@ -15,6 +15,7 @@
 #include "http/client.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/timer.h"
+#include "runtime/io/tls_context.h"
 
 namespace jetway::daemon {
 
@@ -30,6 +31,7 @@ public:
         // head, and then for each piece of the body. It must not destroy the HttpCall.
         std::function<void(std::string_view piece)> on_body{};
         base::Bytes preface{};  // goes before TLS and HTTP
+        std::shared_ptr<const io::TlsContext> trust{};
     };
 
     // The whole answer must come within `timeout`.

@@ -72,7 +72,9 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
              .answer_to = std::string(wants_answer ? envelope.answer_to() : ""),
              .answer_id = {id.begin(), id.end()},
              .request = std::move(*request),
-             .timeout = own.count() > 0 ? std::min<base::Duration>(own, patience) : patience});
+             .timeout = own.count() > 0 ? std::min<base::Duration>(own, patience) : patience,
+             .traceparent =
+                 std::string(envelope::find_header(envelope.headers, tracing::header_name))});
     ++owners_[std::string(owner)];
     new_.push_back(last_);
     timer_.set(carriers_.loop().now());
@@ -94,7 +96,7 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
     }
     auto ends = io::stream_pair(carriers_.loop());
     base::Result<std::string> machine =
-        streams_.join(std::move(ends.first), call.service, call.owner);
+        streams_.join(std::move(ends.first), call.service, call.owner, call.traceparent);
     if (!machine) {
         return answer(number, machine.error());
     }
@@ -161,6 +163,12 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
         fields.destination = call.answer_to;
         fields.in_reply_to = call.answer_id;
         fields.headers = headers;
+        base::Bytes traced;
+        if (!call.traceparent.empty() &&
+            envelope::find_header(headers, tracing::header_name).empty()) {
+            tracing::append_with_header(traced, headers, call.traceparent);
+            fields.headers = traced;
+        }
         if (answer) {
             fields.data = *answer;
         } else {

@@ -39,6 +39,7 @@ private:
         base::Bytes answer_id;
         http::ClientRequest request;
         base::Duration timeout{};
+        std::string traceparent{};  // the answer carries it on
         std::string at{};  // the machine of the instance
         bool is_proxied = false;  // it goes through HAProxy
         std::unique_ptr<HttpCall> http{};

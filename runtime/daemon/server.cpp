@@ -123,6 +123,9 @@ Server::Server(io::Loop& loop, Options options)
       renewal_(carriers_, end_to_end_, issuing_, [this] { return reload_certificates(); }),
       state_(carriers_,
              [this](const services::InstanceKey& instance) { return containers_.has(instance); }),
+      spans_(loop, {router_.tracer().queue(), "router", options_.machine.router.machine,
+                    [this] { router_.tracer().end_unanswered(loop_.now()); },
+                    [this](const base::Report& what) { report(what); }}),
       admission_(limits_of(options_.machine.handshakes)),
       listeners_(loop, {admission_,
                         [this](bool certificate_required) {
@@ -154,6 +157,7 @@ Server::Server(io::Loop& loop, Options options)
     router_.set_cpu_clock(io::cpu_time);
     watch_state();
     set_targets(options_.machine);
+    spans_.set_endpoint(options_.machine.router.tracing.endpoint);
 }
 
 Server::~Server() {
@@ -410,6 +414,7 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
     streams_.set_options(options_of(fresh.streams));
     set_targets(fresh);
     containers_.follow(fresh.containers);
+    spans_.set_endpoint(fresh.router.tracing.endpoint);
     router::Options options = fresh.router;
     options.insecure = !config::insecure_listeners(fresh).empty();
     options.links = discovery_.all_links(std::move(options.links));
@@ -495,7 +500,8 @@ void Server::watch_shutdown() {
         said_goodbye_ = true;
         grace_over_ = loop_.now() + goodbye_time;
     }
-    if (loop_.lingering() > 0 && loop_.now() < grace_over_) {
+    spans_.flush();
+    if ((loop_.lingering() > 0 || spans_.is_busy()) && loop_.now() < grace_over_) {
         shutdown_timer_.set(loop_.now() + shutdown_step);
         return;
     }

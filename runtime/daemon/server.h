@@ -28,6 +28,7 @@
 #include "runtime/daemon/ninep_server.h"
 #include "runtime/daemon/renewal.h"
 #include "runtime/daemon/rights.h"
+#include "runtime/daemon/span_exporter.h"
 #include "runtime/daemon/stored_state.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/state_file.h"
@@ -117,6 +118,7 @@ private:
     EndToEnd end_to_end_;
     Renewal renewal_;
     StoredState state_;
+    SpanExporter spans_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if there is no TLS
     transport::Admission admission_;
     Listeners listeners_;

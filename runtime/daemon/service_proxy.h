@@ -27,6 +27,7 @@ struct StreamCaller {
     std::string owner;
     std::string peer{};
     bool is_authorized = false;  // it serves an envelope, whose sender has passed the access rules
+    std::string traceparent{};   // of that envelope
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
 };

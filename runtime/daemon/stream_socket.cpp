@@ -69,7 +69,7 @@ void StreamSocket::keep_early(base::ByteView bytes) {
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
     of.bytes_read_ += bytes.size();
-    of.tell(Event::sent);
+    of.tell(Event::sent, bytes);
     of.streams_->send(of.stream_, bytes, &owner);
     if (!of.reached_) {
         of.keep_early(bytes);

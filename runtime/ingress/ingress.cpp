@@ -21,6 +21,7 @@
 #include "runtime/ingress/mesh_services.h"
 #include "runtime/ingress/plane_link.h"
 #include "runtime/ingress/presence.h"
+#include "runtime/ingress/span_relay.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 #include "runtime/io/signals.h"
@@ -60,6 +61,9 @@ public:
             copies_.emplace_back(runtime_.loop(),
                                  io::StateFile::Options{.path = file, .durable = durable},
                                  [this](const base::Error& why) { output_.complain(why.detail); });
+        }
+        if (options.site.tracing.is_on()) {
+            spans_.emplace(runtime_.loop(), options.site, options.machine, output_);
         }
     }
 
@@ -338,6 +342,7 @@ private:
     std::unique_ptr<MeshServices> mesh_;
     std::unique_ptr<HttpMessages> messages_;
     std::unique_ptr<PlaneLink> plane_;
+    std::optional<SpanRelay> spans_;
     haproxy::Control haproxy_;
     EndpointResolver resolver_;
     io::Signals signals_;

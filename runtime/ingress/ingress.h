@@ -24,6 +24,7 @@ struct RunOptions {
     std::optional<base::Address> plane;  // the control plane
     transport::Security plane_security;
     std::string kept_rules;  // a copy of the last good rules, in `state`; may be empty
+    std::string machine;     // of the deployment file; may be empty
     bool starts_haproxy = true;
     bool needs_router = false;  // even if no rule leads into the mesh
     // Tells the user why, if it finds none. Then it is called again once has_router() is true.

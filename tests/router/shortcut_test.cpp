@@ -35,7 +35,8 @@ Bytes nearly_usual_envelope(base::Random& random) {
 // Everything that services receive, and what the routers count.
 std::vector<std::string> traffic_of(std::uint64_t seed, bool takes_shortcuts) {
     Mesh mesh;
-    const auto set = [takes_shortcuts](Options& options) {
+    const auto set = [takes_shortcuts, seed](Options& options) {
+        options.tracing = {seed % 2 == 0 ? "http://collector" : "", 200'000};
         options.takes_shortcuts = takes_shortcuts;
     };
     line(mesh, set, set);
@@ -71,6 +72,12 @@ std::vector<std::string> traffic_of(std::uint64_t seed, bool takes_shortcuts) {
         for (const std::uint64_t count : {counters.received, counters.forwarded, counters.delivered,
                                           mesh[machine].forwarder().passage().hops[2]}) {
             seen.push_back(std::to_string(count));
+        }
+        seen.push_back(mesh[machine].tracer().queue().take("router", machine).request);
+        for (const auto& [name, meter] : mesh[machine].forwarder().meters().read(mesh.now)) {
+            for (const std::uint64_t count : {meter.requests, meter.bytes_in, meter.bytes_out}) {
+                seen.push_back(std::to_string(count));
+            }
         }
     }
     return seen;

@@ -1,0 +1,20 @@
+# Writes OUTPUT, the definition of embedded_file() in faces/http/page_files.h. D3_FILES become one file, d3.js.
+set(source "#include \"faces/http/page_files.h\"\nusing namespace std::literals;\n")
+string(APPEND source "std::string_view jetway::http::embedded_file(std::string_view name) {\n")
+
+function(embed name)
+  string(APPEND source "if (name == \"${name}\") return\n")
+  foreach(file ${ARGN})
+    file(READ ${file} digits HEX)
+    string(REGEX REPLACE "(..)" "\\\\x\\1" escaped "${digits}")
+    string(APPEND source "\"${escaped}\\n\"sv\n")
+  endforeach()
+  set(source "${source};\n" PARENT_SCOPE)
+endfunction()
+
+foreach(file ${FILES})
+  get_filename_component(name ${file} NAME)
+  embed(${name} ${file})
+endforeach()
+embed(d3.js ${D3_FILES})
+file(WRITE ${OUTPUT} "${source}return {};\n}\n")

@@ -1,0 +1,82 @@
+# Alert rules for Prometheus. Add this file to its `rule_files`.
+# The rules expect the label `machine`, which the targets of /sd/prometheus have (docs/admin.md).
+groups:
+  - name: jetway-routers
+    rules:
+      # A machine without a route leaves /sd/prometheus, so `up` can't tell.
+      - alert: JetwayRouterMissing
+        expr: max by (machine) (max_over_time(jetway_info[1h])) unless max by (machine) (jetway_info)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The router of {{ $labels.machine }} is down or cut off."
+
+      - alert: JetwayLinkDown
+        expr: jetway_link_state{state="down"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link from {{ $labels.machine }} to {{ $labels.neighbour }} is down."
+
+      - alert: JetwayLinkFlapping
+        expr: increase(jetway_link_down_total[15m]) + increase(jetway_link_suspect_total[15m]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "The link from {{ $labels.machine }} to {{ $labels.neighbour }} fails again and again."
+
+      - alert: JetwayRouterOverloaded
+        expr: rate(jetway_refusals_total{code="overloaded"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.machine }} refuses messages because a queue is full. See `jetway refusals`."
+
+      - alert: JetwayCertificateExpiresSoon
+        expr: jetway_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.machine }} expires within 7 days."
+
+      - alert: JetwayReloadRefused
+        expr: increase(jetway_configuration_loads_total{result="refused"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.machine }} refused a changed deployment file, and runs with the old one."
+
+      - alert: JetwaySpansDropped
+        expr: sum by (machine) (rate(jetway_spans_dropped_total[5m])) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.machine }} drops spans: its collector is slow or absent."
+
+  - name: jetway-services
+    rules:
+      # A service has requests, connections, or requests in connections. The larger rate counts.
+      - record: service:jetway_service_calls:rate5m
+        expr: >
+          sum by (service) (rate(jetway_service_requests_total[5m]))
+            >= sum by (service) (rate(jetway_service_connections_total[5m]))
+          or sum by (service) (rate(jetway_service_connections_total[5m]))
+
+      - alert: JetwayServiceErrors
+        expr: sum by (service) (rate(jetway_service_errors_total[5m])) > 0.05 * service:jetway_service_calls:rate5m
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "More than 5 % of the calls to {{ $labels.service }} fail."
+
+      - alert: JetwayServiceSlow
+        expr: histogram_quantile(0.95, sum by (service, le) (rate(jetway_service_response_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 5 % of the answers of {{ $labels.service }} take over 1 s."
+
+      - alert: JetwayBreakerOpen
+        expr: max by (service) (max_over_time(jetway_service_open_breakers[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Callers avoid an instance of {{ $labels.service }}, because it fails."

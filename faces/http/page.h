@@ -1,0 +1,14 @@
+// The web page at /ui (docs/web-page.md). Its files are in page/. It gets its data from the admin API.
+#pragma once
+
+#include <optional>
+#include <string_view>
+
+#include "http/http.h"
+
+namespace jetway::http {
+
+// The response to a GET, if the path belongs to the page.
+std::optional<HttpResponse> page_response(std::string_view path);
+
+}  // namespace jetway::http

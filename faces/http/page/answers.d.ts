@@ -1,0 +1,101 @@
+// The parts of the admin API's answers that the page reads. docs/protocol.md describes them.
+
+interface Histogram {
+  boundsMicroseconds: number[];
+  counts: number[];
+}
+
+interface ServiceMetrics {
+  name: string;
+  requests: number;
+  errors: { failed: number; timeout: number; refused: number };
+  responseTime: Histogram;
+  connections: number;
+  openConnections: number;
+  bytesIn: number;
+  bytesOut: number;
+}
+
+interface LinkReport {
+  machineId: string;
+  state: string;
+  cost: number;
+  penalty?: number;
+  down: number;
+  roundTripMicroseconds: { smoothed: number } | null;
+}
+
+interface Statistics {
+  machineId: string;
+  incarnation: number;
+  version: string;
+  uptimeMs: number;
+  state: string;
+  envelopes: { received: number };
+  terminals: { peer: string; bytesIn: number; bytesOut: number; envelopesIn: number; envelopesOut: number }[];
+  links: LinkReport[];
+  process: { cpuMicroseconds: number; residentBytes: number };
+  events: number;
+  // Older routers don't have these.
+  serviceMetrics?: ServiceMetrics[];
+  openBreakers?: { service: string; machineId: string; instance: number }[];
+}
+
+interface Instance {
+  name: string;
+  machineId: string;
+  instance: number;
+  health: string;
+  reason: string;
+  version: string;
+  address: string;
+  reachable: boolean;
+  onlyPolicy: boolean;
+}
+
+interface Explanation {
+  machineId: string;
+  outcome: string;
+  boundTo: string;
+  address: string;
+  code: string;
+  message: string;
+  policy: string;
+  access?: string;
+  endToEnd?: boolean;
+  candidates: { machineId: string; neighbour: string; hops: number; cost: number; chosen: boolean; reason: string }[];
+}
+
+interface RouterEvent {
+  number: number;
+  level: string;
+  event: string;
+  fields: Record<string, string>;
+  ageMs: number;
+}
+
+interface Answers {
+  statistics: Statistics;
+  explain: Explanation;
+  services: { services: Instance[] };
+  events: { events: RouterEvent[]; next: number };
+  policy: { services: { policy: string }[] };
+  doctor: { machines: unknown[]; findings: { severity: string; machineId: string; what: string; look: string }[] };
+  graph: {
+    machineId: string;
+    machines: { machineId: string; reachable: boolean }[];
+    cutOff: { machines: string[] }[];
+    ways: { machineId: string; neighbour: string; cost: number }[];
+  };
+  routes: {
+    routes: {
+      service: string;
+      machineId: string;
+      via: string;
+      hops: number;
+      cost: number;
+      state: string;
+      health: string;
+    }[];
+  };
+}

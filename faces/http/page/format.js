@@ -1,0 +1,31 @@
+// Numbers and times as people read them.
+
+/** @param {number} value @param {number} step @param {string[]} units */
+function scaled(value, step, units) {
+  let rest = value;
+  let unit = 0;
+  for (; rest >= 999.5 && unit < units.length - 1; unit++) rest /= step;
+  return `${Number(rest.toFixed(rest < 10 ? 1 : 0))}${units[unit]}`;
+}
+
+/** @param {number} value */
+export const count = (value) => scaled(value, 1000, ["", "k", "M", "G"]);
+/** @param {number} value */
+export const bytes = (value) => scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
+/** @param {number} value */
+export const microseconds = (value) => scaled(value, 1000, [" µs", " ms", " s"]);
+/** @param {number} share */
+export const percent = (share) => `${scaled(100 * share, 1, [""])} %`;
+/** @param {number} number @param {string} thing */
+export const plural = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+
+/** @param {number} milliseconds */
+export function age(milliseconds) {
+  const seconds = Math.max(0, Math.floor(milliseconds / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} d`;
+}
+
+/** Sorts `m-2` before `m-10`. */
+export const byName = new Intl.Collator("en", { numeric: true }).compare;

@@ -1,0 +1,102 @@
+// The mesh as the page knows it. A router knows only its own links, so the picture is put together from all routers.
+
+import { byName } from "./format.js";
+import { Machine } from "./machine.js";
+
+const FORGET_MS = 600_000; // a machine that nobody lists any more
+const STATISTICS_PER_SECOND = 30; // from all machines together
+
+/**
+ * @typedef {"up" | "suspect" | "down" | "stale"} State
+ * @typedef {{a: Machine, b: Machine, state: State, heardAt: number, bytesPerSecond: number, roundTrip?: number}} Link
+ */
+
+export class Mesh {
+  /** The machine whose router serves the page. */
+  home = "";
+  /** Why that router doesn't answer; empty if it does. */
+  problem = "";
+  /** @type {Map<string, Machine>} */
+  machines = new Map();
+  /** @type {Instance[]} */
+  instances = [];
+
+  /** The time between two questions to one router. */
+  get intervalMs() {
+    return Math.max(700, (1000 * this.machines.size) / STATISTICS_PER_SECOND);
+  }
+
+  /** @param {string} name */
+  machine(name) {
+    const machine = this.machines.get(name) ?? new Machine(name);
+    this.machines.set(name, machine);
+    return machine;
+  }
+
+  get sortedMachines() {
+    return [...this.machines.values()].sort((a, b) => byName(a.name, b.name));
+  }
+
+  /** @param {Answers["graph"]} graph @param {number} now */
+  setGraph(graph, now) {
+    const reachable = new Set(graph.machines.filter((row) => row.reachable).map((row) => row.machineId));
+    for (const name of [...graph.machines.map((row) => row.machineId), ...graph.cutOff.flatMap((row) => row.machines)]) {
+      this.machine(name).listedAt = now;
+    }
+    for (const machine of this.machines.values()) {
+      machine.isReachable = reachable.has(machine.name);
+      if (now - machine.listedAt > FORGET_MS) this.machines.delete(machine.name);
+    }
+  }
+
+  /** @param {Machine} machine @returns {State} */
+  stateOf(machine) {
+    if (this.problem !== "") return "stale";
+    if (!machine.isReachable) return "down";
+    return Date.now() - machine.heardAt < 1.5 * this.intervalMs + 2500 ? "up" : "stale";
+  }
+
+  /** Machines whose statistics are fresh. */
+  get answering() {
+    return [...this.machines.values()].filter((machine) => this.stateOf(machine) === "up");
+  }
+
+  /** @returns {Link[]} */
+  links() {
+    /** @type {Map<string, Link | undefined>} */
+    const links = new Map();
+    for (const machine of this.sortedMachines) {
+      for (const { machineId } of machine.statistics?.links ?? []) {
+        const peer = this.machines.get(machineId);
+        const key = [machine.name, machineId].sort(byName).join(" ");
+        if (peer !== undefined && !links.has(key)) links.set(key, this.link(machine, peer));
+      }
+    }
+    return [...links.values()].flatMap((link) => link ?? []);
+  }
+
+  /**
+   * The end that has answered last knows best. An end that doesn't dial lists a link only while it is there.
+   * @param {Machine} one @param {Machine} other @returns {Link | undefined}
+   */
+  link(one, other) {
+    const [a, b] = byName(one.name, other.name) <= 0 ? [one, other] : [other, one];
+    if (a.linkTo(b.name) === undefined && b.linkTo(a.name) === undefined) return undefined;
+    const fresh = [a, b].filter((end) => this.stateOf(end) === "up").sort((x, y) => y.heardAt - x.heardAt);
+    const heardAt = Math.max(a.heardAt, b.heardAt);
+    if (fresh.length === 0) return { a, b, state: "stale", heardAt, bytesPerSecond: 0 };
+    const peerOf = (/** @type {Machine} */ end) => (end === a ? b : a).name;
+    const [end] = fresh;
+    const report = end.linkTo(peerOf(end));
+    if (report === undefined || report.state === "down") return { a, b, state: "down", heardAt, bytesPerSecond: 0 };
+    const isSound = fresh.every((each) => (each.linkTo(peerOf(each))?.state ?? "up") === "up");
+    return {
+      a,
+      b,
+      state: isSound ? "up" : "suspect",
+      heardAt,
+      bytesPerSecond: end.linkRate(peerOf(end), "bytesIn") + end.linkRate(peerOf(end), "bytesOut"),
+      roundTrip: report.roundTripMicroseconds?.smoothed,
+    };
+  }
+}

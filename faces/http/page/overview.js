@@ -1,0 +1,79 @@
+// The first view: the state of the whole mesh, and what needs attention.
+
+import { h } from "./dom.js";
+import { machineText } from "./drawing.js";
+import * as format from "./format.js";
+import { loadsOf, openBreakers } from "./service_load.js";
+import { badge, form, linkLink, machineLink, note, section, serviceLink, table, textField, tiles } from "./widgets.js";
+
+/** @import { Context, View } from "./widgets.js" */
+
+const PROBLEMS_MAX = 12;
+
+/** @param {Context} context */
+function problemsOf({ mesh, links }) {
+  return [
+    ...links
+      .filter(({ state }) => state === "down" || state === "suspect")
+      .map(({ a, b, state }) => [badge(state), h("span", {}, "The link ", linkLink(a.name, b.name))]),
+    ...mesh.sortedMachines
+      .filter((machine) => mesh.stateOf(machine) === "down")
+      .map(({ name }) => [badge("unreachable"), h("span", {}, "The machine ", machineLink(name))]),
+    ...mesh.instances
+      .filter(({ health }) => health === "unhealthy")
+      .map(({ name, machineId, reason }) => [
+        badge("unhealthy"),
+        h("span", {}, serviceLink(name), " at ", machineLink(machineId), h("div", { class: "reason" }, reason)),
+      ]),
+    ...openBreakers(mesh).map(({ service, machineId, caller }) => [
+      badge("open"),
+      h("span", {}, "The breaker of ", machineLink(caller), " for ", serviceLink(service), ` at ${machineId}`),
+    ]),
+  ];
+}
+
+/** @param {Context} context @returns {View} */
+export function overview(context) {
+  const { mesh, links, place } = context;
+  const machines = mesh.sortedMachines;
+  const share = (/** @type {string} */ name, /** @type {number} */ good, /** @type {number} */ all) =>
+    /** @type {[string, string, boolean]} */ ([name, `${good} / ${all}`, good < all]);
+  const services = (/** @type {Instance[]} */ instances) => new Set(instances.map(({ name }) => name)).size;
+  const loads = [...loadsOf(mesh).values()];
+  const sum = (/** @type {"calls" | "errors" | "bytes"} */ key) => loads.reduce((all, load) => all + load[key], 0);
+  const problems = problemsOf(context);
+  const filter = place.query.get("q") ?? "";
+  const found = machines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
+  return {
+    title: "Mesh",
+    marks: { selected: filter === "" ? [] : found.map(({ name }) => name) },
+    content: [
+      h("h1", {}, "Mesh"),
+      tiles([
+        share("Machines up", machines.filter((machine) => machine.isReachable).length, machines.length),
+        share("Links up", links.filter(({ state }) => state === "up").length, links.length),
+        share("Services up", services(mesh.instances.filter((one) => one.health === "up" && one.reachable)), services(mesh.instances)),
+        ["Calls/s", format.count(sum("calls"))],
+        ["Errors/s", format.count(sum("errors")), sum("errors") > 0],
+        ["Traffic/s", format.bytes(sum("bytes"))],
+      ]),
+      section(
+        "Needs attention",
+        problems.length === 0
+          ? note(mesh.problem === "" ? "No link is down, and no health check fails." : "Not known at the moment.")
+          : h("ul", { class: "problems" }, problems.slice(0, PROBLEMS_MAX).map((problem) => h("li", {}, problem))),
+        problems.length > PROBLEMS_MAX && note(`And ${problems.length - PROBLEMS_MAX} more.`),
+      ),
+      section(
+        "Machines",
+        form(textField("Filter", "q", filter, { type: "search" })),
+        table(["Machine", "State", "#Links", "#Messages/s"], found, (machine) => [
+          machineLink(machine.name),
+          badge(mesh.stateOf(machine), machineText(mesh, machine) || "up"),
+          machine.statistics?.links.filter(({ state }) => state !== "down").length ?? "–",
+          mesh.stateOf(machine) === "up" ? format.count(machine.rate(({ envelopes }) => envelopes.received)) : "–",
+        ]),
+      ),
+    ],
+  };
+}

@@ -1,0 +1,131 @@
+// The views of one machine and of one link, with what their failure would cut off.
+
+import { h } from "./dom.js";
+import { linkText, machineText } from "./drawing.js";
+import { neighboursOf, partsAfter } from "./failure.js";
+import * as format from "./format.js";
+import { href } from "./place.js";
+import { Load } from "./service_load.js";
+import * as ui from "./widgets.js";
+
+/** @import { Context, View } from "./widgets.js" */
+
+/** @param {Context} context @param {string[]} failed a machine, or the two ends of a link */
+function whatIf({ mesh, links }, failed) {
+  const working = links.filter(({ state }) => state === "up" || state === "suspect");
+  const parts = partsAfter(neighboursOf(working), mesh.instances, failed);
+  const cutOff = parts.slice(1).flatMap(({ machines }) => machines);
+  const silent = [...mesh.machines.values()].filter((machine) => mesh.stateOf(machine) === "stale").length;
+  const describe = (/** @type {import("./failure.js").Part} */ { machines, lostServices }, /** @type {number} */ i) =>
+    h(
+      "li",
+      { class: i > 0 && "cut-off", "data-machines": machines.join(" "), "data-lost": lostServices.join(" ") },
+      i === 0 && machines.length > 4
+        ? h("div", {}, `The other ${machines.length} machines`)
+        : h("div", {}, ui.list(machines, ui.machineLink)),
+      ui.note(lostServices.length === 0 ? "would lose no service" : ["would lose ", ui.list(lostServices, ui.serviceLink)]),
+    );
+  const content = ui.section(
+    "If it fails",
+    h("p", {}, cutOff.length === 0 ? "No other machine would be cut off." : `${format.plural(cutOff.length, "machine")} would be cut off.`),
+    h("ul", { class: "parts" }, parts.map(describe)),
+    silent > 0 && ui.note(`${format.plural(silent, "router")} didn't answer, so some links may be missing.`),
+  );
+  return { cutOff, content };
+}
+
+/** @param {Context} context @returns {View} */
+export function machineView(context) {
+  const { mesh, links, place } = context;
+  const machine = mesh.machines.get(place.names[0]);
+  if (machine === undefined) return ui.unknown(`machine ${place.names[0] ?? ""}`);
+  const { name, statistics } = machine;
+  const state = mesh.stateOf(machine);
+  const failure = state === "up" ? whatIf(context, [name]) : undefined;
+  const own = links.filter(({ a, b }) => a === machine || b === machine);
+  const instances = mesh.instances.filter(({ machineId }) => machineId === name);
+  return {
+    title: name,
+    marks: { selected: [name], cutOff: failure?.cutOff },
+    content: [
+      h("h1", {}, name, ui.badge(state, machineText(mesh, machine) || "up")),
+      h(
+        "p",
+        { class: "actions" },
+        h("a", { href: href(["routes"], { at: name }) }, "Route table"),
+        h("a", { href: href(["events"], { at: name }) }, "Events"),
+        h("a", { href: href(["path"], { to: `router@${name}` }) }, "Path to it"),
+      ),
+      h(
+        "div",
+        { class: state !== "up" && "stale" },
+        statistics &&
+          ui.tiles([
+            ["Messages/s", format.count(machine.rate(({ envelopes }) => envelopes.received))],
+            ["Router CPU", format.percent(machine.rate(({ process }) => process.cpuMicroseconds) / 1e6)],
+            ["Memory", format.bytes(statistics.process.residentBytes)],
+          ]),
+        statistics && ui.note(`Version ${statistics.version}, running for ${format.age(statistics.uptimeMs)}.`),
+      ),
+      failure?.content,
+      ui.section(
+        "Links",
+        ui.table(["To", "State", "#Rate and round trip"], own, (link) => [
+          ui.linkLink(link.a.name, link.b.name, (link.a === machine ? link.b : link.a).name),
+          ui.badge(link.state),
+          link.state === "up" || link.state === "stale" ? linkText(link) : "–",
+        ]),
+      ),
+      ui.section(
+        "Services",
+        ui.table(["Service", "Health", "#Calls/s", "#Errors"], instances, (instance) => [
+          ui.serviceLink(instance.name),
+          ui.healthCell(instance),
+          ...ui.loadCells(state === "up" ? new Load().add(machine, instance.name) : undefined).slice(0, 2),
+        ]),
+      ),
+    ],
+  };
+}
+
+/** @param {Context} context @returns {View} */
+export function linkView(context) {
+  const { mesh, place } = context;
+  const [one, other] = place.names.map((name) => mesh.machines.get(name));
+  const link = one && other && mesh.link(one, other);
+  if (link === undefined) return ui.unknown(`link ${place.names.join(" – ")}`);
+  const { a, b, state, roundTrip } = link;
+  const failure = state === "up" || state === "suspect" ? whatIf(context, [a.name, b.name]) : undefined;
+  const report = a.linkTo(b.name) ?? b.linkTo(a.name);
+  const title = `${a.name} – ${b.name}`;
+  return {
+    title,
+    marks: { link: [a.name, b.name], cutOff: failure?.cutOff },
+    content: [
+      h("h1", {}, title, ui.badge(state, state === "stale" ? `seen ${linkText(link)}` : state)),
+      h(
+        "div",
+        { class: state === "stale" && "stale" },
+        ui.tiles([
+          ["Round trip", roundTrip === undefined ? "–" : format.microseconds(roundTrip)],
+          ["Cost", `${report?.cost}${report?.penalty ? ` + ${report.penalty}` : ""}`],
+          ["Times down", report?.down],
+        ]),
+      ),
+      failure?.content,
+      ui.section(
+        "Traffic",
+        ui.table(["From", "Sees it", "#Messages/s", "#Bytes/s"], [[a, b], [b, a]], ([from, to]) =>
+          mesh.stateOf(from) === "up"
+            ? [
+                ui.machineLink(from.name),
+                ui.badge(from.linkTo(to.name)?.state ?? "down"),
+                format.count(from.linkRate(to.name, "envelopesOut")),
+                format.bytes(from.linkRate(to.name, "bytesOut")),
+              ]
+            : [ui.machineLink(from.name), ui.badge("stale", machineText(mesh, from)), "–", "–"],
+        ),
+      ),
+    ],
+  };
+}

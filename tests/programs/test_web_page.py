@@ -1,0 +1,200 @@
+"""The page at /ui, in Chromium: docs/web-page.md."""
+
+import json
+import pathlib
+import signal
+import sys
+import time
+import unittest
+
+from browser import WHY_NOT, Browser
+from square import LONG, SLOW, TestCase, time_limit, until
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
+
+from harness import ask_json, free_addresses, run_jetway  # noqa: E402  # isort: skip
+from mesh import Wire  # noqa: E402  # isort: skip
+
+#   a - b - c - d      A triangle with a tail. The page is that of a.
+#    \_____/
+LINKS = [("a", "b"), ("a", "c"), ("b", "c"), ("d", "c")]
+SERVICES = {"a": ["screen"], "b": ["cache"], "c": ["db"], "d": ["cache", "gpu"]}
+HOSTILE = "<script>hit()</script><img src=x onerror=hit()>"
+
+
+@unittest.skipIf(WHY_NOT, WHY_NOT)
+class WebPage(TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.browser = Browser()
+        cls.addClassCleanup(cls.browser.close)
+
+    def setUp(self):
+        super().setUp()
+        self.places = dict(zip(SERVICES, free_addresses(4, 2), strict=True))
+        self.file = self.deployment("planned.yml", {})
+        self.wire = Wire(self.world)
+        host, ports = self.places["c"]
+        self.wired = self.deployment("wired.yml", {("b", "c"): self.wire.through(host, ports[0])})
+        self.routers = dict(zip(SERVICES, self.world.routers(self.wired, SERVICES), strict=True))
+        for machine, services in SERVICES.items():
+            self.world.serve(self.routers[machine], *services)
+        self.url = f"http://{self.places['a'][0]}:{self.places['a'][1][1]}"
+        self.browser.requests.clear()
+        self.browser.errors.clear()
+        self.browser.open(f"{self.url}/ui")
+        self.addCleanup(self.browser.open, "about:blank")
+        self.shows(".link.up", 4)
+        self.shows(".machine.up", 4)
+        self.says("Services up4 / 4")
+
+    def tearDown(self):
+        self.assertEqual(self.browser.errors, [])
+        self.assertEqual({(method, url.startswith(f"{self.url}/")) for method, url in self.browser.requests},
+                         {("GET", True)})
+        super().tearDown()
+
+    def deployment(self, name, detours):
+        machines = {machine: {"services": SERVICES[machine], "listen": f"{host}:{ports[0]}", "terminals": [],
+                              "admin": {"listen": [f"{host}:{ports[1]}"]}}
+                    for machine, (host, ports) in self.places.items()}
+        for machine, peer in LINKS:
+            host, port = detours.get((machine, peer), (self.places[peer][0], self.places[peer][1][0]))
+            machines[machine]["terminals"].append(
+                {"name": f"to-{peer}", "type": "network", "address": f"{host}:{port}", "cost": 1})
+        return self.world.write(name, json.dumps({"machines": machines}))
+
+    def shows(self, selector, count=1):
+        until(lambda: len(self.browser.all(selector)) == count, 30, f"{count} of {selector}", every=0.05)
+
+    def says(self, text, selector="#panel"):
+        until(lambda: text in self.browser.text(selector), 30, f"{text!r} in {selector}", every=0.05)
+
+    def go(self, view):
+        self.browser.open(f"{self.url}/ui#/{view}")
+
+    def test_a_cut_link_between_other_machines_is_shown_and_heals(self):
+        link = '[data-link="b c"]'
+        began = time.monotonic()
+        self.wire.stall()
+        self.wire.reset()
+        self.shows(f"{link}:is(.suspect, .down)")
+        if LONG:
+            print(f"\na cut link was shown after {time.monotonic() - began:.2f} s")
+            self.assertLess(time.monotonic() - began, 2 * SLOW)
+        self.says("The link b – c")
+        self.wire.resume()
+        self.shows(f"{link}.up")
+
+    def test_a_typed_hairpin_is_drawn_with_both_legs_and_their_reasons(self):
+        self.go("path")
+        self.shows("input[name=to]")
+        self.browser.press("/", *"gpu", "Tab", "Tab", *"cache@b", "Enter")
+        self.shows(".hop", 4)
+        self.assertEqual(self.browser.all(".hop.request", "data-hop"), ["a c", "c d"])
+        self.assertEqual(self.browser.all(".hop.answer", "data-hop"), ["d c", "c b"])
+        self.assertEqual(self.browser.evaluate("location.hash"), "#/path?to=gpu&from=a&replyTo=cache%40b")
+        self.go("path?to=cache")
+        self.says("a chooses b")
+        for candidate in self.routers["a"].ask("explain", destination="cache")["candidates"]:
+            self.assertIn(candidate["reason"], self.browser.text())
+        self.go("path?to=nothing@a")
+        self.says("a refuses it with no-route")
+
+    def test_what_a_failure_would_cut_off_agrees_with_plan(self):
+        for kind, names in [("machine", name) for name in SERVICES] + [("link", ends) for ends in LINKS]:
+            with self.subTest(names):
+                self.go(f"{kind}/{'/'.join(names)}")
+                self.says(" – ".join(sorted(names)), "h1")
+                planned = json.loads(run_jetway("plan", self.file, "--fail", f"{kind}:{'-'.join(names)}", "--json").stdout)
+                parts = zip(*(self.browser.all(".parts li", one) for one in ("data-machines", "data-lost")), strict=True)
+                parts = [(machines.split(), lost.split()) for machines, lost in parts]
+                self.assertCountEqual([machines for machines, _ in parts], map(sorted, planned["fail"]["islands"]))
+                self.assertCountEqual([(machine, one) for machines, lost in parts for machine in machines for one in lost],
+                                      [(row["machineId"], row["service"])
+                                       for row in planned["fail"]["unreachable"] if "service" in row])
+                self.assertEqual(self.browser.all(".machine.cut-off", "data-machine"),
+                                 [machine for machines, _ in parts[1:] for machine in machines])
+
+    @time_limit(120)
+    def test_the_router_goes_away_and_comes_back(self):
+        self.routers["a"].kill()
+        self.says("Disconnected", "#connection")
+        self.shows(".machine.stale", 4)
+        self.shows(".link.stale", 4)
+        self.says("s ago", "#graph")
+        self.world.router(self.wired, "a").ready()
+        self.says("Live, through a", "#connection")
+        self.shows(".link.up", 4)
+
+    def test_a_frozen_machine_is_shown_with_the_age_of_its_data(self):
+        self.routers["d"].signal(signal.SIGSTOP)
+        self.addCleanup(self.routers["d"].signal, signal.SIGCONT)
+        self.shows('[data-machine="d"]:is(.stale, .down)')
+        self.says("s ago", '[data-machine="d"]')
+        self.shows(".machine.up", 3)
+
+    def test_markup_in_a_version_or_a_reason_is_text(self):
+        self.browser.evaluate("window.hit = () => { window.wasHit = true }")
+        (host, (port,)), = free_addresses(1)
+        self.routers["d"].ask("register", service="odd", address=f"tcp://{host}:{port}", version=HOSTILE,
+                              check="interval=100ms")
+        self.routers["d"].ask("register", service="odd", address=f"unix://{self.world.folder}/<script>hit()<b>",
+                              check="interval=100ms")
+        for view in ("services", "service/odd"):
+            self.go(view)
+            self.says(HOSTILE)
+        self.says("<script>hit()<b>", ".reason")
+        self.go("machine/<img src=x onerror=hit()>")
+        self.says("no machine <img")
+        self.assertEqual(self.browser.all("main :is(script, img, b)"), [])
+        self.assertIsNone(self.browser.evaluate("window.wasHit"))
+        self.assertEqual(self.browser.errors, [])
+        with self.assertRaisesRegex(ValueError, "TrustedHTML"):
+            self.browser.evaluate("document.body.innerHTML = '<b>'")
+        self.browser.evaluate("fetch('http://127.0.0.1:1/').catch(() => {})")
+        until(lambda: self.browser.text() and "connect-src" in str(self.browser.errors), what="a violation")
+        self.browser.errors.clear()
+
+    def test_rates_breakers_routes_findings_and_events(self):
+        self.go("events?at=d")
+        self.says("link up")
+        self.world.serve(self.routers["d"], "newcomer", handler=lambda envelope: 1 // envelope.data)
+        self.says("service=newcomer")
+        self.go("routes?at=d&q=screen")
+        self.says("screenac22selectedup", "tbody")
+        self.go("service/newcomer")
+        client = self.routers["a"].client()
+        until(lambda: client.request("newcomer", 1) and "0 %" in self.browser.text(".tiles"), 30, "a rate", every=0.05)
+        self.routers["d"].kill()
+        self.go("doctor")
+        self.says("error", "tbody")
+        findings = ask_json("doctor", socket=self.routers["a"].socket, check=False)["findings"]
+        self.says(findings[0]["look"])
+
+    def test_the_keyboard_and_the_mouse_select_in_the_graph(self):
+        self.browser.press(*["Tab"] * 8)
+        self.assertEqual(self.browser.all(":focus", "data-machine"), ["a"])
+        reached = set()
+        for key in ("ArrowLeft", "ArrowUp", "ArrowRight", "ArrowDown") * 2:
+            self.browser.press(key)
+            reached.update(self.browser.all(":focus", "data-machine"))
+        self.assertGreater(len(reached), 2)
+        self.browser.press("Enter")
+        self.says("If it fails")
+        self.assertEqual(self.browser.all(".machine.selected", "data-machine"), self.browser.all(":focus", "data-machine"))
+        self.browser.press("Escape")
+        self.says("Needs attention")
+        self.browser.click('[data-link="c d"] .wire')
+        self.says("1 machine would be cut off")
+
+    def test_the_colours_follow_the_system(self):
+        colours = set()
+        for scheme in ("dark", "light"):
+            self.browser.prefer(scheme)
+            colours.add(self.browser.evaluate("getComputedStyle(document.body).backgroundColor"))
+        self.assertEqual(len(colours), 2)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,132 @@
+// The metrics of services, and the sampling of traces. tests/e2e/test_tracing.py reads the spans.
+#include "tests/router/mesh.h"
+
+namespace jetway::router::testing {
+
+namespace {
+
+ServiceMeter meter_at(Mesh& mesh, const std::string& machine, std::string_view service) {
+    return mesh[machine].forwarder().meters().read(mesh.now).at(service);
+}
+
+// Sends a request, and returns it as the service gets it.
+Got ask_for(Mesh& mesh, Peer& caller, Peer& service, std::uint64_t id) {
+    const Bytes raw_id = number(id);
+    envelope::EnvelopeFields request = fields("db");
+    request.id = raw_id;
+    request.timeout_ms = 1'000;
+    caller.send(request);
+    mesh.run();
+    return service.only();
+}
+
+void answer_to(Mesh& mesh, Peer& service, const Got& request, const envelope::ErrorFields* error = nullptr) {
+    envelope::EnvelopeFields answer = fields(request.view().source);
+    answer.in_reply_to = request.view().id;
+    answer.error = error;
+    service.send(answer);
+    mesh.run();
+}
+
+std::function<void(Options&)> sampling(std::uint32_t per_million, std::size_t max_rate = 1'000'000) {
+    return [=](Options& options) { options.tracing = {"http://collector", per_million, max_rate}; };
+}
+
+// How many of these messages from a to c arrive with a context.
+std::size_t sampled_of(Mesh& mesh, int messages) {
+    Peer& db = mesh.service("c", {"db"});
+    Peer& caller = mesh.service("a");
+    mesh.wait(seconds(1));
+    std::size_t sampled = 0;
+    for (int i = 0; i < messages; ++i) {
+        caller.send(fields("db"));
+        mesh.run();
+        const Got got = db.only();
+        CHECK((got.flags & flag::sampled) == 0);
+        sampled += tracing::read_sampled(envelope::find_header(got.view().headers, "traceparent")) ? 1U : 0U;
+    }
+    return sampled;
+}
+
+}  // namespace
+
+TEST_SUITE("router.observing") {
+    TEST_CASE("a request counts once, with its time and its outcome") {
+        Mesh mesh;
+        line(mesh);
+        Peer& db = mesh.service("c", {"db"});
+        Peer& caller = mesh.service("a");
+        mesh.wait(seconds(1));
+        const Got slow = ask_for(mesh, caller, db, 1);
+        const Got late = ask_for(mesh, caller, db, 2);
+        ask_for(mesh, caller, db, 3);
+        const envelope::ErrorFields error{"failed", "no", "c", "db"};
+        answer_to(mesh, db, ask_for(mesh, caller, db, 4), &error);
+        mesh.wait(milliseconds(300));
+        answer_to(mesh, db, slow);
+        CHECK(meter_at(mesh, "c", "db").timed_out == 0);
+        mesh.wait(seconds(1));
+        CHECK(meter_at(mesh, "c", "db").timed_out == 2);
+        answer_to(mesh, db, late);
+
+        const ServiceMeter meter = meter_at(mesh, "c", "db");
+        CHECK(meter.requests == 4);
+        CHECK(meter.failed == 1);
+        CHECK(meter.timed_out == 2);
+        CHECK(meter.response_time.sum() == 300'000 + 1'300'000);
+        CHECK(meter.bytes_in == 4 * slow.body.size());
+        CHECK(meter.bytes_out > 0);
+        CHECK(mesh["a"].forwarder().meters().read(mesh.now).empty());
+        CHECK(mesh["b"].forwarder().meters().read(mesh.now).empty());
+    }
+
+    TEST_CASE("the number of meters is bounded, and one of a service that is gone makes room") {
+        Mesh mesh;
+        mesh.add("a", {}, [](Options& options) { options.metered_services = 2; });
+        Peer& services = mesh.service("a", {"one", "two", "three", "four", "five"});
+        Peer& caller = mesh.service("a");
+        const auto names_after = [&](std::initializer_list<const char*> destinations) {
+            for (const char* destination : destinations) {
+                caller.send(destination);
+            }
+            mesh.wait(seconds(30));
+            std::string names;
+            for (const auto& [name, meter] : mesh["a"].forwarder().meters().read(mesh.now)) {
+                names.append(name).append("=").append(std::to_string(meter.requests)).append(" ");
+            }
+            return names;
+        };
+        CHECK(names_after({"invented", "one", "two", "three", "four"}) == "(others)=2 one=1 two=1 ");
+        services.detach({"one"});
+        mesh.wait(seconds(30));
+        CHECK(names_after({"one"}) == "(others)=2 one=2 two=1 ");
+        CHECK(meter_at(mesh, "a", "one").refused == 1);
+        CHECK(names_after({"five"}) == "(others)=2 five=1 two=1 ");
+    }
+
+    TEST_CASE("each router on the path has a span for the sampled share") {
+        Mesh mesh;
+        line(mesh, sampling(100'000), sampling(100'000));
+        const std::size_t sampled = sampled_of(mesh, 2'000);
+        CHECK(sampled > 150);
+        CHECK(sampled < 250);
+        for (const char* machine : {"a", "b", "c"}) {
+            CHECK(mesh[machine].tracer().queue().size() == sampled);
+        }
+    }
+
+    TEST_CASE("a router starts at most max_rate traces in a second") {
+        Mesh mesh;
+        line(mesh, sampling(tracing::million, 7));
+        CHECK(sampled_of(mesh, 100) == 7);
+        CHECK(mesh["b"].tracer().queue().size() == 0);
+    }
+
+    TEST_CASE("only the first router starts a trace") {
+        Mesh mesh;
+        line(mesh, sampling(0), sampling(tracing::million));
+        CHECK(sampled_of(mesh, 100) == 0);
+    }
+}
+
+}  // namespace jetway::router::testing
