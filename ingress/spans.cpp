@@ -34,7 +34,7 @@ std::string span_rules(std::uint32_t sampled_per_million) {
     http-request set-var(txn.flags) req.fhdr(traceparent),field(4,-) if traced
     http-request set-var(txn.trace) uuid,regsub(-,,g) unless traced
     http-request set-var(txn.flags) str(00) unless traced
-    http-request set-var(txn.flags) str(01) if !traced { rand(1000000) -m int lt )" +
+    http-request set-var(txn.flags) str(01) if !traced { rand,mod(1000000) -m int lt )" +
            std::to_string(sampled_per_million) + R"( }
     http-request set-var(txn.span) uuid,regsub(-,,g),bytes(0,16)
     http-request set-header traceparent 00-%[var(txn.trace)]-%[var(txn.span)]-%[var(txn.flags)] if !traced or sampled

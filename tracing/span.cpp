@@ -90,7 +90,7 @@ public:
         end_ += sizeof id;
         return *this;
     }
-    Fields& time(std::uint8_t tag, base::Duration since_1970) {
+    Fields& timestamp(std::uint8_t tag, base::Duration since_1970) {
         *end_++ = tag;
         return id(__builtin_bswap64(static_cast<std::uint64_t>(since_1970.count())));
     }
@@ -174,8 +174,8 @@ void SpanQueue::add(const Span& span, base::Instant end) {
     constexpr std::size_t times_size = 18;
     Fields fields;
     fields.head(tag::span, times_size + span.fields_.size());
-    fields.time(tag::start, epoch_ + span.start_.time_since_epoch());
-    fields.time(tag::end, epoch_ + std::max(end, span.start_).time_since_epoch());
+    fields.timestamp(tag::start, epoch_ + span.start_.time_since_epoch());
+    fields.timestamp(tag::end, epoch_ + std::max(end, span.start_).time_since_epoch());
     base::append(spans_, fields.bytes());
     base::append(spans_, span.fields_);
     ++count_;

@@ -97,8 +97,9 @@ class Systems(contextlib.ExitStack):
         command = [*self.pin, self.build / "tests/bench/jetway-compare-load", *system.arguments, *options]
         return json.loads(subprocess.check_output(list(map(str, command)), timeout=120))
 
-    def routers(self, count=1, jetway=None, scheme="tcp", wrapper=()):
-        """A line of routers. `wrapper` stands before each command."""
+    def routers(self, count=1, jetway=None, scheme="tcp", wrapper=(), top=None, first=None):
+        """A line of routers. `wrapper` stands before each command. `top` and `first` are more settings of all routers,
+        and of the first one."""
         jetway, names, ports = jetway or self.jetway, "abcd"[:count], run.free_ports(2 * count)
         machines = {}
         for index, name in enumerate(names):
@@ -106,10 +107,10 @@ class Systems(contextlib.ExitStack):
             if index + 1 < count:
                 address = f"{scheme}://127.0.0.1:{ports[count + index]}"
                 terminals.append({"name": f"to-{names[index + 1]}", "type": "network", "address": address})
-            machines[name] = {"terminals": terminals}
+            machines[name] = {"terminals": terminals, **(first if first and index == 0 else {})}
         file, certificates = self.folder / f"{ports[0]}.yml", self.folder / f"{ports[0]}-certificates"
         security = {"security": {"certificates": str(certificates)}} if scheme == "tls" else {}
-        file.write_text(json.dumps({"machines": machines, "limits": {"terminals": 10_000}, **security}))
+        file.write_text(json.dumps({"machines": machines, "limits": {"terminals": 10_000}, **security, **(top or {})}))
         if security:
             subprocess.run([jetway, "certs", file, "--out", certificates], check=True, capture_output=True)
         processes = [self.start(port, *wrapper, jetway, "run", file, "--machine", name, "--socket",

@@ -69,9 +69,8 @@ class ServiceMetrics(ObservedLine):
             done = subprocess.run([prometheus.PROMTOOL, *command], input=page, capture_output=True, text=True,
                                   timeout=60, check=False)
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        needs_tls = {"jetway_certificate_expiry_timestamp_seconds"}
-        used = {name.removesuffix("_bucket") for name in re.findall(r"\bjetway_\w+", RULES.read_text())}
-        self.assertEqual(used - set(re.findall(r"^# TYPE (\w+)", page, re.M)), needs_tls)
+        used = {name.removesuffix("_bucket") for name in re.findall(r"(?<![:\w])jetway_\w+", RULES.read_text())}
+        self.assertEqual(used - set(re.findall(r"^# TYPE (\w+)", page, re.M)), set())
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -17,9 +18,9 @@ SERVICE = """
 import asyncio, sys, jetway
 
 async def main(socket, name, *nested):
-    async with await jetway.connect(socket) as client:
+    async with jetway.Client(socket) as client:
         async def handle(message):
-            return await client.request(nested[0], message.data) if nested else message.data
+            return (await client.request(nested[0], message.data)).data if nested else message.data
         await client.serve(name, handle)
         await asyncio.Event().wait()
 
@@ -113,9 +114,22 @@ class IngressTraces(ObservedLine):
         self.start_all(f"http://{host}:{http}", "100%")
         self.ask("/svc/front", b"42")
         until(lambda: all(name in screen() for name in ("ingress@a", "router@a", "router@b", "router@c")), 30, every=0.2)
-        tmux("send-keys", "Enter")
-        until(lambda: "forward back" in screen(), 30, "the timeline", every=0.2)
-        print(screen())
+        expected = [re.sub(r"\S+@\w ", "", line) for line in TREE]
+
+        def timeline():
+            """It indents each span below its parent."""
+            tmux("send-keys", "Enter")
+            until(lambda: "Spans" in screen(), 30, "the timeline", every=0.1)
+            rows = re.findall(r"^││( *└)?[▼ ](\w+ \w+)", screen(), re.M)
+            return [" " * len(indent) + name for indent, name in rows]
+
+        def is_whole():
+            if timeline() == expected:
+                return True
+            tmux("send-keys", "Escape")
+            until(lambda: "router@c" in screen() and "▒" not in screen(), 30, "the list of traces", every=0.1)
+            return False
+        until(is_whole, 60, "the tree of spans", every=0.5)
 
 
 if __name__ == "__main__":

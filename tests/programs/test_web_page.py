@@ -12,7 +12,7 @@ from square import LONG, SLOW, TestCase, time_limit, until
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
 
-from harness import ask_json, free_addresses, run_jetway  # noqa: E402  # isort: skip
+from harness import free_addresses, run_jetway  # noqa: E402  # isort: skip
 from mesh import Wire  # noqa: E402  # isort: skip
 
 #   a - b - c - d      A triangle with a tail. The page is that of a.
@@ -169,7 +169,7 @@ class WebPage(TestCase):
         self.routers["d"].kill()
         self.go("doctor")
         self.says("error", "tbody")
-        findings = ask_json("doctor", socket=self.routers["a"].socket, check=False)["findings"]
+        findings = json.loads(run_jetway("doctor", "--json", socket=self.routers["a"].socket).stdout)["findings"]
         self.says(findings[0]["look"])
 
     def test_the_keyboard_and_the_mouse_select_in_the_graph(self):

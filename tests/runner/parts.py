@@ -22,6 +22,7 @@ LONG_JOBS = {
     "tests/programs/test_ingress.py": 60,
     "tests/faults/test_discovery.py": 50,
     "tests/e2e/test_admin.py": 40,
+    "tests/programs/test_web_page.py": 40,
     "tests/clients/test_cpp.py": 30,
     "tests/clients/test_js.py": 30,
     "tests/clients/test_restarts.py": 30,
@@ -37,6 +38,7 @@ ALONE_IN_LONG_RUN = {
     "tests/faults/test_crowd.py",
     "tests/faults/test_slow_service.py",
     "tests/programs/test_beside_streams.py",
+    "tests/programs/test_web_page.py",
 }
 
 
@@ -125,7 +127,7 @@ def sanitizers():
     yield from units("asan")
     yield from python_files("tests/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
     if is_long_run():
-        for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py"):
+        for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py", "test_ingress_traces.py"):
             yield from python_files("tests/programs", file, limit=300, preset="asan")
 
 

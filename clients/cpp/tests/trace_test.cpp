@@ -14,7 +14,7 @@ using jetway::Value;
 
 namespace {
 
-constexpr jetway::Duration patience = std::chrono::seconds(30);
+constexpr jetway::Duration answer_timeout = std::chrono::seconds(30);
 
 Headers traced(const std::string& id = "a") {
     return {{"traceparent", id}, {"tracestate", "k=v"}};
@@ -38,7 +38,7 @@ struct Mesh {
         threads.emplace_back([this] { service.run(); });
     }
     Envelope ask(const std::string& name, const Headers& headers = {}) {
-        return caller.request(name, {}, patience, headers);
+        return caller.request(name, {}, answer_timeout, headers);
     }
 
     Router router;
@@ -58,7 +58,7 @@ TEST_CASE_FIXTURE(Mesh, "concurrent handlers pass on their own trace context, wi
                       const int number = count++;
                       if (number < 2) {
                           begun[number].set_value();
-                          begun[1 - number].get_future().wait_for(patience);
+                          begun[1 - number].get_future().wait_for(answer_timeout);
                       }
                       return ask("spy").data;
                   },
@@ -87,7 +87,7 @@ TEST_CASE_FIXTURE(Mesh, "a deferred answer has the trace context of its own requ
         from_handler = false;
     }
     auto first = std::async(std::launch::async, [&] { return ask("keep", headers); });
-    REQUIRE(deferred.wait_for(patience) == std::future_status::ready);
+    REQUIRE(deferred.wait_for(answer_timeout) == std::future_status::ready);
     if (from_handler) {
         CHECK(ask("give", traced("b")).headers == traced("b"));
     } else {
@@ -99,7 +99,7 @@ TEST_CASE_FIXTURE(Mesh, "a deferred answer has the trace context of its own requ
 TEST_CASE_FIXTURE(Mesh, "the callback of a nested request has its handler's trace context") {
     service.serve("front", [&](const Envelope&, const Answer& answer) {
         service.request(
-            "spy", {}, [&, answer](const Envelope&) { answer(ask("spy").data); }, patience);
+            "spy", {}, [&, answer](const Envelope&) { answer(ask("spy").data); }, answer_timeout);
     });
     run();
     CHECK(ask("front", traced()).data.as<Headers>() == traced());
@@ -115,7 +115,7 @@ TEST_CASE_FIXTURE(Mesh,
             in_callback = ask("spy").data.as<Headers>();
         };
         Client inner(router.path(), options);
-        inner.request("spy", {}, patience);
+        inner.request("spy", {}, answer_timeout);
         inner.process();
         return ask("spy").data;
     });

@@ -20,6 +20,8 @@ import { href } from "./place.js";
  *   focused: string}} Scene
  */
 
+const LABELS_NEEDED = 30;
+
 /** @param {number} value */
 const rounded = (value) => Math.round(10 * value) / 10;
 
@@ -199,23 +201,23 @@ export class Drawing {
     const machines = mesh.sortedMachines.filter(({ name }) => points.has(name));
     const bodies = machines.map((machine) => this.#machine(machine));
     const degrees = machines.map(({ name }) => this.neighbours.get(name)?.length ?? 0).sort((a, b) => a - b);
-    const hubDegree = degrees[degrees.length >> 1] + 2;
-    const isNeeded = (/** @type {Machine} */ { name }) => name === focused || (this.marked.has(name) && this.marked.size < 12);
+    const hubDegree = 2 * degrees[degrees.length >> 1] + 2;
+    // In a crowded picture, only the machines that matter have labels.
     const rank = (/** @type {Machine} */ machine) =>
-      (isNeeded(machine) ? 3000 : 0) +
-      (this.marked.has(machine.name) || machine.name === mesh.home || mesh.stateOf(machine) === "down" ? 1000 : 0) +
+      (machine.name === focused || this.marked.has(machine.name) ? 2000 : 0) +
+      (mesh.stateOf(machine) === "down" ? 1000 : 0) +
       (this.neighbours.get(machine.name)?.length ?? 0);
     const labels = machines
       .filter((machine) => this.room > 90 || rank(machine) >= hubDegree)
       .sort((a, b) => rank(b) - rank(a))
-      .map((machine) => this.#machineLabel(machine, isNeeded(machine)));
+      .map((machine, i) => this.#machineLabel(machine, i < LABELS_NEEDED));
     const hops = (marks.legs ?? []).map((leg, number) =>
       leg.every((name) => points.has(name))
         ? leg.slice(1).map((name, i) => this.#hop(this.#point(leg[i]), this.#point(name), number))
         : [],
     );
     return [
-      h("g", {}, links.map((link) => this.#link(link))),
+      h("g", { class: hops.length > 0 && "behind" }, links.map((link) => this.#link(link))),
       h("g", {}, hops),
       h("g", {}, bodies),
       h("g", { class: "labels", "aria-hidden": "true" }, links.map((link) => this.#linkLabel(link)), labels),

@@ -20,8 +20,8 @@ export class EventLog {
     [this.#level, this.#only, this.entries, this.#read] = [level, only, [], new Map()];
   }
 
-  /** @param {Machine} machine */
-  async read({ name, statistics }) {
+  /** @param {Machine} machine @param {boolean} isHome */
+  async read({ name, statistics }, isHome) {
     if (this.#level === "" || statistics === undefined || (this.#only !== "" && this.#only !== name)) return;
     const [read, key] = [this.#read, `${name} ${statistics.incarnation}`];
     const after = read.get(key) ?? 0;
@@ -33,6 +33,8 @@ export class EventLog {
     const now = Date.now();
     const added = events
       .filter((event) => event.number > after)
+      // Every router reports each change of a route or a service, with its `cause`. Once is enough.
+      .filter((event) => isHome || this.#only !== "" || event.fields.cause === undefined)
       .map((event) => ({ ...event, machine: name, at: now - event.ageMs }));
     this.entries = [...added.reverse(), ...this.entries].sort((a, b) => b.at - a.at).slice(0, EVENTS_MAX);
   }

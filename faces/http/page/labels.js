@@ -1,6 +1,6 @@
 // Finds room for the labels of the graph. One that would cover something is left out until the user zooms in.
 
-/** @typedef {{x: number, y: number, width: number, height: number}} Box x and y are its centre */
+/** @typedef {{x: number, y: number, width: number, height: number, isText?: boolean}} Box x and y are its centre */
 
 export const LINE_HEIGHT = 14;
 
@@ -19,12 +19,12 @@ export class LabelSpace {
     this.#taken.push(box);
   }
 
-  /** @param {Box} box */
-  isFree({ x, y, width, height }) {
+  /** @param {Box} box @param {Box[]} obstacles */
+  isFree({ x, y, width, height }, obstacles = this.#taken) {
     const isInside = x > width / 2 && x < this.width - width / 2 && y > height / 2 && y < this.height - height / 2;
     return (
       isInside &&
-      !this.#taken.some(
+      !obstacles.some(
         (other) => 2 * Math.abs(other.x - x) < other.width + width && 2 * Math.abs(other.y - y) < other.height + height,
       )
     );
@@ -33,17 +33,18 @@ export class LabelSpace {
   /**
    * Takes the first free place around a point, beginning in the direction of `angle`.
    * @param {string[]} lines @param {{x: number, y: number, distance: number, angle: number}} around
-   * @param {boolean} isNeeded then it may cover something @returns {Box | undefined}
+   * @param {boolean} isNeeded then it may cover a machine @returns {Box | undefined}
    */
   place(lines, { x, y, distance, angle }, isNeeded) {
     const width = 6 + Math.max(...lines.map((line, i) => line.length * (i === 0 ? 7 : 6)));
     const height = LINE_HEIGHT * lines.length + 2;
-    const boxes = [0, 1, -1, 2, -2, 4].map((eighths) => {
+    const boxes = [0, 1, -1, 2, -2, 3, -3, 4].map((eighths) => {
       const [dx, dy] = [Math.cos(angle + (eighths * Math.PI) / 4), Math.sin(angle + (eighths * Math.PI) / 4)];
       const reach = Math.min((width / 2 + distance) / Math.abs(dx), (height / 2 + distance) / Math.abs(dy));
-      return { x: x + dx * reach, y: y + dy * reach, width, height };
+      return { x: x + dx * reach, y: y + dy * reach, width, height, isText: true };
     });
-    const box = boxes.find((one) => this.isFree(one)) ?? (isNeeded ? boxes[0] : undefined);
+    const texts = () => this.#taken.filter(({ isText }) => isText);
+    const box = boxes.find((one) => this.isFree(one)) ?? boxes.find((one) => isNeeded && this.isFree(one, texts()));
     if (box !== undefined) this.take(box);
     return box;
   }

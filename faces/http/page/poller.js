@@ -62,7 +62,7 @@ export class Poller {
       this.#servicesDue = Date.now() + Math.max(1000, pauseMs);
       this.mesh.instances = services.filter((instance) => !instance.onlyPolicy);
     }
-    await this.events.read(home);
+    await this.events.read(home, true);
   }
 
   /** @param {Machine} machine */
@@ -123,7 +123,7 @@ export class Poller {
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, Math.max(TIMEOUT_MS.least, 4 * tookMs));
       plan.due = Math.max(plan.due, began + Math.min(this.mesh.intervalMs + 2000, 3 * tookMs)); // spares a slow link
       this.#add(machine, statistics);
-      await this.events.read(machine);
+      await this.events.read(machine, false);
     } catch {
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, 2 * plan.timeoutMs);
       plan.due = Date.now() + this.mesh.intervalMs;

@@ -47,6 +47,9 @@ export function routesView({ mesh, place, live }) {
 /** @param {Explanation} explanation @param {boolean} isFirst */
 function decision({ machineId, outcome, boundTo, address, policy, access, endToEnd, candidates }, isFirst) {
   const what = outcome === "copied" ? " sends a copy to each machine" : isFirst && boundTo !== "" && ` chooses ${boundTo}`;
+  // A hub has a route through each of its neighbours.
+  const rank = (/** @type {Explanation["candidates"][0]} */ one) => (one.chosen ? 0 : one.reason === "unfeasible" ? 2 : 1);
+  const shown = [...candidates].sort((a, b) => rank(a) - rank(b) || a.cost - b.cost).slice(0, isFirst ? 10 : 3);
   return h(
     "li",
     {},
@@ -54,12 +57,13 @@ function decision({ machineId, outcome, boundTo, address, policy, access, endToE
     isFirst && policy !== "" && ui.note("Policy: ", h("code", {}, policy)),
     isFirst && endToEnd && ui.note("Encrypted from end to end", access && [": ", h("code", {}, access)]),
     candidates.length > 0 &&
-      ui.table(["To", "Next hop", "#Cost", "Reason"], candidates, (candidate) => [
+      ui.table(["To", "Next hop", "#Cost", "Reason"], shown, (candidate) => [
         candidate.machineId,
         candidate.neighbour || "local",
         candidate.cost,
         candidate.chosen ? ui.badge("selected", `✓ ${candidate.reason}`) : candidate.reason,
       ]),
+    candidates.length > shown.length && ui.note(`And ${format.plural(candidates.length - shown.length, "other route")}.`),
   );
 }
 
