@@ -41,7 +41,7 @@ void Forwarder::begin_span(Transit& transit, ForwardingState* sender,
                            std::shared_ptr<base::Bytes>& body, base::Instant now) {
     const bool is_chosen = sender != nullptr && sender->envelopes_in >= sender->next_sampled;
     if (is_chosen) {
-        tracer_.choose_next(*sender);
+        tracer_.choose_next(*sender, now);
     }
     if (transit.parse() != nullptr) {
         return;
@@ -106,7 +106,7 @@ void Forwarder::end_span_at_answer(Transit& transit, base::Instant now) {
 void Forwarder::note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
                             std::size_t size, base::Instant now) {
     meters_.on_answer(request, source, size, !error.empty(), now);
-    if (tracer_.has_open_spans()) {
+    if (tracer_.awaits_answer(request)) {
         const envelope::ErrorFields fields = envelope::read_error(error);
         tracer_.on_answer(request, fields.code, fields.message, now);
     }

@@ -245,7 +245,7 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
     envelope::Packer(connection.source_entry).text("source").text(connection.address);
     connection.terminal.accept(connection.client, hello);
     connection.knows_calls = hello.calls;
-    forwarder_.tracer().choose_next(connection.forwarding);
+    forwarder_.tracer().choose_next(connection.forwarding, now_);
     envelope::Hello ours = hello_to_client(options_);
     ours.address = connection.address;
     connection.terminal.say_hello(ours, now_);
@@ -703,7 +703,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     set_gossip_rules();
     connections_.for_each([this](Connection& connection) {
         apply_rules(connection);
-        forwarder_.tracer().choose_next(connection.forwarding);
+        forwarder_.tracer().choose_next(connection.forwarding, now_);
     });
     peering_.reconfigure(now);
     deploy_services();

@@ -5,7 +5,7 @@
 namespace jetway::router {
 
 // The gaps between samples have a geometric distribution.
-void Tracer::choose_next(ForwardingState& sender) {
+void Tracer::choose_next(ForwardingState& sender, base::Instant now) {
     if (!is_on() || options_.sampled_per_million == 0) {
         sender.next_sampled = UINT64_MAX;
         return;
@@ -13,7 +13,9 @@ void Tracer::choose_next(ForwardingState& sender) {
     const double share = static_cast<double>(options_.sampled_per_million) / tracing::million;
     const double uniform = static_cast<double>(random_.next() >> 11U) * 0x1p-53;
     const double skipped = share < 1 ? std::log(1 - uniform) / std::log(1 - share) : 0;
-    sender.next_sampled = sender.envelopes_in + 1 + static_cast<std::uint64_t>(skipped);
+    // A chosen envelope leaves the shortcut, which is wasted while no trace may start.
+    const double stretch = started_.is_used_up(options_.max_rate, now) ? 8 : 1;
+    sender.next_sampled = sender.envelopes_in + 1 + static_cast<std::uint64_t>(stretch * skipped);
 }
 
 std::uint64_t Tracer::new_id() {

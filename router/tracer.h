@@ -28,7 +28,7 @@ public:
     bool is_on() const { return options_.is_on(); }
 
     // Chooses the connection's next sampled envelope in advance, so that the others cost nothing.
-    void choose_next(ForwardingState& sender);
+    void choose_next(ForwardingState& sender, base::Instant now);
     // The same decision for one stream.
     bool samples() { return random_.below(tracing::million) < options_.sampled_per_million; }
     // Empty above tracing.max_rate.
@@ -46,7 +46,9 @@ public:
         bool has_timeout = false;  // else a missing answer is no error
     };
     void end_at_answer(std::uint64_t request, Open open, base::Instant now);
-    bool has_open_spans() const { return !open_.empty(); }
+    bool awaits_answer(std::uint64_t request) const {
+        return !open_.empty() && open_.contains(request);
+    }
     // `error_code` is empty for a good answer.
     void on_answer(std::uint64_t request, std::string_view error_code, std::string_view message,
                    base::Instant now);

@@ -109,8 +109,10 @@ public:
             }
             if (unit.is_message) {
                 ++messages;
-                expected_size_ = expected_size_ != 0 ? expected_size_ : unit.size;
-                ensure(unit.size == expected_size_, "nothing is refused");
+                if (unit.size != expected_size_ && !is_traced(rest.substr(0, unit.size))) {
+                    ensure(expected_size_ == 0, "nothing is refused");
+                    expected_size_ = unit.size;
+                }
             } else {
                 control_ += unit.reply;
             }
@@ -123,6 +125,10 @@ public:
     void forget_size() { expected_size_ = 0; }
 
 private:
+    static bool is_traced(std::string_view message) {
+        return message.find("traceparent") != std::string_view::npos;
+    }
+
     int fd_;
     const Wire& wire_;
     std::size_t message_size_;
