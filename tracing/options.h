@@ -16,7 +16,7 @@ inline constexpr std::uint32_t million = 1'000'000;
 struct Options {
     std::string endpoint{};  // the collector's URL; empty: no tracing
     std::uint32_t sampled_per_million = million / 100;
-    std::size_t max_rate = 1'000;  // traces that a router starts in a second
+    std::size_t max_rate = 100;  // traces that a router starts in a second
 
     bool is_on() const { return !endpoint.empty(); }
 };

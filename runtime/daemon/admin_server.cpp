@@ -192,9 +192,17 @@ void AdminServer::ask_elsewhere(Connection& client, const http::Question& questi
             carriers_, std::vector<envelope::ServiceEntry>{},
             [this](const envelope::EnvelopeView& view) {
                 std::uint64_t id = 0;
-                if (envelope::Cursor(view.in_reply_to).read_unsigned(id)) {
-                    answer(id, envelope::answer_of(view));
+                if (!envelope::Cursor(view.in_reply_to).read_unsigned(id)) {
+                    return;
                 }
+                const PendingQuestion* asked = pending_.find(id);
+                if (asked == nullptr || asked->question.made_for != http::Question::For::api ||
+                    !view.error.empty()) {
+                    return answer(id, envelope::answer_of(view));
+                }
+                const PendingQuestion taken = *pending_.take(id);
+                taken.client->answer(http::respond_packed(
+                    taken.question, base::Bytes(view.data.begin(), view.data.end())));
             });
     }
     const std::uint64_t id = add_pending(client, question);
