@@ -9,8 +9,8 @@ namespace jetway::daemon {
 namespace {
 
 constexpr base::Duration export_interval = std::chrono::seconds(1);
-// A queue that fills quickly is exported earlier.
-constexpr base::Duration queue_check_interval = std::chrono::milliseconds(100);
+// For a queue that fills quickly.
+constexpr base::Duration busy_export_interval = std::chrono::milliseconds(100);
 constexpr base::Duration export_timeout = std::chrono::seconds(10);
 constexpr std::size_t export_response_max = std::size_t{64} << 10U;
 
@@ -33,19 +33,17 @@ void SpanExporter::on_timer() {
         source_.queue.counters().failed += source_.queue.take({}, {}).spans;
         return;
     }
-    timer_.set(loop_.now() + queue_check_interval);
+    const bool is_filling = source_.queue.bytes() > tracing::SpanQueue::bytes_max / 32;
+    timer_.set(loop_.now() + (is_filling ? busy_export_interval : export_interval));
     source_.queue.set_epoch(std::chrono::system_clock::now().time_since_epoch() -
                             loop_.fresh_now().time_since_epoch());
-    if (loop_.now() >= next_export_ || source_.queue.bytes() > tracing::SpanQueue::bytes_max / 8) {
-        flush();
-    }
+    flush();
 }
 
 void SpanExporter::flush() {
     if (!collector_ || is_busy()) {
         return;
     }
-    next_export_ = loop_.now() + export_interval;
     source_.before_export();
     if (source_.queue.size() == 0) {
         return;

@@ -41,7 +41,6 @@ private:
     std::optional<tracing::Collector> collector_;
     std::shared_ptr<const io::TlsContext> system_trust_;
     base::FailureLog failures_;
-    base::Instant next_export_{};
     std::unique_ptr<HttpCall> call_;
     io::Timer timer_;
 };
