@@ -258,8 +258,8 @@ struct CollectorUrl {
     static std::optional<std::string> read(const Section& section, std::string_view name) {
         constexpr std::string_view what =
             "a URL such as `http://collector.example:4318`, or `none`";
-        auto text = section.read_text(name, what);
-        if (text == "none") {
+        auto text = section.read_text(name, "a collector's URL");
+        if (text && base::lower_case(*text) == "none") {
             return "";
         }
         if (text && !tracing::parse_endpoint(*text)) {

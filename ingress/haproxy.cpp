@@ -51,7 +51,8 @@ constexpr std::string_view access_log = R"(    log stdout len 8192 format raw lo
     log-format '{"time":%[date(0,ms)],"requestId":"%[var(txn.id),json(utf8s)]","method":"%[var(txn.method),json(utf8s)]","path":"%[var(txn.logged),json(utf8s)]","key":"%[var(txn.key),json(utf8s)]","routedTo":"%[var(txn.to)]","reason":"%[var(txn.why)]","table":"%[var(txn.version)]","endpoint":"%s","status":%ST,"end":"%tsc","retries":"%rc","ms":{"queue":%Tw,"connect":%Tc,"answer":%Tr,"all":%Ta},"bytes":%B)";
 
 constexpr std::string_view after_log_format = R"(}'
-    http-request set-var(txn.method) method
+    # As a string, because a variable turns other methods than the usual ones into OPTIONS.
+    http-request set-var(txn.method) method,concat()
     http-request set-var(txn.logged) path,bytes(0,800)
 
     # Only who is near may look into the rules. Behind another proxy, everybody seems to be near.

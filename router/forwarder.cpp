@@ -149,6 +149,10 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
                          envelope::split_address(fields.source).machine == options_.machine);
     std::shared_ptr<base::Bytes> sampled;
     if (tracer_.is_on()) {
+        const envelope::ErrorFields error =
+            fields.error != nullptr ? *fields.error : envelope::ErrorFields{};
+        tracer_.on_answer(request_key(fields.destination, fields.in_reply_to), error.code,
+                          error.message, now);
         begin_span(transit, nullptr, sampled, now);
     }
     if (parse(transit, now)) {
@@ -467,7 +471,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
                           now);
         }
         if (!transit.span.empty()) {
-            end_span_at_answer(transit, now);
+            end_span_at_answer(transit, service, now);
         }
     }
     ++to.forwarding.envelopes_out;
@@ -501,6 +505,9 @@ void Forwarder::deliver_by_http(Transit& transit, const Destination& to, base::I
             refuse(transit, refused->code, refused->why, now);
             return;
         }
+    }
+    if (!transit.span.empty()) {
+        end_span_at_answer(transit, to.service, now);
     }
     ++counters_.by_router;
     count_delivered(transit, "http", now);

@@ -279,7 +279,9 @@ private:
                                  tracing::Span::Kind kind = tracing::Span::Kind::internal);
     void end_span(Transit& transit, std::string_view verb, std::string_view next_hop,
                   base::Instant now);
-    void end_span_at_answer(Transit& transit, base::Instant now);
+    void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
+    // The shorter one of the caller's and the policy's; 0 if neither has one.
+    static std::uint32_t answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller);
     // A service of this machine has answered.
     void note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
                      std::size_t size, base::Instant now);
@@ -291,10 +293,11 @@ private:
     void count_request(const ServiceEntry& service, const envelope::EnvelopeView& view,
                        std::string_view answer_to, std::size_t size, base::Instant now) {
         ServiceMeter& meter = *meters_.of(service);
-        ++meter.requests;
+        meter.requests += view.error.empty() ? 1U : 0U;
         meter.bytes_in += size;
         if (expects_answer(view)) {
-            meters_.on_request(meter, request_key(answer_to, view.id), view.timeout_ms, now);
+            meters_.on_request(meter, request_key(answer_to, view.id),
+                               answer_timeout_ms(&service, view.timeout_ms), now);
         }
     }
 

@@ -89,17 +89,28 @@ void Forwarder::end_span(Transit& transit, std::string_view verb, std::string_vi
     transit.span = {};
 }
 
-void Forwarder::end_span_at_answer(Transit& transit, base::Instant now) {
+std::uint32_t Forwarder::answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller) {
+    if (service == nullptr || service->policy->timeout == base::Duration{}) {
+        return of_caller;
+    }
+    const auto of_policy =
+        static_cast<std::uint32_t>(base::to_microseconds(service->policy->timeout) / 1'000);
+    return of_caller == 0 ? of_policy : std::min(of_caller, of_policy);
+}
+
+void Forwarder::end_span_at_answer(Transit& transit, const ServiceEntry* service,
+                                   base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
     if (!expects_answer(view)) {
         return end_span(transit, "deliver", {}, now);
     }
+    const std::uint32_t timeout_ms = answer_timeout_ms(service, view.timeout_ms);
     const base::Duration timeout =
-        view.timeout_ms > 0 ? std::chrono::milliseconds(view.timeout_ms) : options_.request_timeout;
-    tracer_.end_at_answer(request_key(view.answer_to(), view.id),
-                          {span_of(transit, "deliver", tracing::Span::Kind::server), now + timeout,
-                           view.timeout_ms > 0},
-                          now);
+        timeout_ms > 0 ? std::chrono::milliseconds(timeout_ms) : options_.request_timeout;
+    tracer_.end_at_answer(
+        request_key(view.answer_to(), view.id),
+        {span_of(transit, "deliver", tracing::Span::Kind::server), now + timeout, timeout_ms > 0},
+        now);
     transit.span = {};
 }
 

@@ -105,9 +105,10 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
     }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
         if (const auto meter =
-                meters_.find(table(), envelope::split_address(view.destination).service)) {
+                meters_.find(table(), envelope::split_address(view.destination).service);
+            meter != nullptr && view.error.empty()) {
             ++meter->requests;
-            ++meter->refused;
+            ++(refusal == Refusal::timeout ? meter->timed_out : meter->refused);
         }
         refusals_.log().note(refusal, view.destination, view.source,
                              from != nullptr ? std::string_view(from->terminal.name()) : "",

@@ -295,6 +295,7 @@ std::vector<const ServiceEntry*> RouteTable::finish() {
         set_capabilities(service);
         ninep_version_ += was_ninep || service.ninep ? 1 : 0;
         if (service.offers.empty()) {
+            forgotten_[forgotten_count_++ % forgotten_.size()] = Hash()(service.name);
             services_.erase(services_.find(service.name));
         } else {
             computed.push_back(&service);

@@ -188,6 +188,10 @@ public:
             visit(service);
         }
     }
+    // True for the last services that have left the mesh.
+    bool has_forgotten(std::string_view service) const {
+        return std::find(forgotten_.begin(), forgotten_.end(), Hash()(service)) != forgotten_.end();
+    }
     std::size_t service_count() const { return services_.size(); }
     // The service with this domain (services::Policy), or nullptr.
     const ServiceEntry* service_of_domain(std::string_view domain) const;
@@ -244,6 +248,8 @@ private:
     };
     Map<Commanded> commanded_;
     std::vector<Pending> pending_;
+    std::array<std::size_t, 256> forgotten_{};  // hashes of names, in a ring
+    std::size_t forgotten_count_ = 0;
     std::map<std::string, std::set<std::string>, std::less<>>
         domains_;  // the services that want it
     struct Nearer {

@@ -85,7 +85,10 @@ std::shared_ptr<ServiceMeter> ServiceMeters::find(const RouteTable& table,
         return of(*known);
     }
     const auto found = service == others ? meters_.end() : meters_.find(service);
-    return found != meters_.end() ? found->second : nullptr;
+    if (found != meters_.end()) {
+        return found->second;
+    }
+    return table.has_forgotten(service) ? add(std::string(service)) : nullptr;
 }
 
 // A request never takes the slot of one that may still be answered, which would hide slow answers.

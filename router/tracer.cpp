@@ -50,7 +50,9 @@ void Tracer::on_answer(std::uint64_t request, std::string_view error_code, std::
     if (found == open_.end()) {
         return;
     }
-    if (!error_code.empty()) {
+    if (found->second.has_timeout && now >= found->second.expires) {
+        found->second.span.fail("timeout", "the service answered too late");
+    } else if (!error_code.empty()) {
         found->second.span.fail(error_code, message);
     }
     end(found->second.span, now);

@@ -26,6 +26,7 @@ public:
     Seen on_response_bytes(base::ByteView bytes);
     Seen on_caller_end(base::Instant now);
     Seen on_server_end();
+    bool awaits_response() const { return began_ != base::never; }
 
 private:
     Seen end(bool is_good);

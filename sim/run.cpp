@@ -31,6 +31,9 @@ public:
           policies_(~seed),
           plan_(draw_plan(random_, policies_, options.least_machines, options.most_machines)) {
         plan_.options.takes_shortcuts = options.takes_shortcuts;
+        if (options.is_tracing) {
+            plan_.options.tracing = {"http://collector", tracing::million / 5};
+        }
         outcome_.seed = seed;
         outcome_.machines = plan_.topology.machines.size();
         outcome_.what = plan_.what;

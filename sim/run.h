@@ -16,6 +16,7 @@ struct RunOptions {
     std::size_t most_machines = 30;
     bool story = false;  // keep the lines that tell what happens
     bool takes_shortcuts = true;
+    bool is_tracing = false;  // the routers sample a fifth of all envelopes
 };
 
 struct Outcome {

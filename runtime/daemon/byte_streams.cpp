@@ -418,9 +418,7 @@ void ByteStreams::remove(StreamId stream, const base::Error* why) {
     }
     Program& program = found->second;
     end_span(program, why);
-    if (program.meter != nullptr) {
-        --program.meter->open_connections;
-    }
+    end_metering(program);
     if (program.opened_here) {
         const auto owner = owners_.find(program.owner);
         if (--owner->second == 0) {

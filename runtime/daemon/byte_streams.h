@@ -203,6 +203,7 @@ private:
     std::string begin_span(Program& program, const envelope::StreamRequest& request);
     void end_span(Program& program, const base::Error* why);
     void begin_metering(Program& program);
+    static void end_metering(const Program& program);
     void count_refused(std::string_view destination);
     void meter(Program& program, StreamSocket::Event event, base::ByteView bytes);
 

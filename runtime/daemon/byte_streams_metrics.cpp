@@ -52,6 +52,17 @@ void ByteStreams::begin_metering(Program& program) {
     }
 }
 
+void ByteStreams::end_metering(const Program& program) {
+    if (program.meter == nullptr) {
+        return;
+    }
+    --program.meter->open_connections;
+    if (program.watch && program.watch->awaits_response()) {  // the caller has given up
+        ++program.meter->requests;
+        ++program.meter->timed_out;
+    }
+}
+
 void ByteStreams::count_refused(std::string_view destination) {
     const std::string_view address = envelope::split_port(destination).address;
     if (const auto meter = carriers_.router().meter_of(envelope::split_address(address).service)) {

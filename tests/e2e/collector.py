@@ -1,6 +1,7 @@
 """A collector for OTLP/HTTP, and a mesh that exports to it."""
 
 import collections
+import contextlib
 import dataclasses
 import http.server
 import json
@@ -123,17 +124,24 @@ class ObservedLine(TestCase):
                   what=f"instances of {services}")
 
     def web_server(self):
-        """Returns its URL. It answers with the status in the path, and with the `traceparent` that it gets."""
+        """Returns its URL. It answers with the status in the path, and with the `traceparent` that it gets.
+        `/silent` gets no answer."""
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
 
             def do_GET(self):
+                if self.path == "/silent":
+                    with contextlib.suppress(OSError):
+                        self.rfile.read()
+                    return
                 body = json.dumps(self.headers["traceparent"]).encode()
                 self.send_response(int(self.path[1:] or 200))
                 self.send_header("Content-Type", "application/json")
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
+
+            do_PATCH = do_GET
 
             def log_message(self, *_):
                 pass

@@ -58,6 +58,19 @@ class ServiceMetrics(ObservedLine):
         until(lambda: self.metric("c", "open_connections", 'service="web"') == 0, what="the end of the connection")
         self.assertEqual(self.metric("c", "connections_total", 'service="web"'), 1)
 
+    def test_timeouts_of_a_policy_and_of_http_requests_are_errors(self):
+        a, _, c = self.start(c={"services": [{"name": "web", "address": self.web_server()},
+                                             {"name": "db", "timeout": "100ms"}]})
+        c.client("db")
+        self.sees("db", "web")
+        with self.assertRaises(JetwayError):
+            a.client().request("db", timeout=60)
+        a.client().send("web", id=1, headers={":path": "/silent"}, timeout_ms=int(1000 * SLOW))
+        for service in ("db", "web"):
+            label = f'service="{service}"'
+            until(lambda label=label: self.metric("c", "errors_total", label + ',cause="timeout"') == 1, what=label)
+            self.assertEqual(self.metric("c", "requests_total", label), 1)
+
     @time_limit(240)
     def test_promtool_accepts_the_metrics_and_the_rules_fire(self):
         if why := prometheus.why_not():

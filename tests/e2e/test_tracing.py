@@ -100,6 +100,17 @@ class Tracing(ObservedLine):
         self.assertEqual({span.trace for span in self.collector.spans}, {TRACE})
         delivered = next(span for span in self.collector.spans if span.name == "deliver web")
         self.assertEqual(seen, f"00-{TRACE}-{delivered.id}-01")
+        with self.assertRaises(JetwayError):
+            a.client().request("web", headers={**SAMPLED, ":path": "/500"})
+        until(lambda: ("deliver web", "http-500") in {(span.name, span.attributes.get("error.type"))
+                                                      for span in self.collector.spans})
+
+    def test_a_relay_has_a_span_for_the_answer_too(self):
+        a, _, c = self.trace()
+        self.serve(c, "back", "--echo")
+        a.client().request("back", "x", headers=SAMPLED)
+        self.assertEqual([line.strip() for line in self.collector.tree(6, CALLER)[3:]],
+                         ["router@c forward answer", "router@b forward answer", "router@a deliver answer"])
 
     def test_a_router_without_tracing_leaves_no_gap(self):
         a, _, c = self.trace(b={"tracing": {"endpoint": "none"}})

@@ -68,8 +68,9 @@ class IngressTraces(ObservedLine):
                                      "--folder", folder)
         until(lambda: "HAProxy started" in ingress.text(), 30, "the ingress")
 
-    def ask(self, path, data=None, **headers):
-        with urllib.request.urlopen(urllib.request.Request(self.url + path, data, headers), timeout=10 * SLOW) as answer:
+    def ask(self, path, data=None, method=None, **headers):
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
+        with urllib.request.urlopen(request, timeout=10 * SLOW) as answer:
             self.assertIsNone(answer.headers["traceparent"])
             return json.load(answer)
 
@@ -79,7 +80,8 @@ class IngressTraces(ObservedLine):
         self.assertEqual(self.ask("/svc/front", b"42"), 42)
         self.assertEqual(collector.tree(len(TREE)), TREE)
         root = next(span for span in collector.spans if not span.parent)
-        self.assertEqual((root.attributes["url.path"], root.attributes["http.response.status_code"]), ("/svc/front", 200))
+        self.assertEqual(root.attributes["url.path"], "/svc/front")
+        self.assertEqual(root.attributes["http.response.status_code"], 200)
         for span in collector.spans:
             self.assertEqual(span.trace, root.trace)
             self.assertLess(abs(span.start - root.start), 10 * SLOW)
@@ -90,9 +92,10 @@ class IngressTraces(ObservedLine):
         trace, caller = "ab" * 16, "cd" * 8
         self.assertRegex(self.ask("/"), "^00-[0-9a-f]{32}-[0-9a-f]{16}-00$")
         self.assertEqual(self.ask("/", traceparent=f"00-{trace}-{caller}-00"), f"00-{trace}-{caller}-00")
-        seen = self.ask("/", traceparent=f"00-{trace}-{caller}-01")
+        seen = self.ask("/", method="PATCH", traceparent=f"00-{trace}-{caller}-01")
         until(lambda: collector.spans, what="a span")
         self.assertEqual([(f"00-{span.trace}-{span.id}-01", span.parent) for span in collector.spans], [(seen, caller)])
+        self.assertEqual(collector.spans[0].attributes["http.request.method"], "PATCH")
 
     @time_limit(280)
     def test_a_real_collector_shows_the_trace(self):
@@ -113,7 +116,7 @@ class IngressTraces(ObservedLine):
         until(lambda: "Traces" in screen(), 60, "the collector")
         self.start_all(f"http://{host}:{http}", "100%")
         self.ask("/svc/front", b"42")
-        until(lambda: all(name in screen() for name in ("ingress@a", "router@a", "router@b", "router@c")), 30, every=0.2)
+        until(lambda: all(line.split()[0] in screen() for line in TREE), 30, "spans of all", every=0.2)
         expected = [re.sub(r"\S+@\w ", "", line) for line in TREE]
 
         def timeline():

@@ -106,13 +106,14 @@ class WebPage(TestCase):
             with self.subTest(names):
                 self.go(f"{kind}/{'/'.join(names)}")
                 self.says(" – ".join(sorted(names)), "h1")
-                planned = json.loads(run_jetway("plan", self.file, "--fail", f"{kind}:{'-'.join(names)}", "--json").stdout)
-                parts = zip(*(self.browser.all(".parts li", one) for one in ("data-machines", "data-lost")), strict=True)
-                parts = [(machines.split(), lost.split()) for machines, lost in parts]
-                self.assertCountEqual([machines for machines, _ in parts], map(sorted, planned["fail"]["islands"]))
-                self.assertCountEqual([(machine, one) for machines, lost in parts for machine in machines for one in lost],
-                                      [(row["machineId"], row["service"])
-                                       for row in planned["fail"]["unreachable"] if "service" in row])
+                plan = run_jetway("plan", self.file, "--fail", f"{kind}:{'-'.join(names)}", "--json")
+                planned = json.loads(plan.stdout)["fail"]
+                columns = (self.browser.all(".parts li", name) for name in ("data-machines", "data-lost"))
+                parts = [(machines.split(), lost.split()) for machines, lost in zip(*columns, strict=True)]
+                self.assertCountEqual([machines for machines, _ in parts], map(sorted, planned["islands"]))
+                self.assertCountEqual(
+                    [(machine, service) for machines, lost in parts for machine in machines for service in lost],
+                    [(row["machineId"], row["service"]) for row in planned["unreachable"] if "service" in row])
                 self.assertEqual(self.browser.all(".machine.cut-off", "data-machine"),
                                  [machine for machines, _ in parts[1:] for machine in machines])
 
@@ -182,7 +183,8 @@ class WebPage(TestCase):
         self.assertGreater(len(reached), 2)
         self.browser.press("Enter")
         self.says("If it fails")
-        self.assertEqual(self.browser.all(".machine.selected", "data-machine"), self.browser.all(":focus", "data-machine"))
+        self.assertEqual(self.browser.all(".machine.selected", "data-machine"),
+                         self.browser.all(":focus", "data-machine"))
         self.browser.press("Escape")
         self.says("Needs attention")
         self.browser.click('[data-link="c d"] .wire')

@@ -20,7 +20,8 @@ Got ask_for(Mesh& mesh, Peer& caller, Peer& service, std::uint64_t id) {
     return service.only();
 }
 
-void answer_to(Mesh& mesh, Peer& service, const Got& request, const envelope::ErrorFields* error = nullptr) {
+void answer_to(Mesh& mesh, Peer& service, const Got& request,
+               const envelope::ErrorFields* error = nullptr) {
     envelope::EnvelopeFields answer = fields(request.view().source);
     answer.in_reply_to = request.view().id;
     answer.error = error;
@@ -28,7 +29,8 @@ void answer_to(Mesh& mesh, Peer& service, const Got& request, const envelope::Er
     mesh.run();
 }
 
-std::function<void(Options&)> sampling(std::uint32_t per_million, std::size_t max_rate = 1'000'000) {
+std::function<void(Options&)> sampling(std::uint32_t per_million,
+                                       std::size_t max_rate = 1'000'000) {
     return [=](Options& options) { options.tracing = {"http://collector", per_million, max_rate}; };
 }
 
@@ -43,7 +45,9 @@ std::size_t sampled_of(Mesh& mesh, int messages) {
         mesh.run();
         const Got got = db.only();
         CHECK((got.flags & flag::sampled) == 0);
-        sampled += tracing::read_sampled(envelope::find_header(got.view().headers, "traceparent")) ? 1U : 0U;
+        sampled += tracing::read_sampled(envelope::find_header(got.view().headers, "traceparent"))
+                       ? 1U
+                       : 0U;
     }
     return sampled;
 }
@@ -80,6 +84,36 @@ TEST_SUITE("router.observing") {
         CHECK(mesh["b"].forwarder().meters().read(mesh.now).empty());
     }
 
+    TEST_CASE("calls to a service that has crashed are errors at the caller's router") {
+        Mesh mesh;
+        line(mesh);
+        Peer& db = mesh.service("c", {"db"});
+        Peer& caller = mesh.service("a");
+        mesh.wait(seconds(1));
+        ask_for(mesh, caller, db, 1);
+        db.hang_up();
+        mesh.wait(seconds(30));
+        caller.send("db");
+        mesh.wait(seconds(30));
+        CHECK(meter_at(mesh, "a", "db").refused == 1);
+    }
+
+    TEST_CASE("the refusal of a late answer is no request") {
+        Mesh mesh;
+        mesh.add("a");
+        Peer& db = mesh.service("a", {"db"});
+        Peer& caller = mesh.service("a");
+        const Got request = ask_for(mesh, caller, db, 1);
+        caller.hang_up();
+        mesh.run();
+        envelope::EnvelopeFields answer = fields(request.view().source, "db@a");
+        answer.in_reply_to = request.view().id;
+        db.send(answer);
+        mesh.run();
+        CHECK(!db.error().empty());
+        CHECK(meter_at(mesh, "a", "db").requests == 1);
+    }
+
     TEST_CASE("the number of meters is bounded, and one of a service that is gone makes room") {
         Mesh mesh;
         mesh.add("a", {}, [](Options& options) { options.metered_services = 2; });
@@ -96,7 +130,8 @@ TEST_SUITE("router.observing") {
             }
             return names;
         };
-        CHECK(names_after({"invented", "one", "two", "three", "four"}) == "(others)=2 one=1 two=1 ");
+        CHECK(names_after({"invented", "one", "two", "three", "four"}) ==
+              "(others)=2 one=1 two=1 ");
         services.detach({"one"});
         mesh.wait(seconds(30));
         CHECK(names_after({"one"}) == "(others)=2 one=2 two=1 ");

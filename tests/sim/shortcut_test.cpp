@@ -9,8 +9,11 @@ TEST_SUITE("sim.shortcut") {
         std::uint64_t sent = 0;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS / 2; ++seed) {
             CAPTURE(seed);
-            const Outcome with = run(seed, {.most_machines = 6});
-            const Outcome without = run(seed, {.most_machines = 6, .takes_shortcuts = false});
+            const bool is_tracing = seed % 2 == 0;
+            const Outcome with = run(seed, {.most_machines = 6, .is_tracing = is_tracing});
+            const Outcome without =
+                run(seed, {.most_machines = 6, .takes_shortcuts = false, .is_tracing = is_tracing});
+            CHECK(with.violation.empty());
             CHECK(with.output_hash == without.output_hash);
             CHECK(with.fingerprint == without.fingerprint);
             sent += with.sent;

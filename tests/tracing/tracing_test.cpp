@@ -19,13 +19,15 @@ TEST_SUITE("tracing") {
     TEST_CASE("a traceparent is read as W3C Trace Context says") {
         const Context context{0x0af7651916cd43dd, 0x8448eb211c80319c, 0xb7ad6b7169203331};
         CHECK(context.text() == example);
-        for (const std::string& good : {changed(0, "00"), changed(53, "03"), changed(0, "cc") + "-later"}) {
+        for (const std::string& good :
+             {changed(0, "00"), changed(53, "03"), changed(0, "cc") + "-later"}) {
             CHECK((read_sampled(good) == context));
         }
         for (const std::string& bad :
-             {changed(53, "00"), changed(53, "x1"), changed(0, "ff"), changed(4, "A"), changed(35, "_"),
-              changed(3, std::string(32, '0')), changed(36, std::string(16, '0')), changed(55, "-later"),
-              changed(0, "cc") + "x", std::string(example.substr(1)), std::string()}) {
+             {changed(53, "00"), changed(53, "x1"), changed(0, "ff"), changed(4, "A"),
+              changed(35, "_"), changed(3, std::string(32, '0')), changed(36, std::string(16, '0')),
+              changed(55, "-later"), changed(0, "cc") + "x", std::string(example.substr(1)),
+              std::string()}) {
             CAPTURE(bad);
             CHECK(!read_sampled(bad));
         }
@@ -37,7 +39,8 @@ TEST_SUITE("tracing") {
         append_with_header(headers, {}, changed(53, "03"));
         for (int i = 0; i < 100; ++i) {
             const std::uint64_t span = 1 + (random.next() >> (1 + random.below(63)));
-            const base::Bytes copy = with_span(headers, envelope::find_header(headers, header_name), span);
+            const base::Bytes copy =
+                with_span(headers, envelope::find_header(headers, header_name), span);
             const std::string_view header = envelope::find_header(copy, header_name);
             CHECK(read_sampled(header).value_or(Context{}).span == span);
             CHECK((header.starts_with(example.substr(0, 36)) && header.ends_with("-03")));
@@ -52,8 +55,8 @@ TEST_SUITE("tracing") {
         CHECK(read("http://collector:4318") == "collector:4318/v1/traces");
         CHECK(read("https://collector.example/") == "collector.example:443/v1/traces");
         CHECK(read("http://[::1]/otlp/v1/traces?a=b") == "[::1]:80/otlp/v1/traces?a=b");
-        for (const char* bad : {"", "collector:4318", "grpc://c:4317", "http://", "http://u:p@c:1", "http://c/a b",
-                                "http://c/\r\nX: y", "http://c:99999"}) {
+        for (const char* bad : {"", "collector:4318", "grpc://c:4317", "http://", "http://u:p@c:1",
+                                "http://c/a b", "http://c/\r\nX: y", "http://c:99999"}) {
             CHECK(read(bad) == "refused");
         }
     }

@@ -27,7 +27,12 @@ const VIEWS = new Map([
   ["events", { show: eventsView, tab: "Events" }],
 ]);
 const TABS = ["", "services", "routes", "path", "doctor", "events"];
-const ZOOM_KEYS = new Map([["+", 1.5], ["=", 1.5], ["-", 1 / 1.5], ["0", 0]]);
+const ZOOM_KEYS = new Map([
+  ["+", 1.5],
+  ["=", 1.5],
+  ["-", 1 / 1.5],
+  ["0", 0],
+]);
 
 const mesh = new Mesh();
 const events = new EventLog();
@@ -88,7 +93,10 @@ function showSoon() {
 /** @param {HTMLFormElement} form */
 function hrefOf(form) {
   const { view, names } = currentPlace();
-  return href([view, ...names], Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)])));
+  return href(
+    [view, ...names],
+    Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)])),
+  );
 }
 
 panel.addEventListener("submit", (event) => {

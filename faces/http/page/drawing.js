@@ -91,7 +91,10 @@ export class Drawing {
     );
   }
 
-  /** An arrow beside the link, so that both directions fit. @param {Point} from @param {Point} to @param {number} leg */
+  /**
+   * An arrow beside the link, so that both directions fit.
+   * @param {Point} from @param {Point} to @param {number} leg
+   */
   #hop(from, to, leg) {
     const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
     const [dx, dy] = [(to.x - from.x) / length, (to.y - from.y) / length];
@@ -140,7 +143,12 @@ export class Drawing {
       h("circle", { class: "body", r: rounded(radius) }),
       radius > 8 && h("circle", { class: "core", r: rounded(radius * 0.36) }),
       isUnhealthy &&
-        h("circle", { class: "badge", cx: rounded(0.8 * radius), cy: rounded(-0.8 * radius), r: rounded(2 + radius / 5) }),
+        h("circle", {
+          class: "badge",
+          cx: rounded(0.8 * radius),
+          cy: rounded(-0.8 * radius),
+          r: rounded(2 + radius / 5),
+        }),
     );
   }
 
@@ -160,9 +168,9 @@ export class Drawing {
     const problem = this.room > 90 || mesh.problem === "" ? machineText(mesh, machine) : "";
     const services = [...new Set(this.instances.get(machine.name)?.map((instance) => instance.name))];
     const fitting = this.room > 330 ? 4 : Number(this.room > 150);
-    const shown = services.slice(0, fitting);
+    const shown = services.slice(0, fitting).map(format.short);
     if (fitting > 0 && services.length > fitting) shown[fitting - 1] += ` +${services.length - fitting}`;
-    const lines = [machine.name, ...(problem === "" ? shown : [problem])];
+    const lines = [format.short(machine.name), ...(problem === "" ? shown : [problem])];
     const point = this.#point(machine.name);
     const around = { ...point, distance: this.#radius(machine.name) + 4, angle: this.#freeAngle(point) };
     const box = this.space.place(lines, around, isNeeded);
@@ -217,10 +225,19 @@ export class Drawing {
         : [],
     );
     return [
-      h("g", { class: hops.length > 0 && "behind" }, links.map((link) => this.#link(link))),
+      h(
+        "g",
+        { class: hops.length > 0 && "behind" },
+        links.map((link) => this.#link(link)),
+      ),
       h("g", {}, hops),
       h("g", {}, bodies),
-      h("g", { class: "labels", "aria-hidden": "true" }, links.map((link) => this.#linkLabel(link)), labels),
+      h(
+        "g",
+        { class: "labels", "aria-hidden": "true" },
+        links.map((link) => this.#linkLabel(link)),
+        labels,
+      ),
     ];
   }
 }

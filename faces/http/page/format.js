@@ -27,5 +27,8 @@ export function age(milliseconds) {
   return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} d`;
 }
 
+/** Both ends of a name tell it from others. @param {string} name */
+export const short = (name) => (name.length > 28 ? `${name.slice(0, 15)}…${name.slice(-12)}` : name);
+
 /** Sorts `m-2` before `m-10`. */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;

@@ -32,7 +32,10 @@ export class Graph {
   /** @param {HTMLElement} element */
   constructor(element) {
     this.#element = element;
-    this.#zoom = d3.zoom().scaleExtent([1, 12]).on("zoom", () => this.#redraw());
+    this.#zoom = d3
+      .zoom()
+      .scaleExtent([1, 12])
+      .on("zoom", () => this.#redraw());
     d3.select(element).call(this.#zoom);
     new ResizeObserver(() => this.#redraw()).observe(element);
     element.addEventListener("keydown", (event) => this.#onKey(event));
@@ -75,8 +78,14 @@ export class Graph {
       const [least, most] = [Math.min(...values), Math.max(...values)];
       return { middle: (least + most) / 2, scale: Math.min(SCALE_MAX, Math.max(1, room) / (most - least || 1)) };
     };
-    const across = axis(this.#layout.map((point) => point.x), width - Math.min(isSparse ? 260 : 110, width / 3));
-    const down = axis(this.#layout.map((point) => point.y), height - Math.min(isSparse ? 220 : 120, height / 3));
+    const across = axis(
+      this.#layout.map((point) => point.x),
+      width - Math.min(isSparse ? 260 : 110, width / 3),
+    );
+    const down = axis(
+      this.#layout.map((point) => point.y),
+      height - Math.min(isSparse ? 220 : 120, height / 3),
+    );
     const limit = (this.#layout.length < 6 ? 1 : STRETCH_MAX) * Math.min(across.scale, down.scale);
     return new Map(
       this.#layout.map((point) => [

@@ -9,7 +9,10 @@ import * as ui from "./widgets.js";
 
 const LEVELS = ["debug", "info", "warning", "error"];
 
-/** The doctor asks every router six questions, so it runs less often in a large mesh. @param {Context} context @returns {View} */
+/**
+ * The doctor asks every router six questions, so it runs less often in a large mesh.
+ * @param {Context} context @returns {View}
+ */
 export function doctorView({ mesh, live }) {
   const answer = live.get("doctor", Math.max(5000, 500 * mesh.machines.size), () => ask("doctor", {}, 60_000));
   const serious = answer.value?.findings.filter(({ severity }) => severity !== "note") ?? [];
@@ -59,7 +62,13 @@ export function eventsView({ mesh, place, events }) {
           ui.machineLink(entry.machine),
           [
             entry.level === "info" ? entry.event : ui.badge(entry.level, entry.event),
-            h("div", { class: "reason" }, Object.entries(entry.fields).map(([key, value]) => `${key}=${value}`).join(" ")),
+            h(
+              "div",
+              { class: "reason" },
+              Object.entries(entry.fields)
+                .map(([key, value]) => `${key}=${value}`)
+                .join(" "),
+            ),
           ],
         ],
         "None yet.",

@@ -41,7 +41,14 @@ export function layOut(names, links) {
   const pairs = links.map(({ a, b }) => ({ source: a.name, target: b.name }));
   const simulation = d3
     .forceSimulation(points)
-    .force("links", d3.forceLink(pairs).id((point) => point.name).distance(LINK_LENGTH).iterations(2))
+    .force(
+      "links",
+      d3
+        .forceLink(pairs)
+        .id((point) => point.name)
+        .distance(LINK_LENGTH)
+        .iterations(2),
+    )
     .force("repulsion", d3.forceManyBody().strength(-110))
     .force("collision", d3.forceCollide(LINK_LENGTH / 3))
     .force("x", d3.forceX().strength(0.04))

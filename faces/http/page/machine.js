@@ -44,6 +44,8 @@ export class Machine {
 
   /** @param {string} peer @param {"bytesIn" | "bytesOut" | "envelopesIn" | "envelopesOut"} counter */
   linkRate(peer, counter) {
-    return this.rate(({ terminals }) => terminals.reduce((sum, row) => sum + (row.peer === peer ? row[counter] : 0), 0));
+    return this.rate(({ terminals }) =>
+      terminals.reduce((sum, row) => sum + (row.peer === peer ? row[counter] : 0), 0),
+    );
   }
 }

@@ -40,7 +40,10 @@ export class Mesh {
   /** @param {Answers["graph"]} graph @param {number} now */
   setGraph(graph, now) {
     const reachable = new Set(graph.machines.filter((row) => row.reachable).map((row) => row.machineId));
-    for (const name of [...graph.machines.map((row) => row.machineId), ...graph.cutOff.flatMap((row) => row.machines)]) {
+    for (const name of [
+      ...graph.machines.map((row) => row.machineId),
+      ...graph.cutOff.flatMap((row) => row.machines),
+    ]) {
       this.machine(name).listedAt = now;
     }
     for (const machine of this.machines.values()) {

@@ -52,7 +52,11 @@ export function overview(context) {
       tiles([
         share("Machines up", machines.filter((machine) => machine.isReachable).length, machines.length),
         share("Links up", links.filter(({ state }) => state === "up").length, links.length),
-        share("Services up", services(mesh.instances.filter((one) => one.health === "up" && one.reachable)), services(mesh.instances)),
+        share(
+          "Services up",
+          services(mesh.instances.filter((one) => one.health === "up" && one.reachable)),
+          services(mesh.instances),
+        ),
         ["Calls/s", format.count(sum("calls"))],
         ["Errors/s", format.count(sum("errors")), sum("errors") > 0],
         ["Traffic/s", format.bytes(sum("bytes"))],
@@ -61,7 +65,11 @@ export function overview(context) {
         "Needs attention",
         problems.length === 0
           ? note(mesh.problem === "" ? "No link is down, and no health check fails." : "Not known at the moment.")
-          : h("ul", { class: "problems" }, problems.slice(0, PROBLEMS_MAX).map((problem) => h("li", {}, problem))),
+          : h(
+              "ul",
+              { class: "problems" },
+              problems.slice(0, PROBLEMS_MAX).map((problem) => h("li", {}, problem)),
+            ),
         problems.length > PROBLEMS_MAX && note(`And ${problems.length - PROBLEMS_MAX} more.`),
       ),
       section(

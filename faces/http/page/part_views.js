@@ -23,11 +23,19 @@ function whatIf({ mesh, links }, failed) {
       i === 0 && machines.length > 4
         ? h("div", {}, `The other ${machines.length} machines`)
         : h("div", {}, ui.list(machines, ui.machineLink)),
-      ui.note(lostServices.length === 0 ? "would lose no service" : ["would lose ", ui.list(lostServices, ui.serviceLink)]),
+      ui.note(
+        lostServices.length === 0 ? "would lose no service" : ["would lose ", ui.list(lostServices, ui.serviceLink)],
+      ),
     );
   const content = ui.section(
     "If it fails",
-    h("p", {}, cutOff.length === 0 ? "No other machine would be cut off." : `${format.plural(cutOff.length, "machine")} would be cut off.`),
+    h(
+      "p",
+      {},
+      cutOff.length === 0
+        ? "No other machine would be cut off."
+        : `${format.plural(cutOff.length, "machine")} would be cut off.`,
+    ),
     h("ul", { class: "parts" }, parts.map(describe)),
     silent > 0 && ui.note(`${format.plural(silent, "router")} didn't answer, so some links may be missing.`),
   );
@@ -71,7 +79,7 @@ export function machineView(context) {
       ui.section(
         "Links",
         ui.table(["To", "State", "#Rate and round trip"], own, (link) => [
-          ui.linkLink(link.a.name, link.b.name, (link.a === machine ? link.b : link.a).name),
+          ui.linkLink(link.a.name, link.b.name, format.short((link.a === machine ? link.b : link.a).name)),
           ui.badge(link.state),
           link.state === "up" || link.state === "stale" ? linkText(link) : "–",
         ]),
@@ -115,15 +123,21 @@ export function linkView(context) {
       failure?.content,
       ui.section(
         "Traffic",
-        ui.table(["From", "Sees it", "#Messages/s", "#Bytes/s"], [[a, b], [b, a]], ([from, to]) =>
-          mesh.stateOf(from) === "up"
-            ? [
-                ui.machineLink(from.name),
-                ui.badge(from.linkTo(to.name)?.state ?? "down"),
-                format.count(from.linkRate(to.name, "envelopesOut")),
-                format.bytes(from.linkRate(to.name, "bytesOut")),
-              ]
-            : [ui.machineLink(from.name), ui.badge("stale", machineText(mesh, from)), "–", "–"],
+        ui.table(
+          ["From", "Sees it", "#Messages/s", "#Bytes/s"],
+          [
+            [a, b],
+            [b, a],
+          ],
+          ([from, to]) =>
+            mesh.stateOf(from) === "up"
+              ? [
+                  ui.machineLink(from.name),
+                  ui.badge(from.linkTo(to.name)?.state ?? "down"),
+                  format.count(from.linkRate(to.name, "envelopesOut")),
+                  format.bytes(from.linkRate(to.name, "bytesOut")),
+                ]
+              : [ui.machineLink(from.name), ui.badge("stale", machineText(mesh, from)), "–", "–"],
         ),
       ),
     ],

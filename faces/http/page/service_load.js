@@ -15,7 +15,8 @@ export class Load {
 
   /** @param {Machine} machine @param {string} service */
   add(machine, service) {
-    const metricsIn = (/** @type {Statistics | undefined} */ all) => all?.serviceMetrics?.find((row) => row.name === service);
+    const metricsIn = (/** @type {Statistics | undefined} */ all) =>
+      all?.serviceMetrics?.find((row) => row.name === service);
     const latest = metricsIn(machine.statistics);
     if (latest === undefined) return this;
     const rate = (/** @type {(row: ServiceMetrics) => number} */ counter) =>
@@ -24,7 +25,10 @@ export class Load {
         return row === undefined ? 0 : counter(row);
       });
     // An HTTP connection carries requests, which count instead.
-    this.calls += Math.max(rate((row) => row.requests), rate((row) => row.connections));
+    this.calls += Math.max(
+      rate((row) => row.requests),
+      rate((row) => row.connections),
+    );
     this.errors += rate(({ errors }) => errors.failed + errors.timeout + errors.refused);
     this.bytes += rate((row) => row.bytesIn + row.bytesOut);
     this.openConnections += latest.openConnections;

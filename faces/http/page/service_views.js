@@ -71,6 +71,8 @@ export function serviceView({ mesh, place, live }) {
         ["Connections", load.openConnections],
         ["Traffic/s", format.bytes(load.bytes)],
       ]),
+      instances.some(({ machineId }) => mesh.machines.get(machineId)?.statistics?.serviceMetrics === undefined) &&
+        ui.note("Not all of its routers report their load."),
       ui.note("Policy: ", h("code", {}, policy ?? "…")),
       ui.section(
         "Instances",

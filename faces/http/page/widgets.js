@@ -25,11 +25,12 @@ export const badge = (word, text = word) => h("span", { class: `badge ${TONES.ge
 /** @param {Content[]} content */
 export const note = (...content) => h("p", { class: "note" }, content);
 /** @param {string} name */
-export const machineLink = (name) => h("a", { href: href(["machine", name]) }, name);
+export const machineLink = (name) => h("a", { href: href(["machine", name]), title: name }, format.short(name));
 /** @param {string} name */
-export const serviceLink = (name) => h("a", { href: href(["service", name]) }, name);
+export const serviceLink = (name) => h("a", { href: href(["service", name]), title: name }, format.short(name));
 /** @param {string} a @param {string} b @param {string} text */
-export const linkLink = (a, b, text = `${a} – ${b}`) => h("a", { href: href(["link", a, b]) }, text);
+export const linkLink = (a, b, text = `${format.short(a)} – ${format.short(b)}`) =>
+  h("a", { href: href(["link", a, b]) }, text);
 /** @param {string} title @param {Content[]} content */
 export const section = (title, ...content) => h("section", { "data-key": title }, h("h2", {}, title), content);
 
@@ -55,7 +56,13 @@ export function table(columns, rows, cells, ifEmpty = "None.") {
   if (rows.length === 0) return note(ifEmpty);
   const classOf = (/** @type {number} */ i) => columns[i].startsWith("#") && "number";
   const head = columns.map((name, i) => h("th", { class: classOf(i), scope: "col" }, name.replace("#", "")));
-  const body = rows.slice(0, ROWS_MAX).map((row) => h("tr", {}, cells(row).map((cell, i) => h("td", { class: classOf(i) }, cell))));
+  const body = rows.slice(0, ROWS_MAX).map((row) =>
+    h(
+      "tr",
+      {},
+      cells(row).map((cell, i) => h("td", { class: classOf(i) }, cell)),
+    ),
+  );
   return [
     h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)),
     rows.length > ROWS_MAX && note(`The first ${ROWS_MAX} of ${rows.length}.`),
@@ -92,7 +99,9 @@ export function loaded({ value, error, at }, show) {
   const age = value === undefined ? "" : ` This is ${format.age(Date.now() - at)} old.`;
   return [
     h("div", {}, error !== undefined && h("p", { class: "problem" }, `No answer: ${error}.${age}`)),
-    value === undefined ? error === undefined && note("Asking…") : h("div", { class: error !== undefined && "stale" }, show(value)),
+    value === undefined
+      ? error === undefined && note("Asking…")
+      : h("div", { class: error !== undefined && "stale" }, show(value)),
   ];
 }
 
