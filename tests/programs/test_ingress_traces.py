@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -60,7 +61,7 @@ class IngressTraces(ObservedLine):
         for router, *names in ((b, "front", "back"), (c, "back")):
             service = self.world.process(names[0], sys.executable, "-B", "-c", SERVICE, router.socket, *names,
                                          env={"PYTHONPATH": str(ROOT / "clients/python")})
-            service.expected = (-15,)
+            service.expected = (-signal.SIGTERM,)
         self.sees("front", "back")
         folder = self.world.folder / "ingress"
         self.world.ingress_folders.append(folder)
@@ -112,7 +113,8 @@ class IngressTraces(ObservedLine):
             return tmux("capture-pane", "-p")
         tmux("new-session", "-d", "-x", 260, "-y", 60, program, "--host", host, "--http", http, "--grpc", grpc,
              "--disable-internal-metrics")
-        self.addCleanup(tmux, "kill-server")
+        self.addCleanup(until, lambda: not tmux("list-sessions"), what="the end of tmux")
+        self.addCleanup(os.kill, int(tmux("display-message", "-p", "#{pane_pid}")), signal.SIGKILL)  # it ignores SIGHUP
         until(lambda: "Traces" in screen(), 60, "the collector")
         self.start_all(f"http://{host}:{http}", "100%")
         self.ask("/svc/front", b"42")
