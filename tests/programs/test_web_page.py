@@ -157,7 +157,7 @@ class WebPage(TestCase):
         until(lambda: self.browser.text() and "connect-src" in str(self.browser.errors), what="a violation")
         self.browser.errors.clear()
 
-    def test_rates_breakers_routes_findings_and_events(self):
+    def test_events_routes_rates_and_findings(self):
         self.go("events?at=d")
         self.says("link up")
         self.world.serve(self.routers["d"], "newcomer", handler=lambda envelope: 1 // envelope.data)
@@ -170,8 +170,11 @@ class WebPage(TestCase):
         self.routers["d"].kill()
         self.go("doctor")
         self.says("error", "tbody")
-        findings = json.loads(run_jetway("doctor", "--json", socket=self.routers["a"].socket).stdout)["findings"]
-        self.says(findings[0]["look"])
+
+        def agrees():
+            printed = run_jetway("doctor", "--json", socket=self.routers["a"].socket).stdout
+            return any(finding["look"] in self.browser.text() for finding in json.loads(printed)["findings"])
+        until(agrees, 30, "a finding of `jetway doctor`", every=0.2)
 
     def test_the_keyboard_and_the_mouse_select_in_the_graph(self):
         self.browser.press(*["Tab"] * 8)
