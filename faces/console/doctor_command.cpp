@@ -3,6 +3,7 @@
 #include <deque>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <utility>
 
 #include "faces/console/commands.h"
@@ -32,6 +33,26 @@ std::string severity_name(Finding::Severity severity) {
     return names[static_cast<std::size_t>(severity)];
 }
 
+// Every router lists the whole mesh. examine() needs only its own instances, and the others of
+// services that are not up there.
+void keep_own_services(RouterAnswers& router) {
+    const Json& rows = list_at(router.services, "services");
+    const auto is_own = [&router](const Json& row) {
+        return text_at(row, "machineId") == router.machine;
+    };
+    std::set<std::string> not_up;
+    for (const Json& row : rows) {
+        if (is_own(row) && text_at(row, "health") != "up") {
+            not_up.insert(text_at(row, "name"));
+        }
+    }
+    Json kept = Json::array();
+    std::copy_if(rows.begin(), rows.end(), std::back_inserter(kept), [&](const Json& row) {
+        return is_own(row) || not_up.contains(text_at(row, "name"));
+    });
+    router.services = {{"services", std::move(kept)}};
+}
+
 class DoctorCommand final : public Command {
 public:
     DoctorCommand(std::string machine, bool json) : only_(std::move(machine)), json_(json) {}
@@ -44,6 +65,9 @@ public:
             RouterAnswers& router = routers_[asked->second.router];
             if (answer) {
                 router.*questions[asked->second.question].second = *answer;
+                if (questions[asked->second.question].second == &RouterAnswers::services) {
+                    keep_own_services(router);
+                }
             } else if (answer.error().code == "timeout" || answer.error().code == "no-route") {
                 router.reachable = false;
             }

@@ -32,10 +32,19 @@ std::uint64_t DoctorRequests::ask(console::Request request) {
 
 void DoctorRequests::on_envelope(const envelope::EnvelopeView& view) {
     std::uint64_t id = 0;
-    if (envelope::Cursor(view.in_reply_to).read_unsigned(id) && pending_.take(id)) {
-        answers_.emplace_back(id, envelope::answer_of(view));
-        timer_.set(now());
+    if (!envelope::Cursor(view.in_reply_to).read_unsigned(id) || !pending_.take(id)) {
+        return;
     }
+    constexpr std::size_t answer_bytes_max = std::size_t{64} << 20U;
+    answer_bytes_ += view.data.size();
+    if (answer_bytes_ > answer_bytes_max) {
+        result_ = base::Error{"too-large", "the mesh is too large for this: run `jetway doctor`"};
+    } else if (view.error.empty()) {
+        answers_.emplace_back(id, base::Bytes(view.data.begin(), view.data.end()));
+    } else {
+        answers_.emplace_back(id, envelope::error_of(view));
+    }
+    timer_.set(now());
 }
 
 void DoctorRequests::on_timer() {
@@ -52,10 +61,10 @@ void DoctorRequests::on_timer() {
         pending_.take(id);
         answers_.emplace_back(id, base::Error{"timeout", "the router did not answer in time"});
     }
-    for (const auto& [id, answer] : std::exchange(answers_, {})) {
-        if (!result_) {
-            command_->on_answer(*this, id, answer);
-        }
+    if (!result_ && !answers_.empty()) {
+        const auto [id, answer] = std::move(answers_.front());
+        answers_.pop_front();
+        command_->on_answer(*this, id, answer ? envelope::to_json(*answer) : answer.error());
     }
     if (!result_) {
         return timer_.set(answers_.empty() ? pending_.next_deadline() : now());
@@ -65,6 +74,7 @@ void DoctorRequests::on_timer() {
     command_ = nullptr;
     pending_.clear();
     answers_.clear();
+    answer_bytes_ = 0;
     for (const auto& [client, done] : std::exchange(waiting_, {})) {
         done(result);
     }

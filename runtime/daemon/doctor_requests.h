@@ -2,13 +2,13 @@
 // all clients that ask at the same time share one run.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "base/pending_requests.h"
 #include "faces/console/command.h"
@@ -59,8 +59,9 @@ private:
     console::CommandPtr command_;  // null between runs
     std::optional<base::Result<envelope::Json>> result_;
     base::PendingRequests<bool> pending_;
-    // An answer can come while the command asks, so it waits for the next turn.
-    std::vector<std::pair<std::uint64_t, base::Result<envelope::Json>>> answers_;
+    // One is parsed in each turn, so that forwarding goes on.
+    std::deque<std::pair<std::uint64_t, base::Result<base::Bytes>>> answers_;
+    std::size_t answer_bytes_ = 0;  // of this run
     std::unique_ptr<InProcessClient> terminal_;
     io::Timer timer_;
 };
