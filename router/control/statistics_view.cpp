@@ -168,7 +168,7 @@ Json service_metrics_json(const RouterState& router) {
     return rows;
 }
 
-// The instances that this router sends nothing to for now.
+// The instances whose breaker at this router is open.
 Json open_breakers_json(const RouterState& router) {
     const RouteTable& table = router.forwarder.table();
     Json rows = Json::array();
