@@ -11,5 +11,13 @@ add_library(jetway_cli STATIC ${cli_sources})
 target_link_libraries(jetway_cli PUBLIC jetway_runtime_ingress jetway_load jetway_sim CLI11::CLI11 library::libedit)
 jetway_use_profile(jetway_cli cold)
 
+# Only main.cpp knows the commit, so a new one costs no more than linking.
+set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/generated/jetway_commit.h)
+add_custom_target(jetway_commit BYPRODUCTS ${commit_header}
+  COMMAND ${CMAKE_COMMAND} -DSOURCES=${PROJECT_SOURCE_DIR} -DOUTPUT=${commit_header}
+          -P ${PROJECT_SOURCE_DIR}/cmake/write_commit.cmake)
+
 add_executable(jetway main.cpp)
+add_dependencies(jetway jetway_commit)
+target_include_directories(jetway PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_link_libraries(jetway PRIVATE jetway_cli)

@@ -60,12 +60,12 @@ void add_subcommands(CLI::App& app, Context& context, std::string_view group) {
 
 }  // namespace
 
-int run_command_line(int argc, char** argv) {
+int run_command_line(int argc, char** argv, const char* commit) {
     open_standard_descriptors();
     Context context = make_context();
     CLI::App app("Jetway passes messages between services on many machines.", "jetway");
     app.formatter(help_formatter());
-    app.set_version_flag("--version", "jetway " JETWAY_VERSION);
+    app.set_version_flag("--version", "jetway " JETWAY_VERSION " (" + std::string(commit) + ")");
     app.require_subcommand(1);
     app.failure_message(
         [](const CLI::App* verb, const CLI::Error& error) { return usage_error(*verb, error); });

@@ -4,6 +4,6 @@
 namespace jetway::cli {
 
 // Returns the exit code.
-int run_command_line(int argc, char** argv);
+int run_command_line(int argc, char** argv, const char* commit = "unknown commit");
 
 }  // namespace jetway::cli

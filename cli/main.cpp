@@ -1,6 +1,7 @@
 // jetway: the router, and the tools around it, in one binary.
 #include "cli/command_line.h"
+#include "jetway_commit.h"
 
 int main(int argc, char** argv) {
-    return jetway::cli::run_command_line(argc, argv);
+    return jetway::cli::run_command_line(argc, argv, JETWAY_COMMIT);
 }

@@ -28,6 +28,8 @@ WORKDIR /src/jetway
 COPY scripts/setup scripts/setup
 RUN scripts/setup --package
 COPY . .
+# For `jetway --version`: --build-arg JETWAY_COMMIT=$(git rev-parse --short HEAD)
+ARG JETWAY_COMMIT
 RUN scripts/package /src
 
 FROM runtime
