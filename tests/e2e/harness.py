@@ -16,7 +16,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -294,7 +293,7 @@ def cut(client):
 
 
 class TestCase(unittest.TestCase):
-    """A test with its own World. The logs are printed if the test fails."""
+    """A test with its own World. If the test fails, the logs follow its assertion."""
 
     def setUp(self):
         self.world = World()
@@ -305,11 +304,14 @@ class TestCase(unittest.TestCase):
         self.assertEqual(faults, [], "how the processes ended")
 
     def run(self, result=None):
-        bad = (lambda: len(result.failures) + len(result.errors)) if result is not None else (lambda: 0)
-        before = bad()
+        result = self.defaultTestResult() if result is None else result
+        before = [(problems, len(problems)) for problems in (result.failures, result.errors)]
         super().run(result)
-        if bad() > before and getattr(self, "world", None):
-            print(f"\n=== what the processes of {self.id()} said\n{self.world.said}", file=sys.stderr)
+        for problems, count in before:
+            if len(problems) > count and getattr(self, "world", None):
+                test, traceback = problems[-1]
+                problems[-1] = test, f"{traceback}\n=== what the processes of {self.id()} said\n{self.world.said}"
+                break
         return result
 
     def needs_doors(self, router):

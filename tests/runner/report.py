@@ -3,6 +3,7 @@
 import collections
 import re
 
+from assertions import assertions_first
 from counts import Counts
 
 MISSING = ": missing: "  # in the reason for a skip, if a tool is not installed or a download has failed
@@ -52,8 +53,9 @@ class Report:
         self.failed_jobs.append(outcome.job.name)
         log = self.log_folder / (re.sub(r"\W+", "-", outcome.job.name) + ".log")
         log.parent.mkdir(parents=True, exist_ok=True)
-        log.write_text(outcome.output)
-        print(excerpt(outcome.output))
+        output = assertions_first(outcome.output)
+        log.write_text(output)
+        print(excerpt(output))
         why = f"exit code {outcome.exit_code}" if outcome.exit_code else "it ran no test, or a tool is missing"
         print(f"    {why}; the whole output is in {log}")
 

@@ -12,7 +12,8 @@ import unittest
 from pathlib import Path
 
 import counts
-from jobs import HERE, Job, Outcome, Running, next_job
+from assertions import LOGS_HEADING
+from jobs import HERE, ROOT, Job, Outcome, Running, next_job
 from parts import node_job, python_job
 from report import Report, excerpt, judge
 
@@ -29,6 +30,31 @@ if os.fork() == 0:
     signal.pause()
 if sys.argv[2] == "stay":
     signal.pause()
+"""
+HARNESS_SAMPLE = """
+import harness
+class Sample(harness.TestCase):
+    def setUp(self):
+        super().setUp()
+        process = self.world.process("talker", "sh", "-c", "yes log line | head -400")
+        process.wanted = True
+        process.wait()
+    def test_a(self): self.assertEqual(1, 2)
+    def test_b(self): {}["absent"]
+"""
+CPP_SAMPLE = """
+#define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
+#include <doctest/doctest.h>
+void talk() { for (int i = 0; i < 400; ++i) std::cout << "log line" << std::endl; }
+TEST_CASE("first") { talk(); CHECK(1 == 2); }
+TEST_CASE("second") { talk(); REQUIRE(3 == 4); }
+"""
+NODE_SAMPLE = """
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+const talk = () => console.log("log line\\n".repeat(400));
+test("first", () => { talk(); oops; });
+describe("group", () => test("second", () => { talk(); assert.equal(3, 4); }));
 """
 
 
@@ -143,6 +169,56 @@ class TestFiles(WithFolder):
     def test_a_hanging_node_test_is_named(self):
         outcome = self.run_node('test("blocks", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0));', 5)
         self.assertIn("TIMEOUT after 5 s: blocks", outcome.output)
+
+
+class FailureReports(WithFolder):
+    """Each sample logs more lines than a report shows, and then fails twice."""
+
+    def report(self, job):
+        printed = io.StringIO()
+        with contextlib.redirect_stdout(printed):
+            Report(self.folder / "logs", in_ci=False).add(Running(job).finish())
+        return [line.removeprefix("    | ").strip() for line in printed.getvalue().splitlines()[1:]]
+
+    def assert_reports(self, job, first, second):
+        lines = self.report(job)
+        self.assertRegex("\n".join(lines[:2]), first)
+        assertions, _, logs = "\n".join(lines).partition(LOGS_HEADING)
+        self.assertIn(second, assertions)
+        self.assertNotIn("log line", assertions)
+        self.assertIn("log line", logs)
+        (log,) = (self.folder / "logs").iterdir()
+        self.assertEqual(log.read_text().splitlines()[0], lines[0])
+        self.assertEqual(log.read_text().count("log line"), 800)
+
+    def write_harness_sample(self):
+        (self.folder / "test_sample.py").write_text(HARNESS_SAMPLE)
+        return {"PYTHONPATH": str(ROOT / "tests/e2e"), "JETWAY": sys.executable}  # the samples start no router
+
+    def test_python(self):
+        job = python_job(self.folder, **self.write_harness_sample())
+        self.assert_reports(job, r"^FAILED test_sample.Sample.test_a\nAssertionError: 1 != 2$", "KeyError: 'absent'")
+
+    def test_the_harness_without_the_runner(self):
+        command = [sys.executable, "-Bm", "unittest", "test_sample.Sample.test_a"]
+        job = Job("sample", command, environment=self.write_harness_sample(), folder=self.folder)
+        before, _, after = Running(job).finish().output.partition("AssertionError: 1 != 2")
+        self.assertEqual((before.count("log line"), after.count("log line")), (0, 400))
+
+    def test_cpp(self):
+        program = self.folder / "sample"
+        subprocess.run(["c++", "-x", "c++", "-", "-o", program], input=CPP_SAMPLE, text=True, check=True)
+        job = Job("sample", [program], counts.cpp)
+        self.assert_reports(job, r"^FAILED first\n.*ERROR: CHECK\( 1 == 2 \) is NOT correct!$", "REQUIRE( 3 == 4 )")
+
+    def test_node(self):
+        (self.folder / "sample.mjs").write_text(NODE_SAMPLE)
+        job = node_job(self.folder / "sample.mjs")
+        self.assert_reports(job, r"^FAILED first\nerror: 'oops is not defined'$", "3 !== 4")
+
+    def test_a_crash_is_named_before_the_logs(self):
+        lines = self.report(Job("sample", ["sh", "-c", "echo log line; kill -9 $$"]))
+        self.assertEqual(lines[:3], ["ended by a signal: Killed", LOGS_HEADING, "log line"])
 
 
 class Bookkeeping(WithFolder):
