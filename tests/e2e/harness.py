@@ -4,6 +4,8 @@
 
 A World starts the processes of one test and ends them all. The test fails if a router ended by itself, or
 didn't stop cleanly when told to. Every wait is for a condition and has a deadline.
+
+With JETWAY_MESH=joined, the routers run as those of users do: see joined_mode.py.
 """
 
 import contextlib
@@ -43,6 +45,8 @@ if SANITIZED:  # libedit doesn't free its last line
     os.environ.setdefault("LSAN_OPTIONS", f"suppressions={pathlib.Path(__file__).with_name('leaks.txt')}")
 SLOW = 5.0 if SANITIZED else 1.0  # time limits are multiplied by this
 
+JOINED = {"plain": False, "joined": True}[os.environ.get("JETWAY_MESH", "plain")]
+
 
 def time_limit(seconds):
     """Marks a test or a class as long by design. scripts/test stops other tests after a minute."""
@@ -50,6 +54,12 @@ def time_limit(seconds):
         test.time_limit = seconds * SLOW
         return test
     return mark
+
+
+def needs_topology(test):
+    """Marks a test or a class that depends on the links in its file. It keeps them with JETWAY_MESH=joined."""
+    test.needs_topology = True
+    return test
 
 
 def until(condition, deadline=10.0, what="the condition", every=0.01):
@@ -156,8 +166,14 @@ class Router(Process):
         self.machine, self.file = machine, pathlib.Path(file)
         self.socket = world.folder / f"{machine}.sock"
         inside = net.inside(machine) if net else []
+        self.before_reload = lambda: None
         super().__init__(world, machine, [*inside, BINARY, "run", file, "--machine", machine,
                                           "--socket", self.socket, *arguments], env)
+
+    def signal(self, number):
+        if number == signal.SIGHUP:
+            self.before_reload()
+        super().signal(number)
 
     def ready(self, deadline=10.0):
         def reached():
@@ -196,6 +212,11 @@ class Router(Process):
         """The selected routes to the service, as {(way, hops)}."""
         return {(way, hops) for name, way, hops, state in self.table("selected") if name == service}
 
+    def streams(self):
+        """The byte streams that end here, without those that carry the tunnels of JETWAY_MESH=joined."""
+        return [row for row in self.ask("streams")["streams"]
+                if not (self.world.joined and row["service"] == "router")]
+
     def refused(self, code):
         return self.ask("status")["counters"]["refused"].get(code, 0)
 
@@ -206,7 +227,7 @@ class Router(Process):
 
 
 class World:
-    def __init__(self):
+    def __init__(self, joined=JOINED, keeps_links=False):
         if not BINARY.exists():
             raise AssertionError(f"no jetway at {BINARY}: build it, or name it in JETWAY")
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="jetway-e2e-"))
@@ -215,6 +236,10 @@ class World:
         self.stack = contextlib.ExitStack()  # closed before the processes end
         self.ingress_folders = []  # the HAProxy of each is stopped at the end
         self.said = ""
+        self.joined, self.keeps_links = None, keeps_links
+        if joined:
+            from joined_mode import JoinedMode  # only this mode needs PyYAML
+            self.joined = JoinedMode(self)
 
     def write(self, name, text):
         path = self.folder / name
@@ -222,7 +247,14 @@ class World:
         return path
 
     def router(self, file, machine, **how):
-        return Router(self, file, machine, **how)
+        if not self.joined:
+            return Router(self, file, machine, **how)
+
+        def write_file():
+            return self.joined.write_file(pathlib.Path(file), machine, how.get("net"))
+        router = Router(self, write_file(), machine, **how)
+        router.before_reload = write_file
+        return router
 
     def routers(self, file, machines, **how):
         """Starts routers for these machines and waits until all are ready."""
@@ -268,6 +300,8 @@ class World:
             faults += [fault for process in group if (fault := process.end())]
         for folder in self.ingress_folders:  # only now: a running ingress would start HAProxy again
             stop_haproxy(folder)
+        if self.joined:
+            faults += [fault for router in routers for fault in self.joined.plain_listeners(router)]
         for process in self.processes:
             text = process.text()
             for mark in SANITIZERS_SAY:
@@ -295,8 +329,12 @@ def cut(client):
 class TestCase(unittest.TestCase):
     """A test with its own World. If the test fails, the logs follow its assertion."""
 
+    joined = JOINED
+    needs_topology = False
+
     def setUp(self):
-        self.world = World()
+        method = getattr(self, self._testMethodName, None)
+        self.world = World(self.joined, getattr(method, "needs_topology", self.needs_topology))
         self.addCleanup(self._end_world)
 
     def _end_world(self):
@@ -327,14 +365,14 @@ class TestCase(unittest.TestCase):
         self.assertEqual(caught.exception.code, code)
 
 
-def run_jetway(*arguments, socket=None, stdin=None, timeout=20.0):
-    """Runs `jetway ...` and waits for its end."""
+def run_jetway(*arguments, socket=None, stdin=None, timeout=20.0, inside=()):
+    """Runs `jetway ...` and waits for its end. `inside` is from Netns.inside()."""
     environment = {key: value for key, value in os.environ.items() if key != "JETWAY_SOCKET"}
     if socket is not None:
         environment["JETWAY_SOCKET"] = str(socket)
     if isinstance(stdin, str):
         stdin = stdin.encode()
-    done = subprocess.run([str(BINARY), *map(str, arguments)], input=stdin or b"", capture_output=True,
+    done = subprocess.run([*inside, str(BINARY), *map(str, arguments)], input=stdin or b"", capture_output=True,
                           timeout=timeout * SLOW, env=environment, check=False)
     done.stdout, done.stderr = done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
     return done

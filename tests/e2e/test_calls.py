@@ -17,7 +17,7 @@ import sys
 import unittest
 
 from access_mesh import AccessMesh
-from harness import BINARY, ROOT, SANITIZED, SLOW, run_jetway, time_limit, until
+from harness import BINARY, ROOT, SANITIZED, SLOW, needs_topology, run_jetway, time_limit, until
 
 MIB = 1 << 20
 MIRROR = """
@@ -82,14 +82,15 @@ class Streams(Calls):
         for line in (b"one\n", b"two\n"):
             call.stdin.write(line)
             self.assertEqual(call.stdout.readline(), line)
-        self.assertEqual([row["service"] for row in self.a.ask("streams")["streams"]], ["mirror"])
+        self.assertEqual([row["service"] for row in self.a.streams()], ["mirror"])
         self.assertEqual((*call.communicate(timeout=10 * SLOW), call.returncode), (b"", b"", 0))
         self.assertEqual(self.ask("--stream", "mirror", "data").stdout, "data")
         self.assertEqual(self.ask("--stream", "mirror", "--file", self.file).stdout, self.file.read_text())
         for router in (self.a, self.c):
-            until(lambda router=router: not router.ask("streams")["streams"], what="no stream is left")
+            until(lambda router=router: not router.streams(), what="no stream is left")
             self.assertNotIn("stream broken", router.text())
 
+    @needs_topology
     @time_limit(240)
     def test_2_gib_survive_the_death_of_a_relay_in_bounded_memory(self):
         size = (64 if SANITIZED else 2048) * MIB

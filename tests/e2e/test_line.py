@@ -3,11 +3,12 @@
 import time
 import unittest
 
-from harness import JetwayError, ROOT, SLOW, TestCase, on_loopback, run_jetway, until
+from harness import JetwayError, ROOT, SLOW, TestCase, needs_topology, on_loopback, run_jetway, until
 
 MACHINES = ("machine-a", "machine-b", "machine-c")
 
 
+@needs_topology
 class Line(TestCase):
     def setUp(self):
         super().setUp()
@@ -26,11 +27,15 @@ class Line(TestCase):
         self.up(self.a, "gpu-server")
         self.up(self.c, "pty-server")
         from_a, from_c = self.a.client(), self.c.client()
-        passed = self.b.ask("status")["counters"]["forwarded"]
+        before = self.b.ask("status")
         for number in range(100):
             self.assertEqual(from_a.request("gpu-server", number).data, ["processed", number])
             self.assertEqual(from_c.request("pty-server@machine-a", number).data, ["typed", number])
-        self.assertEqual(self.b.ask("status")["counters"]["forwarded"] - passed, 400)
+        after = self.b.ask("status")
+        self.assertEqual(after["counters"]["forwarded"] - before["counters"]["forwarded"], 0 if self.joined else 400)
+        if self.joined:  # the relay sees only the stream that carries the tunnel
+            frames = [status["streams"]["forwarded"]["frames"] for status in (before, after)]
+            self.assertGreaterEqual(frames[1] - frames[0], 400)
 
     def test_a_large_frame_crosses_whole(self):
         self.world.serve(self.c, "gpu-server")

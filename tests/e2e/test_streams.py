@@ -18,7 +18,7 @@ import threading
 import time
 import unittest
 
-from harness import BINARY, SLOW, TestCase, ask_json, free_addresses, run_jetway, until
+from harness import BINARY, SLOW, TestCase, ask_json, free_addresses, needs_topology, run_jetway, until
 
 PATIENCE = 4
 RESET = struct.pack("ii", 1, 0)  # SO_LINGER: closing sends a reset
@@ -336,7 +336,7 @@ class Rights(Streams):
         done = run_jetway("connect", "db", socket=self.router.socket)
         self.assertIn("raise limits.streams", done.stderr)
         first.close()
-        until(lambda: len(self.router.ask("streams")["streams"]) == 1, what="a free place")
+        until(lambda: len(self.router.streams()) == 1, what="a free place")
         done = run_jetway("connect", "db", socket=self.router.socket, stdin="x")
         self.assertEqual(done.stdout, "x")
 
@@ -363,6 +363,7 @@ class Failures(Streams):
         sender.join()
         self.assertEqual(there.hexdigest(), back.hexdigest())
 
+    @needs_topology
     def test_a_stream_survives_the_death_of_every_router_on_its_way(self):
         for name in "bdb":
             self.copy(64 << 20, self.routers[name].kill)
@@ -407,13 +408,15 @@ class Failures(Streams):
             read_all(client)
 
 
+@needs_topology
 class Views(Streams):
     def test_the_command_lists_streams_at_both_ends(self):
         client = self.dial()
         client.sendall(b"12345")
         client.recv(10)
-        near, = ask_json("streams", socket=self.router.socket)["streams"]
-        far, = self.routers["c"].ask("streams")["streams"]
+        near, = [row for row in ask_json("streams", socket=self.router.socket)["streams"]
+                 if not (self.joined and row["service"] == "router")]
+        far, = self.routers["c"].streams()
         self.assertEqual((near["service"], near["machineId"], near["opened"]), ("db", "c", True))
         self.assertIn(near["via"], ("b", "d"))
         self.assertEqual((near["sentBytes"], near["receivedBytes"]), (5, 5))

@@ -40,6 +40,11 @@ ALONE_IN_LONG_RUN = {
     "tests/programs/test_beside_streams.py",
     "tests/programs/test_web_page.py",
 }
+# These run again in the harness's second mode: see tests/e2e/joined_mode.py.
+JOINED_SUITES = {
+    "tests/e2e": "client line streams stream_resets calls names",
+    "tests/programs": "http_rules",
+}
 
 
 def cmake_build(preset, *options):
@@ -131,6 +136,13 @@ def sanitizers():
             yield from python_files("tests/programs", file, limit=300, preset="asan")
 
 
+def joined():
+    for folder, suites in JOINED_SUITES.items():
+        for suite in suites.split():
+            job = python_job(folder, f"test_{suite}.py", JETWAY_MESH="joined")
+            yield dataclasses.replace(job, name=f"{job.name} in a joined mesh")
+
+
 def qemu():
     return [python_job("tests/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
 
@@ -168,6 +180,7 @@ DEFAULT = {
 }
 # These run one after the other.
 EXTRA = {
+    "joined": Part(joined),
     "sanitizers": Part(sanitizers, ("asan",)),
     "qemu": Part(qemu),
     "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)]),

@@ -19,7 +19,10 @@ class Timeout(BaseException):
 
 
 class Result(unittest.TestResult):
-    passed = 0
+    def __init__(self):
+        super().__init__()
+        self.passed = 0
+        self.errors = self.failures  # one list keeps the order, so a cause comes before a failed cleanup
 
     def addSuccess(self, test):
         self.passed += 1
@@ -28,7 +31,7 @@ class Result(unittest.TestResult):
         self.failures.append((test, "it was expected to fail"))
 
     def problems(self):
-        return self.failures + self.errors
+        return self.failures
 
 
 def start_watchdog(name, seconds, result):

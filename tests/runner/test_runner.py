@@ -126,6 +126,10 @@ class TestFiles(WithFolder):
         self.assertIn("=== test_sample.Sample.test_b\nevidence\n", outcome.output)
         self.assertNotIn("noise", outcome.output)
 
+    def test_an_error_is_reported_before_the_failed_cleanup_that_it_causes(self):
+        outcome = self.run_python("def test_a(self):\n self.addCleanup(self.fail, 'effect')\n raise OSError('cause')")
+        self.assertRegex(outcome.output, r"(?s)OSError: cause.*AssertionError: effect")
+
     def test_a_hanging_test_is_named_with_its_stack_and_cleans_up(self):
         methods = "def test_hangs(self):\n self.addCleanup(print, 'cleaned')\n signal.pause()"
         outcome = self.run_python(methods, limit=1)
