@@ -5,3 +5,6 @@ export type { Parts } from "./streams.js";
 export { JetwayError } from "./error.js";
 export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
+
+/** The release of this library. */
+export const version: string = "0.2.0";

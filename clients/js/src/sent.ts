@@ -4,16 +4,10 @@ export class Sent extends Promise<void> {
   #resolve: () => void = nothing;
   #reject: (error: unknown) => void = nothing;
 
-  static {
-    // `await`, then() and Promise.all() all read this. They need no second promise if it is Promise.
-    Object.defineProperty(Sent.prototype, "constructor", {
-      get(this: object) {
-        if (#isAwaited in this) {
-          this.#isAwaited = true;
-        }
-        return Promise;
-      },
-    });
+  static markAwaited(promise: object): void {
+    if (#isAwaited in promise) {
+      promise.#isAwaited = true;
+    }
   }
 
   static make(): Sent {
@@ -35,6 +29,15 @@ export class Sent extends Promise<void> {
     this.#reject(error);
   }
 }
+
+// `await`, then() and Promise.all() all read this. They need no second promise if it is Promise.
+// It must stay outside the class: after esbuild 0.17 has bundled it, a static block can't name its class.
+Object.defineProperty(Sent.prototype, "constructor", {
+  get(this: object) {
+    Sent.markAwaited(this);
+    return Promise;
+  },
+});
 
 function nothing(): void {}
 
