@@ -52,7 +52,15 @@ export interface Serving {
   signal?: AbortSignal;
 }
 
-export type Handler = (envelope: Asked) => unknown;
+/** A function for serve(). It gets an `Asked`. A wrapper or a unit test can also call it with a plain `Envelope`. */
+export interface Handler {
+  // TypeScript uses the constraint of `Inside` in the function's body, and its default in a call.
+  <Inside extends true = any>(envelope: Inside extends true ? Asked : Envelope): unknown;
+  call(self: unknown, envelope: Asked | Envelope): unknown;
+  apply(self: unknown, parameters: [envelope: Asked | Envelope]): unknown;
+}
+
+type AskedHandler = (envelope: Asked) => unknown;
 
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -100,7 +108,7 @@ export class BaseClient {
    * Becomes the service `name`: what the handler returns is the answer. Resolves when the router has
    * the name, and waits for the router as long as it takes.
    */
-  serve(name: string, handler: Handler, options: Serving = {}): Promise<void> {
+  serve(name: string, handler: AskedHandler, options: Serving = {}): Promise<void> {
     const { concurrency = 1, weight, version, capabilities = [], timeout = Infinity, signal } = options;
     return traced(this.#until(signal, (resolve, reject) => {
       if (this.#protocol.serves(name)) {
@@ -272,7 +280,7 @@ export class BaseClient {
 
   // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
   // in one write. Then the event loop gets a turn.
-  #starter(handler: Handler, concurrency: number): (job: Job) => void {
+  #starter(handler: AskedHandler, concurrency: number): (job: Job) => void {
     let sliceEnds = 0;
     return (job) => {
       if (concurrency === 1 && job.since < sliceEnds) {
@@ -287,7 +295,7 @@ export class BaseClient {
   }
 
   // A handler that returns no promise is done at once.
-  #handle(handler: Handler, job: Job): void {
+  #handle(handler: AskedHandler, job: Job): void {
     const work = new Work(job);
     let result: unknown;
     try {
@@ -303,7 +311,7 @@ export class BaseClient {
     this.#succeed(work, result);
   }
 
-  #run(handler: Handler, work: Work): unknown {
+  #run(handler: AskedHandler, work: Work): unknown {
     const { job } = work;
     const began = performance.now();
     if (job.cancelled || began >= (job.deadline ?? Infinity)) {

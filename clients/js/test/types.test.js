@@ -1,0 +1,39 @@
+// What the documentation tells users to write passes `tsc --strict`, and so do programs of earlier releases.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+const run = promisify(execFile);
+const ours = fileURLToPath(new URL("..", import.meta.url));
+
+const PROGRAMS = {
+  "example.mts": "examples/service.js",
+  "documented.mts": "../../tests/clients/typed/documented.mts",
+  "earlier.mts": "../../tests/compat/178577a/client_types.mts",
+};
+
+test("documented and earlier programs compile", async (test) => {
+  const folder = mkdtempSync(join(tmpdir(), "jetway-js-"));
+  test.after(() => rmSync(folder, { recursive: true }));
+  mkdirSync(join(folder, "node_modules"));
+  symlinkSync(ours, join(folder, "node_modules/jetway-client"));
+  for (const [name, source] of Object.entries(PROGRAMS)) {
+    copyFileSync(join(ours, source), join(folder, name));
+  }
+  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```js\n(.*?)^```$/gms)];
+  assert.notEqual(examples.length, 0);
+  for (const [number, [, code]] of examples.entries()) {
+    writeFileSync(join(folder, `readme_${number}.mts`), code);
+  }
+  const types = { types: ["node"], typeRoots: [join(ours, "node_modules/@types")] };
+  const compilerOptions = { strict: true, noEmit: true, target: "es2022", module: "nodenext", ...types };
+  writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+  const { stdout } = await run(join(ours, "node_modules/.bin/tsc"), ["--project", folder]).catch((error) => error);
+  assert.equal(stdout, "");
+});
