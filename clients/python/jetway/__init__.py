@@ -5,9 +5,14 @@
 """
 
 from .compat import Client
-from .legacy import KEYS, VERSION, frame, left  # noqa: F401  (deprecated, as the names from .messages are)
-from .messages import (ACK, AFTER_LENGTH, ANNOUNCE, ATTACH, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,  # noqa: F401
+from .legacy import KEYS, VERSION, frame, left
+from .messages import (ACK, AFTER_LENGTH, ANNOUNCE, ATTACH, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,
                        HOLD, PING, PONG, RESUME)
 from .protocol import Envelope, JetwayError, Reply
 
-__all__ = ["Client", "Envelope", "JetwayError", "Reply"]
+__version__ = "0.2.0"
+
+__all__ = ["Client", "Envelope", "JetwayError", "Reply",
+           # Deprecated:
+           "ACK", "AFTER_LENGTH", "ANNOUNCE", "ATTACH", "DETACH", "ENVELOPE", "GOODBYE", "HEADER", "HELLO", "HOLD",
+           "KEYS", "PING", "PONG", "RESUME", "VERSION", "frame", "left"]

@@ -12,7 +12,7 @@ import ssl
 import threading
 from collections import deque
 from types import TracebackType
-from typing import Any, Callable, Deque, Dict, Iterator, List, Optional, Sequence, Tuple, Type
+from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
 from . import forks, streams, trace
@@ -68,11 +68,11 @@ class Client:
         return answer
 
     def stream(self, destination: str, data: Any = None, *, parts: Any = None,
-               headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None) -> Iterator[Any]:
+               headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None) -> Generator[Any, None, None]:
         """Makes a streamed call, and yields the parts of the answer. Raises JetwayError unless all of them came.
 
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
-        `timeout` is for the handler to begin. Leaving the loop early cancels the call.
+        `timeout` is for the handler to begin. Leaving the loop early cancels the call, and so does close().
         """
         if self._thread is None:
             self._start()

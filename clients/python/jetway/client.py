@@ -9,7 +9,7 @@ import signal
 import ssl
 import weakref
 from types import TracebackType
-from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
+from typing import Any, AsyncGenerator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
 
 from . import forks, streams, trace
 from .engine import Engine, in_main_thread
@@ -74,11 +74,11 @@ class Client:
         return answer
 
     def stream(self, destination: str, data: Any = None, *, parts: Any = None, headers: Optional[Headers] = None,
-               timeout: Optional[float] = None) -> AsyncIterator[Any]:
+               timeout: Optional[float] = None) -> AsyncGenerator[Any, None]:
         """Makes a streamed call, and yields the parts of the answer. Raises JetwayError unless all of them came.
 
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
-        `timeout` is for the handler to begin. Leaving the loop early cancels the call.
+        `timeout` is for the handler to begin. Leaving the loop early cancels the call, and so does aclose().
         """
         return streams.call(self.engine(), destination, data, parts, trace.outgoing(headers),
                             self.timeout if timeout is None else timeout)

@@ -4,19 +4,52 @@ from __future__ import annotations
 
 import functools
 import os
+import ssl
 import warnings
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import client
-from .legacy import LegacyClient
+from .legacy import LegacyClient, Where
+from .messages import JetwayError
 
 LEGACY_ONLY = ("receive", "reply", "attach", "detach", "ping")
+
+_Self = TypeVar("_Self", bound="Client")
 
 
 class Client(client.Client):
     __doc__ = client.Client.__doc__
 
-    if not TYPE_CHECKING:  # type checkers see only the client for asyncio
+    if TYPE_CHECKING:  # type checkers know the deprecated client only by its argument `services`
+
+        @overload
+        def __new__(
+            cls,
+            where: Where,
+            services: Iterable[Any],
+            token: str | None = None,
+            timeout: float = 5.0,
+            tls: ssl.SSLContext | None = None,
+            tls_name: str | None = None,
+        ) -> _Deprecated: ...
+
+        @overload
+        def __new__(
+            cls: type[_Self],
+            router: str | None = None,
+            *,
+            token: str | None = None,
+            tls: ssl.SSLContext | None = None,
+            tls_name: str | None = None,
+            timeout: float = 5.0,
+            on_connect: Callable[[str], Any] | None = None,
+            on_error: Callable[[JetwayError], Any] | None = None,
+        ) -> _Self: ...
+
+        def __new__(cls, *positional: Any, **named: Any) -> Any: ...
+
+    else:
 
         @functools.wraps(client.Client.__init__)
         def __init__(self, *positional: Any, **named: Any) -> None:
@@ -54,6 +87,12 @@ class Client(client.Client):
             warnings.warn(message, DeprecationWarning, stacklevel=3)
             vars(self).update(vars(LegacyClient(*positional, **named)))
             self.__class__ = _legacy_class(type(self))
+
+
+if TYPE_CHECKING:
+
+    class _Deprecated(LegacyClient, Client):  # type: ignore[misc]
+        """What _legacy_class() makes."""
 
 
 def _only_legacy_takes(positional: tuple[Any, ...], named: dict[str, Any]) -> bool:

@@ -18,7 +18,7 @@ from . import forks, streams, trace
 from .channel import Channel
 from .find_router import Address, local_router
 from .lending import Lending
-from .messages import trace_of
+from .messages import cancellation_of, trace_of
 from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Service)
 
@@ -159,7 +159,7 @@ class Engine:
         elif isinstance(event, Cancelled):
             self._interrupt(event.job)
         elif isinstance(event, GiveUp):
-            event.job.envelope.cancelled.set()
+            cancellation_of(event.job.envelope).set()
             task = self._tasks.get(event.job)
             if task is not None:
                 task.cancel()
@@ -311,10 +311,11 @@ class Engine:
                                      lambda error: self._error_of(job, error), lambda: self._interrupt(job))
                 return
             if function.interrupt:
-                if envelope.cancelled:
+                cancellation = cancellation_of(envelope)
+                if cancellation:
                     raise JetwayError("cancelled", "it has not started")
-                if envelope.deadline is not None:
-                    timer = self.loop.call_at(envelope.deadline, self._interrupt, job)
+                if cancellation.deadline is not None:
+                    timer = self.loop.call_at(cancellation.deadline, self._interrupt, job)
             result = await self._run(function, envelope, running)
             if isinstance(result, (GeneratorType, AsyncGeneratorType)):
                 raise JetwayError("unsupported", f"{job.service.name} answers in parts: use a streamed call")
@@ -334,8 +335,8 @@ class Engine:
         if isinstance(error, JetwayError):
             return error
         is_given_up = job not in job.service.running or self._inherited
-        if isinstance(error, asyncio.CancelledError) and job.envelope.cancelled and not is_given_up:
-            deadline = job.envelope.deadline
+        if isinstance(error, asyncio.CancelledError) and cancellation_of(job.envelope) and not is_given_up:
+            deadline = cancellation_of(job.envelope).deadline
             is_late = deadline is not None and self.loop.time() >= deadline - 0.001
             return JetwayError("timeout" if is_late else "cancelled", "the handler was interrupted")
         name = type(error).__name__
@@ -345,7 +346,7 @@ class Engine:
         return JetwayError("failed", name)
 
     def _interrupt(self, job: Job) -> None:
-        job.envelope.cancelled.set()
+        cancellation_of(job.envelope).set()
         task = self._tasks.get(job)
         channel = self._job_channels.get(task)
         if channel is not None:

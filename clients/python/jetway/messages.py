@@ -57,18 +57,41 @@ class Envelope:
     @property
     def cancelled(self) -> Cancellation:
         """In a handler: true once the caller has cancelled, or its deadline has passed."""
-        cancellation: Optional[Cancellation] = getattr(self, "_cancelled", None)
-        return Cancellation() if cancellation is None else cancellation
+        cancellation: Cancellation = vars(self).get("cancelled", cancellation_of(self))
+        return cancellation
+
+    @cancelled.setter  # a program may have an attribute of its own with this name, or with the next two
+    def cancelled(self, value: Any) -> None:
+        vars(self)["cancelled"] = value
 
     @property
     def deadline(self) -> Optional[float]:
         """In a handler: when the caller stops waiting, by time.monotonic()."""
-        return self.cancelled.deadline
+        deadline: Optional[float] = vars(self).get("deadline", cancellation_of(self).deadline)
+        return deadline
+
+    @deadline.setter
+    def deadline(self, value: Any) -> None:
+        vars(self)["deadline"] = value
 
     @property
     def parts(self) -> Any:
         """In a handler: what the caller of a streamed call sends. Use `for`, or `async for` in an `async def`."""
-        return getattr(self, "_parts", _NoParts())
+        return vars(self).get("parts", getattr(self, "_parts", _NoParts()))
+
+    @parts.setter
+    def parts(self, value: Any) -> None:
+        vars(self)["parts"] = value
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        """The first two protocols of pickle would refuse a class with slots."""
+        return super().__reduce_ex__(max(protocol, 2))
+
+
+def cancellation_of(envelope: Envelope) -> Cancellation:
+    """The client's own view, whatever a handler assigns to `cancelled` and `deadline`."""
+    cancellation: Optional[Cancellation] = getattr(envelope, "_cancelled", None)
+    return Cancellation() if cancellation is None else cancellation
 
 
 def trace_of(envelope: Envelope) -> trace.Trace:

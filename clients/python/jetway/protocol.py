@@ -24,8 +24,8 @@ import msgpack
 
 from . import trace
 from .messages import (ATTACH, CANCEL, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
-                       AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, frame,
-                       read_envelope, trace_of, unpack)
+                       AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, cancellation_of,
+                       frame, read_envelope, trace_of, unpack)
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
            "Cancelled", "Note", "Problem", "Reply", "frame", "read_envelope", "unpack"]
@@ -349,7 +349,7 @@ class Core:
 
     def is_plain_job(self, envelope: Envelope, service: Service, now: float) -> bool:
         """Whether received() would do nothing with this envelope but start the handler."""
-        deadline = envelope.deadline
+        deadline = cancellation_of(envelope).deadline
         return (envelope.destination != self.address and envelope.error is None and not hasattr(envelope, "_ticket")
                 and (deadline is None or deadline > now) and self._service_of(envelope.destination) is service)
 
@@ -832,7 +832,7 @@ class Core:
                 return  # written() starts it
             job = service.waiting.popleft()
             self._inbox -= job.size
-            deadline = job.envelope.deadline
+            deadline = cancellation_of(job.envelope).deadline
             if deadline is not None and deadline <= now:
                 self._answer(job.envelope, service, now, None, JetwayError("timeout", "it expired before it started"))
                 continue
@@ -846,7 +846,7 @@ class Core:
         for service in self._services.values():
             for job in [job for job in (*service.waiting, *service.running)
                         if (job.envelope.source, job.envelope.id) == request]:
-                job.envelope.cancelled.set()
+                cancellation_of(job.envelope).set()
                 if job in service.running:
                     self.events.append(Cancelled(job))
                 else:

@@ -6,11 +6,11 @@ import asyncio
 import concurrent.futures
 import contextlib
 import inspect
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from .channel import Channel
-from .messages import Envelope, JetwayError, Reply
+from .messages import Envelope, JetwayError, Reply, cancellation_of
 
 if TYPE_CHECKING:
     from .engine import Engine
@@ -104,7 +104,7 @@ async def _open(engine: Engine, channel: Channel, timeout: float) -> dict[str, A
 
 async def call(
     engine: Engine, destination: str, data: Any, parts: Any, headers: dict[str, str] | None, timeout: float
-) -> AsyncIterator[Any]:
+) -> AsyncGenerator[Any, None]:
     """Yields the parts of the answer. Closing it early cancels the call."""
     loop, core = engine.loop, engine.core
     deadline = loop.time() + timeout
@@ -163,7 +163,7 @@ async def call(
         channel.close()
 
 
-def call_from_thread(loop: asyncio.AbstractEventLoop, begin: Callable[[], Any]) -> Iterator[Any]:
+def call_from_thread(loop: asyncio.AbstractEventLoop, begin: Callable[[], Any]) -> Generator[Any, None, None]:
     """Iterates what begin() returns on the loop, which is a call()."""
     parts: Any = None
     reading: asyncio.Task[Any] | None = None
@@ -195,7 +195,7 @@ async def answer(
 ) -> None:
     """Runs a handler for a streamed call. Raises JetwayError only if the caller wasn't reached."""
     channel = engine.channel({"connect": envelope._ticket}, "cancelled")
-    envelope.cancelled.deadline = None  # it was for the beginning
+    cancellation_of(envelope).deadline = None  # it was for the beginning
     envelope._parts = Parts(engine.loop, channel.read)
     try:
         await _open(engine, channel, JOIN_TIMEOUT)
@@ -208,7 +208,7 @@ async def answer(
                 await write_all(engine, channel, result)
             elif result is not None:
                 await channel.write(result)
-            channel.end(JetwayError("cancelled", "the call was cancelled") if envelope.cancelled else None)
+            channel.end(JetwayError("cancelled", "the call was cancelled") if cancellation_of(envelope) else None)
         except Exception as error:
             channel.end(error_of(error))
         channel.on_broken = lambda: None
