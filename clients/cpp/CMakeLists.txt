@@ -2,7 +2,7 @@
 #
 #     cmake -S clients/cpp -B build && cmake --build build && cmake --install build
 cmake_minimum_required(VERSION 3.14)
-project(jetway-client VERSION 0.1.0 LANGUAGES CXX)
+project(jetway-client VERSION 0.2.0 LANGUAGES CXX)
 
 option(JETWAY_CLIENT_EXAMPLES "build the examples" ON)
 option(JETWAY_CLIENT_TESTS "build the client's tests, which need doctest" OFF)
@@ -61,7 +61,8 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
   install(DIRECTORY include/jetway DESTINATION include)
   install(TARGETS jetway-client EXPORT jetway)
   install(EXPORT jetway NAMESPACE jetway:: FILE jetwayTargets.cmake DESTINATION ${package})
-  write_basic_package_version_file(jetwayConfigVersion.cmake COMPATIBILITY SameMinorVersion ARCH_INDEPENDENT)
+  # Programs of earlier releases keep working, so this one also satisfies find_package(jetway 0.1).
+  write_basic_package_version_file(jetwayConfigVersion.cmake COMPATIBILITY AnyNewerVersion ARCH_INDEPENDENT)
   install(FILES cmake/jetwayConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/jetwayConfigVersion.cmake
           DESTINATION ${package})
   configure_file(cmake/jetway.pc.in jetway.pc @ONLY)

@@ -63,6 +63,17 @@ class Programs(TestCase):
     def test_python_of_178577a(self):
         self.assertEqual(self.output(sys.executable, HERE / "178577a/client.py"), "done\n")
 
+    def test_python_of_178577a_that_keeps_envelopes(self):
+        self.assertEqual(self.output(sys.executable, HERE / "178577a/client_envelopes.py"), "done\n")
+
+    def test_python_of_df4afa6_imports_everything_with_a_star(self):
+        program = "from jetway import *; print(VERSION, len(frame(PING, b'x')) - HEADER.size, KEYS['replyTo'])"
+        self.assertEqual(self.output(sys.executable, "-c", program), "1 1 reply_to\n")
+
+    def test_cpp_expressions_of_178577a_compile(self):
+        compiler = (os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only")
+        self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "178577a/client_expressions.cpp")
+
     def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
         file = self.world.write("inside.yml", "machines: {inside: {}}\n")
         self.assertRegex(

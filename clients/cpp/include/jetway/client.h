@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "jetway/detail/engine.h"
+#include "jetway/version.h"
 
 namespace jetway {
 
@@ -102,6 +103,15 @@ public:
                 const detail::TraceScope scope(trace);
                 done(read(outcome));
             });
+    }
+
+    // For member pointers with the result `void`, which request() had at first. An ordinary call
+    // prefers the function above, because that is no template.
+    template <class = void>
+    void request(const std::string& destination, const Value& data,
+                 std::function<void(const Envelope&)> done, Duration timeout,
+                 const Headers& headers) {
+        request(destination, data, std::move(done), timeout, headers);
     }
 
     // Ends a request with the error `cancelled`, and tells its handler. Does nothing if it has ended.

@@ -55,6 +55,8 @@ public:
     Value(Bytes bytes) : content_(std::move(bytes)) {}
     Value(Array array) : content_(std::move(array)) {}
     Value(Map map) : content_(std::move(map)) {}
+    // A template, so that `Value({1, bytes})` still means an array.
+    template <class = void>
     Value(Extension extension) : content_(std::move(extension)) {}
     Value(Timestamp time) : content_(detail::pack_timestamp(time)) {}
     // Any other vector, such as std::vector<double>, becomes an array.
