@@ -1,7 +1,7 @@
-"""Today's routers in one mesh with those of the last release.
+"""Today's routers in one mesh with those of earlier releases.
 
-The release is built from git, which takes minutes. So these tests run only with `scripts/test mixed-mesh`, or if
-JETWAY_RELEASED names its program.
+A release is built from git, which takes minutes. So these tests run only with `scripts/test mixed-mesh`, or if the
+environment names its program: see releases.py.
 """
 
 import os
@@ -16,30 +16,32 @@ import unittest.mock
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 import harness
-from harness import ROOT, SLOW, TestCase, free_addresses, until
+import releases
+from harness import SLOW, TestCase, free_addresses, until
+from joined_mesh import JoinedMesh
 from test_streams import Service, echo, read_all, reset
 
-RELEASE = "178577a"
 MACHINES = ["old-1", "new-1", "old-2", "new-2"]
+DIRECTIONS = [("old", "new"), ("new", "old")]
+RULES = """\
+access:
+  for-old: {call: [old], offer: [new]}
+  for-new: {call: [new], offer: [old]}
+"""
 
 
-def build_release():
-    folder = ROOT / "build" / RELEASE
-    folder.mkdir(parents=True, exist_ok=True)
-    sources = subprocess.check_output(["git", "archive", RELEASE], cwd=ROOT)
-    subprocess.run(["tar", "-x"], input=sources, cwd=folder, check=True)
-    subprocess.run(["cmake", "--preset", "release", "-DJETWAY_TESTS=OFF", "-DJETWAY_BENCH=OFF"], cwd=folder, check=True)
-    subprocess.run(["cmake", "--build", "--preset", "release", "--target", "jetway"], cwd=folder, check=True)
-    return folder / "build/release/cli/jetway"
+class WithRelease:
+    release = None
 
-
-@unittest.skipUnless(
-    {"JETWAY_BUILD_RELEASED", "JETWAY_RELEASED"} & set(os.environ), "builds a release: scripts/test mixed-mesh"
-)
-class MixedMesh(TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.released = os.environ.get("JETWAY_RELEASED") or build_release()
+        if "JETWAY_BUILD_RELEASED" not in os.environ and not releases.named(cls.release):
+            raise unittest.SkipTest("builds a release: scripts/test mixed-mesh")
+        cls.released = releases.program(cls.release)
+
+
+class Line(WithRelease):
+    """The tests for every release, with a file that is written by hand."""
 
     def setUp(self):
         super().setUp()
@@ -90,28 +92,6 @@ class MixedMesh(TestCase):
             router.client().send(f"work-{far}", "frame", reply_to=f"encoder@{router.machine}")
             self.assertEqual(encoder.receive().data, "frame")
 
-    def test_new_calls_cross_an_old_relay_and_old_ends_refuse_them_clearly(self):
-        old, new, _, far = self.line()
-        for name, program, router in (("fresh", harness.BINARY, far), ("stale", self.released, far),
-                                      ("behind", harness.BINARY, old)):
-            self.world.process(name, program, "serve", name, "--exec", "cat", "--socket", router.socket)
-            until(lambda name=name: new.ask("lookup", service=name)["instances"])
-        for name in ("fresh", "behind"):
-            self.assertEqual(harness.run_jetway("policy", name, "pool", socket=new.socket).returncode, 0)
-        for router, arguments, expected in (
-            (new, ["--stream", "fresh"], "streamed"),
-            (new, ["--stream", "stale"], "unsupported: the client library of this service is too old"),
-            (new, ["--stream", "behind@old-1"], "unsupported: the router of old-1 is too old"),
-            (new, ["behind@**"], "unsupported: the router of old-1 is too old"),
-            (new, ["behind"], "unsupported: the routers of its workers are too old"),
-            (old, ["--stream", "fresh"], "unsupported: this machine's router is too old"),
-            (old, ["fresh@**"], "bad-envelope"),
-            (old, ["fresh"], "streamed"),
-        ):
-            done = harness.run_jetway("request", *arguments, "streamed", socket=router.socket)
-            self.assertIn(expected, done.stderr or done.stdout, arguments)
-            self.assertEqual(done.returncode == 0, expected == "streamed")
-
     def test_large_messages_cross_both_releases(self):
         routers = self.line()
         data = os.urandom(3_000_000)
@@ -144,6 +124,49 @@ class MixedMesh(TestCase):
         self.assertEqual(client.recv(1), b"2")
         self.assert_whole(routers)
 
+    def test_policies_cross_both_releases(self):
+        routers = self.line()
+        for setter, policy in zip(routers, ("random", "weighted", "least-conn", "fastest"), strict=True):
+            setter.ask("policy", service="work-old-1", policy=policy)
+            until(lambda policy=policy: {router.ask("policy", service="work-old-1")["services"][0]["policy"]
+                                         for router in routers} == {policy})
+
+    def test_both_releases_join_through_a_seed_of_either(self):
+        machines = "".join(f'  {name}: {{listen: "{at}"}}\n' for name, at in zip(MACHINES, self.addresses, strict=True))
+        self.file = self.world.write("deployment.yml", f'seeds: ["{self.addresses[0]}"]\nmachines:\n{machines}')
+        routers = list(map(self.start, MACHINES))
+        self.assert_whole(routers)
+        routers[0].kill()
+        routers[2].kill()
+        routers[0], routers[2] = self.start("old-1", upgraded=True), self.start("old-2")
+        self.assert_whole(routers)
+
+
+class With178577a(Line, TestCase):
+    release = "178577a"
+
+    def test_new_calls_cross_an_old_relay_and_old_ends_refuse_them_clearly(self):
+        old, new, _, far = self.line()
+        for name, program, router in (("fresh", harness.BINARY, far), ("stale", self.released, far),
+                                      ("behind", harness.BINARY, old)):
+            self.world.process(name, program, "serve", name, "--exec", "cat", "--socket", router.socket)
+            until(lambda name=name: new.ask("lookup", service=name)["instances"])
+        for name in ("fresh", "behind"):
+            self.assertEqual(harness.run_jetway("policy", name, "pool", socket=new.socket).returncode, 0)
+        for router, arguments, expected in (
+            (new, ["--stream", "fresh"], "streamed"),
+            (new, ["--stream", "stale"], "unsupported: the client library of this service is too old"),
+            (new, ["--stream", "behind@old-1"], "unsupported: the router of old-1 is too old"),
+            (new, ["behind@**"], "unsupported: the router of old-1 is too old"),
+            (new, ["behind"], "unsupported: the routers of its workers are too old"),
+            (old, ["--stream", "fresh"], "unsupported: this machine's router is too old"),
+            (old, ["fresh@**"], "bad-envelope"),
+            (old, ["fresh"], "streamed"),
+        ):
+            done = harness.run_jetway("request", *arguments, "streamed", socket=router.socket)
+            self.assertIn(expected, done.stderr or done.stdout, arguments)
+            self.assertEqual(done.returncode == 0, expected == "streamed")
+
     def test_a_tunnel_crosses_an_old_relay_and_an_old_end_gets_nothing(self):
         routers = self.line()
         self.file.write_text(self.file.read_text() + "access: {'work-*': {}}\n")
@@ -156,23 +179,162 @@ class MixedMesh(TestCase):
             client.request("work-old-2", "secret")
         self.assertIn("too old", caught.exception.message)
 
-    def test_policies_cross_both_releases_and_doctor_names_who_lacks_a_revocation(self):
+    def test_doctor_names_who_lacks_a_revocation(self):
         routers = self.line()
-        for setter, policy in zip(routers, ("random", "weighted", "least-conn", "fastest"), strict=True):
-            setter.ask("policy", service="work-old-1", policy=policy)
-            until(lambda policy=policy: {router.ask("policy", service="work-old-1")["services"][0]["policy"]
-                                         for router in routers} == {policy})
         harness.run_jetway(
             "revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket
         )
         self.assertIn("new-2: it lacks 1 revocation", harness.run_jetway("doctor", socket=routers[1].socket).stdout)
 
-    def test_both_releases_join_through_a_seed_of_either(self):
-        machines = "".join(f'  {name}: {{listen: "{at}"}}\n' for name, at in zip(MACHINES, self.addresses, strict=True))
-        self.file = self.world.write("deployment.yml", f'seeds: ["{self.addresses[0]}"]\nmachines:\n{machines}')
-        routers = list(map(self.start, MACHINES))
-        self.assert_whole(routers)
-        routers[0].kill()
-        routers[2].kill()
-        routers[0], routers[2] = self.start("old-1", upgraded=True), self.start("old-2")
-        self.assert_whole(routers)
+
+class With4a35586(Line, TestCase):
+    release = "4a35586"
+
+
+class Joined(WithRelease):
+    """A mesh as users have it: made by `init` and `join`, with access rules and end-to-end encryption."""
+
+    release = "4a35586"
+    is_hub_old = None
+
+    def setUp(self):
+        super().setUp()
+        self.old = {"old", "hub"} if self.is_hub_old else {"old"}
+        self.service = Service(echo)
+        self.addCleanup(self.service.close)
+        with self.program_of("hub"):
+            self.init()
+        self.add_machine("old")
+        self.add_machine("new")
+
+    def program_of(self, machine):
+        return unittest.mock.patch.object(harness, "BINARY", self.released if machine in self.old else harness.BINARY)
+
+    def jetway(self, machine, *arguments, **how):
+        with self.program_of(machine):
+            return harness.run_jetway(*arguments, socket=self.routers[machine].socket, **how)
+
+    def add_machine(self, machine):
+        with self.program_of("hub"):
+            token = self.invite(machine)
+        with self.program_of(machine):
+            self.succeeds(self.join(machine, token))
+        self.start(machine)
+        self.is_whole(deadline=30)
+
+    def start(self, machine):
+        text = self.file(machine).read_text()
+        if "access:" not in text:
+            text = text.replace("security:\n", "security:\n  end_to_end: true\n")
+            self.assertIn("end_to_end", text)
+            self.file(machine).write_text(text + RULES)
+        with self.program_of(machine):
+            return super().start(machine)
+
+    def upgrade(self, machine):
+        self.stop(machine)
+        self.old.discard(machine)
+        self.start(machine)
+
+    def await_service(self, machine, service):
+        until(lambda: self.routers[machine].ask("lookup", service=service)["instances"], 30, f"{service} at {machine}")
+
+    def refusal(self, machine, service):
+        return self.routers[machine].ask("explain", destination=service)["code"]
+
+    def policies(self):
+        return {router.ask("policy", service="work")["services"][0]["policy"] for router in self.routers.values()}
+
+    def revoked(self, machine):
+        return [row["machineId"] for row in self.routers[machine].ask("certificates")["revocations"]]
+
+    def test_access_rules_hold_in_both_directions(self):
+        for caller, server in DIRECTIONS:
+            service = f"for-{caller}"
+            self.world.serve(self.routers[server], service)
+            self.await_service(caller, service)
+            self.await_service("hub", service)
+            data = os.urandom(1_000_000)
+            self.assertEqual(self.routers[caller].client(timeout=20).request(service, data).data, data)
+            self.assertTrue(self.routers[caller].ask("explain", destination=service)["endToEnd"])
+            with self.refuses("forbidden"):
+                self.routers["hub"].client(timeout=20).request(service, "secret")
+
+    def test_a_machine_without_the_right_to_offer_gets_no_request(self):
+        self.stop("hub")
+        self.file("hub").write_text(self.file("hub").read_text().replace("  for-", "  ignored-"))
+        self.start("hub")
+        for caller, server in DIRECTIONS:
+            service = f"for-{caller}"
+            self.world.serve(self.routers["hub"], service)
+            until(lambda at=caller, name=service: self.refusal(at, name) == "forbidden", 30, "the announcement")
+            with self.refuses("forbidden"):
+                self.routers[caller].client(timeout=20).request(f"{service}@hub", "secret")
+            self.world.serve(self.routers[server], service, handler=lambda _, name=server: name)
+            client = self.routers[caller].client(timeout=20)
+            self.assertEqual(until(lambda client=client, name=service: client.request(name).data, 30), server)
+
+    def test_streamed_calls_and_connections_cross_in_both_directions(self):
+        text = "".join(f"{number}\n" for number in range(50_000))
+        for caller, server in DIRECTIONS:
+            service = f"for-{caller}"
+            with self.program_of(server):
+                socket_option = ["--socket", self.routers[server].socket]
+                self.world.process(service, harness.BINARY, "serve", service, "--exec", "cat", *socket_option)
+            self.await_service(caller, service)
+            self.assertEqual(self.succeeds(self.jetway(caller, "request", "--stream", service, stdin=text)), text)
+            self.routers[server].ask("register", service=f"db-{server}", address=f"tcp://127.0.0.1:{self.service.port}")
+            self.await_service(caller, f"db-{server}")
+            self.assertEqual(self.succeeds(self.jetway(caller, "connect", f"db-{server}", stdin=text)), text)
+
+    def test_a_pool_has_workers_of_both_releases(self):
+        for machine in ("old", "new"):
+            self.world.serve(self.routers[machine], "work", handler=lambda _, name=machine: name)
+        self.await_service("hub", "work")
+        self.succeeds(self.jetway("hub", "policy", "work", "pool"))
+        until(lambda: self.policies() == {"pool"}, 30, "the policy")
+        for caller, worker in DIRECTIONS:
+            client = self.routers[caller].client(timeout=20)
+            self.assertEqual(until(lambda client=client, at=worker: client.request(f"work@{at}").data, 30), worker)
+
+    def test_policies_cross_and_outlive_the_upgrade(self):
+        self.routers["old"].ask("register", service="work", address=f"tcp://127.0.0.1:{self.service.port}")
+        for setter, policy in (("new", "random"), ("hub", "weighted"), ("old", "least-conn")):
+            self.await_service(setter, "work")
+            self.succeeds(self.jetway(setter, "policy", "work", policy))
+            until(lambda policy=policy: self.policies() == {policy}, 30, policy)
+        self.stop("hub", "new")  # so that only its own files can tell it
+        self.upgrade("old")
+        self.await_service("old", "work")
+        self.assertEqual(self.policies(), {"least-conn"})
+
+    def test_a_revocation_crosses_and_outlives_the_upgrade(self):
+        self.old.add("lost-old")
+        for machine in ("lost-old", "lost-new"):
+            self.add_machine(machine)
+        for machine in ("lost-old", "lost-new"):
+            self.succeeds(self.jetway("hub", "revoke", machine, "--file", self.file("hub")))
+        self.is_whole("lost-old", "lost-new", deadline=30)
+        for machine in ("old", "new"):
+            until(lambda at=machine: sorted(self.revoked(at)) == ["lost-new", "lost-old"], 30, "the revocations")
+        self.stop("hub", "new")
+        self.upgrade("old")
+        self.assertEqual(sorted(self.revoked("old")), ["lost-new", "lost-old"])
+
+    def test_a_token_works_after_the_issuer_has_changed_its_release(self):
+        with self.program_of("hub"):
+            token = self.invite("late")
+        self.stop("hub")
+        self.old ^= {"hub"}
+        self.start("hub")
+        self.succeeds(self.join("late", token))
+        self.start("late")
+        self.is_whole(deadline=30)
+
+
+class JoinedAtAnOldIssuer(Joined, JoinedMesh):
+    is_hub_old = True
+
+
+class JoinedAtANewIssuer(Joined, JoinedMesh):
+    is_hub_old = False
