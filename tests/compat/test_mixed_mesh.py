@@ -239,9 +239,6 @@ class Joined(WithRelease):
     def await_service(self, machine, service):
         until(lambda: self.routers[machine].ask("lookup", service=service)["instances"], 30, f"{service} at {machine}")
 
-    def refusal(self, machine, service):
-        return self.routers[machine].ask("explain", destination=service)["code"]
-
     def policies(self):
         return {router.ask("policy", service="work")["services"][0]["policy"] for router in self.routers.values()}
 
@@ -264,15 +261,17 @@ class Joined(WithRelease):
         self.stop("hub")
         self.file("hub").write_text(self.file("hub").read_text().replace("  for-", "  ignored-"))
         self.start("hub")
+        stolen = []
         for caller, server in DIRECTIONS:
             service = f"for-{caller}"
-            self.world.serve(self.routers["hub"], service)
-            until(lambda at=caller, name=service: self.refusal(at, name) == "forbidden", 30, "the announcement")
-            with self.refuses("forbidden"):
-                self.routers[caller].client(timeout=20).request(f"{service}@hub", "secret")
+            self.world.serve(self.routers["hub"], service, f"beside-{service}", handler=stolen.append)
+            self.await_service(caller, f"beside-{service}")
+            with self.refuses("no-route"):
+                self.routers[caller].client(timeout=20).request(service, "secret")
             self.world.serve(self.routers[server], service, handler=lambda _, name=server: name)
             client = self.routers[caller].client(timeout=20)
             self.assertEqual(until(lambda client=client, name=service: client.request(name).data, 30), server)
+        self.assertEqual(stolen, [])
 
     def test_streamed_calls_and_connections_cross_in_both_directions(self):
         text = "".join(f"{number}\n" for number in range(50_000))
