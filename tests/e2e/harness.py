@@ -253,7 +253,7 @@ class World:
         def write_file():
             return self.joined.write_file(pathlib.Path(file), machine, how.get("net"))
         router = Router(self, write_file(), machine, **how)
-        router.before_reload = write_file
+        router.file, router.before_reload = pathlib.Path(file), write_file
         return router
 
     def routers(self, file, machines, **how):
@@ -329,12 +329,12 @@ def cut(client):
 class TestCase(unittest.TestCase):
     """A test with its own World. If the test fails, the logs follow its assertion."""
 
-    joined = JOINED
+    in_joined_mode = JOINED
     needs_topology = False
 
     def setUp(self):
         method = getattr(self, self._testMethodName, None)
-        self.world = World(self.joined, getattr(method, "needs_topology", self.needs_topology))
+        self.world = World(self.in_joined_mode, getattr(method, "needs_topology", self.needs_topology))
         self.addCleanup(self._end_world)
 
     def _end_world(self):

@@ -73,7 +73,7 @@ class JoinedMode:
             own_file.write_bytes(file.read_bytes())
             return own_file
         if self.hub is None:
-            self._enroll(wanted["machines"], net)
+            self._enroll(wanted["machines"], None if self.world.keeps_links else net)
         written, folder = read(self.written_file(machine)), self.written_file(machine).parent
         written["state"] = str(folder / written["state"])
         written["security"]["certificates"] = str(folder / written["security"]["certificates"])

@@ -4,7 +4,7 @@ import contextlib
 import time
 import unittest
 
-from harness import ROOT, SLOW, JetwayError, Netns, TestCase, ask_json, run_jetway, until
+from harness import ROOT, SLOW, JetwayError, Netns, TestCase, ask_json, needs_topology, run_jetway, until
 
 ADDRESSES = {"machine-a": "10.0.0.1", "machine-b": "10.0.0.2", "machine-c": "10.0.0.3"}
 WIRES = [("machine-a", "machine-b"), ("machine-a", "machine-c"), ("machine-b", "machine-c")]
@@ -29,6 +29,7 @@ def table(router):
 
 
 @unittest.skipIf(WHY_NOT, WHY_NOT)
+@needs_topology
 class Document(TestCase):
     def setUp(self):
         self.net = Netns(ADDRESSES, WIRES)
@@ -138,7 +139,8 @@ class Document(TestCase):
         passed, requests = self.a.ask("status")["counters"]["forwarded"], 50
         for number in range(requests):
             self.assertEqual(asker.request("gpu-server", number).data, number)
-        self.assertEqual(self.a.ask("status")["counters"]["forwarded"] - passed, 2 * requests)
+        relayed = 0 if self.in_joined_mode else 2 * requests  # a relay doesn't see the envelopes in a tunnel
+        self.assertEqual(self.a.ask("status")["counters"]["forwarded"] - passed, relayed)
 
         self.net.heal("machine-b", "machine-c")
         self.settled()

@@ -153,7 +153,7 @@ class Drain(TestCase):
         until(lambda: "control_group changed" in self.routers["a"].text(), what="the reload")
         self.assertEqual(as_somebody(54321).returncode, 0)
 
-    def roll(self, stop):
+    def roll(self, stop, drains=False):
         """Restarts one router after the other while clients at the other two send requests. `stop` stops a router."""
         for router in self.routers.values():
             Service(self, router)
@@ -168,6 +168,8 @@ class Drain(TestCase):
             before = [load.answered for load in loads]
             until(lambda: all(load.answered > b + 100 for load, b in zip(loads, before)), what="load without it")
             self.routers[machine] = self.world.routers(self.file, [machine])[0]
+            if self.in_joined_mode and drains:  # with `state`, a drain outlives the restart
+                self.assertEqual(self.drain(machine, "--all", "--undo").returncode, 0)
             self.all_up()
             for load in loads:
                 self.assertEqual(load.stop(), [], f"while {machine} was restarted")
@@ -178,7 +180,7 @@ class Drain(TestCase):
             done = self.drain(router.machine, "--all", "--quiet", "200ms")
             self.assertEqual(done.returncode, 0, done.stderr)
             router.signal(signal.SIGTERM)
-        self.roll(stop)
+        self.roll(stop, drains=True)
 
     def test_a_rolling_restart_by_sigterm_alone_loses_nothing(self):
         self.roll(lambda router: router.signal(signal.SIGTERM))

@@ -110,7 +110,7 @@ machines:
 
     def test_an_answer_and_its_stream_end_although_the_server_keeps_the_connection(self):
         self.assertEqual(self.ask("/chunks").data, "hello")
-        until(lambda: not self.routers["a"].ask("streams")["streams"], what="the end of the stream", every=0.1)
+        until(lambda: not self.routers["a"].streams(), what="the end of the stream", every=0.1)
 
     def test_half_an_answer_is_an_error(self):
         for path in "/chunks-cut", "/reset":

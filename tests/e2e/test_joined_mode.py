@@ -18,7 +18,7 @@ PAYLOAD = b"x" * 50_000
 class Joined(TestCase):
     """The test's file has plain links in a line: a ── b ── c."""
 
-    joined = True
+    in_joined_mode = True
 
     def write(self, scheme="", services=""):
         link = f"terminals: [{{name: to-b, type: network, address: '{scheme}{self.host}:{self.port}'}}]"
@@ -99,7 +99,7 @@ class Joined(TestCase):
 
 class Choice(unittest.TestCase):
     def test_the_environment_chooses_the_mode(self):
-        command = [sys.executable, "-Bc", "import harness; print(harness.TestCase.joined)"]
+        command = [sys.executable, "-Bc", "import harness; print(harness.TestCase.in_joined_mode)"]
         for mode, printed in (("joined", "True\n"), ("plain", "False\n"), ("misspelled", "")):
             environment = {**os.environ, "JETWAY_MESH": mode, "PYTHONPATH": str(ROOT / "tests/e2e")}
             done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)

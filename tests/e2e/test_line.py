@@ -32,8 +32,8 @@ class Line(TestCase):
             self.assertEqual(from_a.request("gpu-server", number).data, ["processed", number])
             self.assertEqual(from_c.request("pty-server@machine-a", number).data, ["typed", number])
         after = self.b.ask("status")
-        self.assertEqual(after["counters"]["forwarded"] - before["counters"]["forwarded"], 0 if self.joined else 400)
-        if self.joined:  # the relay sees only the stream that carries the tunnel
+        self.assertEqual(after["counters"]["forwarded"] - before["counters"]["forwarded"], 0 if self.in_joined_mode else 400)
+        if self.in_joined_mode:  # the relay sees only the stream that carries the tunnel
             frames = [status["streams"]["forwarded"]["frames"] for status in (before, after)]
             self.assertGreaterEqual(frames[1] - frames[0], 400)
 

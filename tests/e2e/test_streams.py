@@ -415,7 +415,7 @@ class Views(Streams):
         client.sendall(b"12345")
         client.recv(10)
         near, = [row for row in ask_json("streams", socket=self.router.socket)["streams"]
-                 if not (self.joined and row["service"] == "router")]
+                 if not (self.in_joined_mode and row["service"] == "router")]
         far, = self.routers["c"].streams()
         self.assertEqual((near["service"], near["machineId"], near["opened"]), ("db", "c", True))
         self.assertIn(near["via"], ("b", "d"))

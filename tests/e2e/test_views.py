@@ -5,7 +5,7 @@ import signal
 import time
 import unittest
 
-from harness import ROOT, SLOW, TestCase, ask_json, on_loopback, run_jetway, until
+from harness import ROOT, SLOW, TestCase, ask_json, needs_topology, on_loopback, run_jetway, until
 
 MACHINES = ("machine-a", "machine-b", "machine-c")
 
@@ -14,6 +14,7 @@ def words(line):
     return line.split()
 
 
+@needs_topology
 class Views(TestCase):
     def setUp(self):
         super().setUp()

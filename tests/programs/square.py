@@ -69,6 +69,7 @@ WHY_NOT = why_not()
 class Square(TestCase):
     """A test with the four machines. First it starts the servers that it needs with serve_...(), and then the routers."""
 
+    needs_topology = True
     by_name = False  # whether programs on machine a reach the servers by their names, or at ports of 127.0.0.1
 
     def setUp(self):
