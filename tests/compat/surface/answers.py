@@ -6,7 +6,7 @@ import re
 import shlex
 import urllib.parse
 
-from harness import until
+from harness import JetwayError, until
 
 from .facts import NULL
 
@@ -103,6 +103,13 @@ def response_facts(response):
     return {**facts, **fields(json.loads(response.text))} if kind == "application/json" else facts
 
 
+def answer_or_refusal(mesh, name, arguments):
+    try:
+        return mesh.a.ask(name, **arguments)
+    except JetwayError as error:
+        return {"refused": error.code}
+
+
 def request_facts(mesh):
     index = {row["path"].rpartition("/")[2]: row for row in json.loads(mesh.http("GET /").text)["requests"]}
     for name, row in index.items():
@@ -117,7 +124,7 @@ def request_facts(mesh):
     cases = {name: plain[name] for name in plain if name not in REQUESTS} | REQUESTS
     cases = {name: cases[name] for name in cases if name in index}
     for name, tries in cases.items():
-        yield f"request {name}", fields(*(until(lambda: mesh.a.ask(name, **args)) for args in tries))  # noqa: B023
+        yield f"request {name}", fields(*(answer_or_refusal(mesh, name, args) for args in tries))
     for name, tries in cases.items():
         queries = [urllib.parse.urlencode(args).replace("+", "%20").replace("=True", "=true") for args in tries]
         responses = [mesh.http(f"POST /api/v1/{name}?{query}") for query in queries]

@@ -60,7 +60,8 @@ def visible_facts(command, sections):
     yield from argument_facts(command, re.search(rf"`Usage: {command} (.*)`", section)[1])
     connects = "options of CONNECTION" in section
     for heading, description, *_ in manual.entries(section) + (manual.entries(sections["CONNECTION"]) * connects):
-        yield from option_facts(heading, description)
+        if "`--help`" not in heading:
+            yield from option_facts(heading, description)
     if connects:  # each subcommand has its own timeout. CLI11 writes `=5s` before version 2.2, and then `[5s]`
         shown = re.search(r"--timeout \S+?(?:=| \[)(\w+)", run_jetway(*command.split()[1:], "--help").stdout)
         yield "--timeout default", shown[1] if shown else "none"
@@ -80,7 +81,7 @@ def take(recorded, _source, is_recording):
         hidden = words - {flag for _, flag in facts} | {"--map-loopback"}  # which only `run` shows
         wanted |= {(command, flag) for command in commands for flag in hidden} - set(facts)
     for command, flag in wanted:
-        if flag != "--help" and (kind := probe_hidden(command, flag)):
+        if kind := probe_hidden(command, flag):
             facts[command, flag] = kind
             details = [key for key in recorded if key[0] == command and key[1].startswith(f"{flag} ")]
             facts.update({} if is_recording else dict.fromkeys(details, UNKNOWN))

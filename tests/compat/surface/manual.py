@@ -16,7 +16,8 @@ def page(name):
         assert done.returncode == 0, done.stderr
         text = (pathlib.Path(folder) / name).read_text()
     text = re.sub(r"\\fB(.*?)\\fR", r"`\1`", re.sub(r"\\fI(.*?)\\fR", r"<\1>", text))
-    return text.replace("\\-", "-").replace("\\&", "")
+    text = text.replace("\\-", "-").replace("\\&", "")
+    return re.sub(r"/tmp/jetway-\d+|/run/user/\d+/jetway", "/run/jetway", text)  # an ordinary user's folder
 
 
 def sections(name):

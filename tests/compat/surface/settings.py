@@ -88,13 +88,14 @@ def routing_file(world, name, where="file", keys=None):
 def known_routing_keys(world, where, words):
     known = set()
     for start in range(0, len(words), 500):
-        tried = words[start : start + 500]
+        tried = [*words[start : start + 500], "no_such_key"]
         part = ROUTING
         for step in ROUTING_MAPS[where]:
             part = part[step]
         file = routing_file(world, "keys.json", where, {word: part.get(word, "1") for word in tried})
         errors = run_jetway("check", file).stderr
         known |= set(tried) - set(re.findall(r"(?:unknown key|does not have) `(\w+)`", errors))
+    assert "no_such_key" not in known, f"`jetway check` doesn't name the unknown keys of a {where}: {errors}"
     return known
 
 
