@@ -130,6 +130,7 @@ class Drain(TestCase):
         self.assertEqual(self.drain("a").returncode, 2)
 
     def test_another_machine_is_not_drained_from_here(self):
+        until(lambda: self.health("a", "b") and self.health("b", "a"), what="a way to b, and one back")
         done = self.drain("a", "--all", "--at", "b")
         self.assertEqual(done.returncode, 6)
         self.assertIn("admin", done.stderr)

@@ -3,6 +3,7 @@
 import re
 
 LOGS_HEADING = "=== the rest of the output"
+NAME_LENGTH_MAX = 300  # the name of a subtest has its parameters
 
 # For python_tests.py and the conformance tests. The harness begins the logs of a test with "===".
 PYTHON = re.compile(r"^(FAILED .*\n)((?:(?!FAILED |=== |skipped: |\d+ passed, ).*\n)*)", re.MULTILINE)
@@ -17,7 +18,7 @@ OTHER = re.compile(
 
 
 def python(match):
-    return "".join([match[1], *EXCEPTION.findall(match[2])[-1:], match[2]])
+    return "".join([match[1].rstrip()[:NAME_LENGTH_MAX], "\n", *EXCEPTION.findall(match[2])[-1:], match[2]])
 
 
 def doctest(match):

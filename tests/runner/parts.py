@@ -22,6 +22,7 @@ LONG_JOBS = {
     "tests/programs/test_ingress.py": 60,
     "tests/faults/test_discovery.py": 50,
     "tests/e2e/test_admin.py": 40,
+    "tests/e2e/test_calls.py": 40,
     "tests/programs/test_web_page.py": 40,
     "tests/clients/test_cpp.py": 30,
     "tests/clients/test_js.py": 30,
@@ -42,8 +43,9 @@ ALONE_IN_LONG_RUN = {
 }
 # These run again in the harness's second mode: see tests/e2e/joined_mode.py.
 JOINED_SUITES = {
-    "tests/e2e": "client line streams stream_resets calls names",
-    "tests/programs": "http_rules",
+    "tests/e2e": """client line document streams stream_resets calls names http_services instances registration
+        decisions drain checks service_metrics ledger views""",
+    "tests/programs": "http_rules names programs restarts",
 }
 
 
