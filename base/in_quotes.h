@@ -5,12 +5,14 @@
 #include <string>
 #include <string_view>
 
+#include "base/utf8.h"
+
 namespace jetway::base {
 
 inline std::string in_quotes(std::string_view written) {
     constexpr std::size_t longest = 160;
     std::string text = "`";
-    for (const char c : written.substr(0, longest)) {
+    for (const char c : utf8_prefix(written, longest)) {
         const auto byte = static_cast<unsigned char>(c);
         text += byte < 0x20 || byte == 0x7f ? '?' : c;
     }

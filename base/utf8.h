@@ -39,6 +39,19 @@ inline CodePoint first_code_point(std::string_view text) {
     return {value, size};
 }
 
+// At most `bytes_max` bytes of the text. It doesn't end in the middle of a character.
+inline std::string_view utf8_prefix(std::string_view text, std::size_t bytes_max) {
+    if (text.size() <= bytes_max) {
+        return text;
+    }
+    for (std::size_t back = 1; back <= 3 && back <= bytes_max; ++back) {
+        if (first_code_point(text.substr(bytes_max - back)).size > back) {
+            return text.substr(0, bytes_max - back);
+        }
+    }
+    return text.substr(0, bytes_max);
+}
+
 inline bool is_utf8(std::string_view text) {
     while (!text.empty()) {
         const std::size_t size = first_code_point(text).size;

@@ -1,5 +1,6 @@
 #include "envelope/access.h"
 
+#include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/pattern.h"
 
@@ -18,7 +19,7 @@ std::string flow_list(const std::vector<std::string>& patterns) {
 std::string denial(std::string_view machine, std::string_view verb, std::string_view service,
                    const AccessRule& rule) {
     return std::string(machine.substr(0, max_address)) + " may not " + std::string(verb) + " `" +
-           std::string(service.substr(0, max_address)) + "` (access: " + rule.text() + ")";
+           std::string(base::utf8_prefix(service, max_address)) + "` (access: " + rule.text() + ")";
 }
 
 }  // namespace
@@ -72,7 +73,7 @@ std::optional<std::string> AccessRules::why_not_offer(std::string_view service,
 
 std::string needs_tunnel(std::string_view service, std::string_view machine) {
     return std::string(machine) + " takes traffic of `" +
-           std::string(service.substr(0, max_address)) +
+           std::string(base::utf8_prefix(service, max_address)) +
            "` only encrypted from end to end: give all machines the same `access` and "
            "`security.end_to_end`";
 }

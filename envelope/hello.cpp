@@ -4,6 +4,7 @@
 #include <array>
 #include <optional>
 
+#include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/frame.h"
@@ -217,7 +218,7 @@ Result<Hello> read_hello(base::ByteView body, std::size_t max_services) {
             }
             hello.services = std::move(*services);
         } else if (!read_hello_key(cursor, key, hello, role_said)) {
-            return bad_hello("HELLO's `" + std::string(key.substr(0, max_name)) +
+            return bad_hello("HELLO's `" + std::string(base::utf8_prefix(key, max_name)) +
                              "` is of the wrong type or out of its range");
         }
     }
@@ -248,9 +249,9 @@ Goodbye read_goodbye(base::ByteView body) {
         }
         if (cursor.read_text(value)) {
             if (key == "code") {
-                goodbye.code = value.substr(0, max_short_text);
+                goodbye.code = base::utf8_prefix(value, max_short_text);
             } else if (key == "message") {
-                goodbye.message = value.substr(0, max_short_text);
+                goodbye.message = base::utf8_prefix(value, max_short_text);
             }
         } else if (!cursor.skip()) {
             break;

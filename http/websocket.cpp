@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/ensure.h"
+#include "base/utf8.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
 
@@ -134,7 +135,7 @@ void WebSocket::close(std::string_view reason) {
 }
 
 void WebSocket::say_close(std::uint16_t code, std::string_view words) {
-    words = words.substr(0, longest_reason);
+    words = base::utf8_prefix(words, longest_reason);
     base::Bytes payload(2);
     base::write_be(payload.data(), code);
     base::append(payload, base::as_bytes(words));

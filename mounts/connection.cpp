@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/utf8.h"
 #include "ninep/errors.h"
 
 namespace jetway::mounts {
@@ -66,7 +67,7 @@ base::Error error_in(const Message& answer) {
         return from_number(answer.ecode);
     }
     // The words may be printed in a line of text.
-    std::string words(answer.ename.substr(0, longest_error));
+    std::string words(base::utf8_prefix(answer.ename, longest_error));
     std::replace_if(
         words.begin(), words.end(), [](unsigned char c) { return c < ' '; }, ' ');
     return from_words(words);

@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "base/utf8.h"
+
 namespace jetway::ninep {
 
 namespace {
@@ -91,7 +93,7 @@ base::Error from_number(std::uint32_t number) {
 }
 
 base::Error from_words(std::string_view words) {
-    words = words.substr(0, longest_words);
+    words = base::utf8_prefix(words, longest_words);
     for (const Row& row : rows) {
         if (row.words == words) {
             return {std::string(row.code), &row == row_of(row.code) ? "" : std::string(words)};

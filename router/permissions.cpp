@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/utf8.h"
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
 
@@ -107,7 +108,7 @@ bool may_send(const TerminalRules& rules, std::string_view destination, std::str
 
 std::string not_sent_to(std::string_view destination) {
     return "nothing may be sent from this terminal to `" +
-           std::string(destination.substr(0, envelope::max_address)) +
+           std::string(base::utf8_prefix(destination, envelope::max_address)) +
            "`: the deployment allows other destinations (allow.send)";
 }
 

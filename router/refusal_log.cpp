@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/utf8.h"
 #include "envelope/address.h"
 
 namespace jetway::router {
@@ -19,7 +20,8 @@ std::string group_of(std::string_view name) {
 
 void RefusalLog::note(Refusal code, std::string_view destination, std::string_view source,
                       std::string_view terminal, std::string_view why, base::Instant now) {
-    Key key{code, group_of(envelope::split_address(destination).service.substr(0, longest)),
+    Key key{code,
+            group_of(base::utf8_prefix(envelope::split_address(destination).service, longest)),
             group_of(terminal)};
     auto found = rows_.find(key);
     if (found == rows_.end()) {
@@ -34,8 +36,8 @@ void RefusalLog::note(Refusal code, std::string_view destination, std::string_vi
         found->second.row.first = now;
     }
     Row& row = found->second.row;
-    row.destination = destination.substr(0, longest);
-    row.source = source.substr(0, longest);
+    row.destination = base::utf8_prefix(destination, longest);
+    row.source = base::utf8_prefix(source, longest);
     row.terminal = terminal;
     row.why = why;
     row.last = now;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/control/control_requests.h"
@@ -140,7 +141,7 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
         .code = std::string(refusal_code(refusal)),
         .message = std::string(message),
         .at = options_.machine,
-        .destination = std::string(view.destination.substr(0, envelope::max_address))};
+        .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address))};
     originate({.source = {},
                .destination = to,
                .reply_to = {},

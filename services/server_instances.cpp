@@ -5,6 +5,7 @@
 
 #include "base/in_quotes.h"
 #include "base/spelling.h"
+#include "base/utf8.h"
 #include "envelope/instance_address.h"
 #include "services/local_services.h"
 
@@ -203,7 +204,10 @@ void LocalServices::on_probed(const InstanceKey& instance, ProbeOutcome outcome,
     if (went_well) {
         report("instance up", {{"service", service}, {"address", address}});
     } else if (change == Health::Change::out || before == Registration::not_checked) {
-        report("instance out", {{"service", service}, {"address", address}, {"why", one->reason}},
+        // Routers announce a reason in ASCII, but the log can have the whole text.
+        const std::string text(why.empty() ? std::string_view(one->reason)
+                                           : base::utf8_prefix(why, envelope::max_reason));
+        report("instance out", {{"service", service}, {"address", address}, {"why", text}},
                base::Report::Level::warning);
     }
 }

@@ -3,22 +3,30 @@
 #include <array>
 #include <charconv>
 
+#include "base/utf8.h"
+
 namespace jetway::http {
 
 namespace {
 
-// Quotes are escaped in labels, but not in HELP.
+// Quotes are escaped in labels, but not in HELP. Prometheus refuses a whole page for one label
+// that isn't UTF-8.
 void append_escaped(std::string& to, std::string_view text, bool quotes) {
-    for (const char c : text) {
-        if (c == '\\') {
+    while (!text.empty()) {
+        const char c = text.front();
+        const std::size_t size = base::first_code_point(text).size;
+        if (size == 0) {
+            to += "\uFFFD";
+        } else if (c == '\\') {
             to += "\\\\";
         } else if (c == '\n') {
             to += "\\n";
         } else if (c == '"' && quotes) {
             to += "\\\"";
         } else {
-            to += c;
+            to += text.substr(0, size);
         }
+        text.remove_prefix(size == 0 ? 1 : size);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "base/in_quotes.h"
 #include "base/near_miss.h"
 #include "base/spelling.h"
+#include "base/utf8.h"
 #include "envelope/cursor.h"
 #include "router/control/answers.h"
 
@@ -306,7 +307,7 @@ bool read_args(envelope::Cursor& cursor, ControlRequest& request) {
         }
         if (cursor.read_text(text)) {
             request.texts.insert_or_assign(std::string(key),
-                                           std::string(text.substr(0, max_request)));
+                                           std::string(base::utf8_prefix(text, max_request)));
         } else if (cursor.read_boolean(value)) {
             request.flags.insert_or_assign(std::string(key), value);
         } else if (cursor.read_unsigned(number)) {

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/utf8.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
 
@@ -82,7 +83,7 @@ EtcdSession::Outcome EtcdSession::on_answer(unsigned status, std::string_view bo
         constexpr std::size_t shown_bytes_max = 200;
         const std::string says = answer ? ": " + envelope::write_json(*answer) : "";
         return on_refused("it answered with HTTP status " + std::to_string(status) +
-                          says.substr(0, shown_bytes_max));
+                          std::string(base::utf8_prefix(says, shown_bytes_max)));
     }
     switch (step_) {
         case Step::grant:
