@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "base/utf8.h"
+
 namespace jetway::tracing {
 
 namespace {
@@ -45,6 +47,7 @@ constexpr std::uint8_t status_message = bytes_tag(2);
 constexpr std::uint8_t status_code = varint_tag(3);
 constexpr std::uint8_t partial_success = bytes_tag(1);
 constexpr std::uint8_t rejected = varint_tag(1);
+constexpr std::uint8_t rejection_message = bytes_tag(2);
 }  // namespace tag
 
 std::size_t varint_size(std::uint64_t value) {
@@ -60,7 +63,7 @@ std::size_t field_size(std::size_t content) {
 }
 
 std::string_view cut(std::string_view text) {
-    return text.substr(0, text_max);
+    return base::utf8_prefix(text, text_max);
 }
 
 // Collects a few fields on the stack, because appending them one by one would take longer than
@@ -80,9 +83,19 @@ public:
         end_ = std::copy(text.begin(), text.end(), end_);
         return *this;
     }
+    // It keeps the size. A collector refuses a whole request for one string that isn't UTF-8.
     Fields& text(std::string_view text) {
-        end_ = std::transform(text.begin(), text.end(), end_,
-                              [](char c) { return c >= ' ' && c <= '~' ? c : '?'; });
+        while (!text.empty()) {
+            const char c = text.front();
+            const bool is_plain = (c >= ' ' && c <= '~') || c == '\n' || c == '\t';
+            const std::size_t size = is_plain ? 1 : base::first_code_point(text).size;
+            if (size > 1) {
+                constant(text.substr(0, size));
+            } else {
+                *end_++ = static_cast<std::uint8_t>(is_plain ? c : '?');
+            }
+            text.remove_prefix(std::max<std::size_t>(size, 1));
+        }
         return *this;
     }
     Fields& id(std::uint64_t id) {
@@ -121,6 +134,29 @@ std::uint64_t take_varint(base::ByteView& bytes) {
         }
     }
     return value;
+}
+
+struct ProtobufField {
+    std::uint64_t number = 0;
+    base::ByteView bytes{};
+};
+
+// Fields may come in any order, and among unknown ones. A missing field is zero and empty.
+ProtobufField find_field(base::ByteView message, std::uint8_t wanted) {
+    while (!message.empty()) {
+        const std::uint64_t tag = take_varint(message);
+        const std::uint64_t type = tag & 7U;
+        const std::uint64_t number = type == 0 || type == 2 ? take_varint(message) : 0;
+        const std::uint64_t size = type == 2 ? number : type == 1 ? 8 : type == 5 ? 4 : 0;
+        if (size > message.size()) {
+            break;
+        }
+        if (tag == wanted) {
+            return {number, message.first(size)};
+        }
+        message = message.subspan(size);
+    }
+    return {};
 }
 
 }  // namespace
@@ -205,9 +241,12 @@ SpanQueue::Batch SpanQueue::take(std::string_view role, std::string_view machine
 }
 
 std::uint64_t rejected_spans(base::ByteView response) {
-    const bool has_count = take_varint(response) == tag::partial_success &&
-                           take_varint(response) > 0 && take_varint(response) == tag::rejected;
-    return has_count ? take_varint(response) : 0;
+    return find_field(find_field(response, tag::partial_success).bytes, tag::rejected).number;
+}
+
+std::string rejection_message(base::ByteView response) {
+    const base::ByteView partial = find_field(response, tag::partial_success).bytes;
+    return std::string(cut(base::as_text(find_field(partial, tag::rejection_message).bytes)));
 }
 
 }  // namespace jetway::tracing

@@ -18,7 +18,7 @@ struct SpanIds {
     bool empty() const { return own.span == 0; }
 };
 
-// Texts may be hostile: they are cut, and what isn't printable ASCII is replaced.
+// Texts may be hostile: they are cut, and invalid UTF-8 and control characters are replaced.
 class Span {
 public:
     enum class Kind : std::uint8_t { internal = 1, server = 2, client = 3 };
@@ -79,5 +79,7 @@ private:
 
 // How many spans an ExportTraceServiceResponse says were rejected.
 std::uint64_t rejected_spans(base::ByteView response);
+// The reason that it gives; may be empty.
+std::string rejection_message(base::ByteView response);
 
 }  // namespace jetway::tracing

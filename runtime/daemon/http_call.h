@@ -41,6 +41,7 @@ public:
              base::Duration timeout, Done on_done);
 
     // The head of the answer. `on_body` and `on_done` may read it.
+    bool has_head() const { return answer_.has_head(); }
     const http::HttpHead& head() const { return answer_.head(); }
     const std::string& body() const { return answer_.body(); }
     // The address of this machine that leads to the server; empty if it wasn't reached.
