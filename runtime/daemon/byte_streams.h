@@ -65,6 +65,10 @@ public:
     using OnRouterStream = std::function<void(streams::StreamId, const std::string& machine,
                                               const std::string& purpose)>;
     void on_router_stream(OnRouterStream callback) { on_router_stream_ = std::move(callback); }
+    // For the PROXY protocol: a tunnel with this machine has this version of TLS.
+    void set_tls_version(const std::string& machine, const std::string& version) {
+        tls_versions_[machine] = version;
+    }
     void wake() { timer_.set(carriers_.loop().now()); }
 
     router::ProcessFigures::Streams figures() const;
@@ -229,7 +233,8 @@ private:
     io::Timer timer_;
     WaitingCallers waiting_callers_;
     OnRouterStream on_router_stream_;
-    bool uses_protected_ = false;  // until then, `protected_` needs no turns
+    std::map<std::string, std::string> tls_versions_;  // by certified machine
+    bool uses_protected_ = false;                      // until then, `protected_` needs no turns
     TunnelCarrier tunnel_carrier_{*this};
     streams::Streams streams_;
     streams::Streams protected_;

@@ -101,10 +101,14 @@ void ByteStreams::on_dialled(StreamId stream, const services::InstanceKey& insta
     Program& program = programs_.at(stream);
     if (const services::ConfiguredService* listed = router.services().configured(program.service);
         listed != nullptr && listed->sends_proxy_header) {
+        const auto version = tls_versions_.find(program.machine);
         base::Bytes header = proxy_header({.source = program.peer,
                                            .destination = (*socket)->peer_name(),
                                            .machine = program.machine,
-                                           .is_authenticated = program.is_protected});
+                                           .is_authenticated = program.is_protected,
+                                           .tls_version = version != tls_versions_.end()
+                                                              ? std::string_view(version->second)
+                                                              : std::string_view()});
         (*socket)->write({{.own = std::move(header), .shared = {}}});  // a new socket takes it all
     }
     accept(stream, std::move(*socket));

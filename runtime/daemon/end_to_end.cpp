@@ -37,6 +37,11 @@ void EndToEnd::shake_hands(std::unique_ptr<io::Stream> socket, bool is_client,
     io::Loop& loop = carriers_.loop();
     const auto slot = handshakes_.insert(handshakes_.end(), std::make_unique<Handshake>());
     const auto finish = [this, slot, done](const base::Result<void>& result) {
+        if (result) {
+            for (const std::string& machine : (*slot)->stream->certified()) {
+                streams_.set_tls_version(machine, (*slot)->stream->version());
+            }
+        }
         std::unique_ptr<io::Stream> stream = std::move((*slot)->stream);
         handshakes_.erase(slot);
         done(result ? Connected(std::move(stream)) : result.error());

@@ -15,9 +15,12 @@ constexpr std::uint8_t command_proxy = 0x21;
 constexpr std::uint8_t tcp_over_ipv4 = 0x11;
 constexpr std::uint8_t tcp_over_ipv6 = 0x21;
 constexpr std::uint8_t type_ssl = 0x20;
+constexpr std::uint8_t subtype_version = 0x21;
 constexpr std::uint8_t subtype_common_name = 0x22;
 constexpr std::uint8_t type_machine = 0xe0;  // the first one for applications
 constexpr std::uint8_t client_ssl_with_certificate = 0x07;
+// A caller on this machine needs no tunnel, but readers refuse its name without a version.
+constexpr std::string_view local_tls_version = "TLSv1.3";
 
 struct IpAndPort {
     base::Bytes ip{127, 0, 0, 1};
@@ -62,7 +65,9 @@ base::Bytes framed_header(std::uint8_t command, std::uint8_t family, base::ByteV
 base::Bytes proxy_header(const ProxiedCaller& caller) {
     const IpAndPort source = parse_ip_and_port(caller.source);
     IpAndPort destination = parse_ip_and_port(caller.destination);
-    if (destination.ip.size() != source.ip.size()) {
+    if (destination.ip.size() < source.ip.size()) {
+        destination.ip.insert(destination.ip.begin(), {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff});
+    } else if (destination.ip.size() > source.ip.size()) {
         destination.ip.assign(source.ip.size(), 0);
     }
     base::Bytes body = source.ip;
@@ -72,6 +77,9 @@ base::Bytes proxy_header(const ProxiedCaller& caller) {
     append_tlv(body, type_machine, base::as_bytes(caller.machine));
     if (caller.is_authenticated) {
         base::Bytes ssl{client_ssl_with_certificate, 0, 0, 0, 0};  // and it was verified
+        append_tlv(
+            ssl, subtype_version,
+            base::as_bytes(caller.tls_version.empty() ? local_tls_version : caller.tls_version));
         append_tlv(ssl, subtype_common_name, base::as_bytes(caller.machine));
         append_tlv(body, type_ssl, ssl);
     }

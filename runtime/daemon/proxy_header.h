@@ -12,7 +12,8 @@ struct ProxiedCaller {
     std::string_view source{};       // `ip:port`; anything else counts as 127.0.0.1:0
     std::string_view destination{};  // the same
     std::string_view machine{};
-    bool is_authenticated = false;  // the machine, by its certificate
+    bool is_authenticated = false;   // the machine, by its certificate
+    std::string_view tls_version{};  // of its tunnel; empty if it is this machine
 };
 
 base::Bytes proxy_header(const ProxiedCaller& caller);
