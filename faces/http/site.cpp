@@ -194,7 +194,8 @@ HttpResponse readiness(const base::Result<Json>& answer) {
     return text(state == "ending" ? "shutting down\n" : "draining\n", 503);
 }
 
-// `at` and `instance` of the pages for Prometheus.
+// `at` and `instance` of the pages for Prometheus. Other parameters are for the instance. A job of
+// Prometheus sends its parameters to all targets, so a router's own page ignores them.
 base::Result<void> read_place(const Query& query, Question& question) {
     for (const auto& [name, value] : query.args) {
         const base::Result<std::uint64_t> number = base::parse_count(value);
@@ -202,6 +203,9 @@ base::Result<void> read_place(const Query& query, Question& question) {
             question.machine = value;
         } else if (name == "instance" && number) {
             question.instance = *number;
+        } else if (name != "at" && name != "instance" &&
+                   (!question.service.empty() || question.scrape.is_from_prometheus)) {
+            question.scrape.parameters.emplace_back(name, value);
         } else {
             return base::Error{"bad-request", "expected at=MACHINE, and instance=NUMBER, not " +
                                                   base::in_quotes(name + "=" + value)};
@@ -306,6 +310,7 @@ std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visi
     if (question.made_for == Question::For::instance) {
         question.service = path.substr(of_service.size());
     }
+    question.scrape = scrape_options_of(request.head);
     if (const base::Result<void> valid = read_place(*query, question); !valid) {
         return http_error(400, valid.error().code, valid.error().detail);
     }

@@ -21,6 +21,7 @@
 
 #include "base/result.h"
 #include "envelope/json.h"
+#include "faces/http/scrape_plan.h"
 #include "http/http.h"
 #include "router/control/control_requests.h"
 
@@ -51,6 +52,7 @@ struct Question {
     // For `instance`: the instance of a service, whose metrics are asked for.
     std::string service{};
     std::uint64_t instance = 0;
+    ScrapeOptions scrape{};
 };
 
 // The path of the metrics that an instance offers by its capability `metrics=/PATH`; empty if it

@@ -111,14 +111,17 @@ void AdminServer::scrape(Connection& client, const http::Question& question) {
             address = one.address;
         }
     }
-    if (path.empty()) {
+    const auto where = envelope::parse_instance_address(address);
+    if (path.empty() || !where) {
         return client.answer(
             http::respond(question, base::Error{"no-instance",
                                                 "no such instance has metrics: /sd/prometheus "
                                                 "lists those that do"}));
     }
     const std::uint64_t id = add_pending(client, question);
-    const auto on_done = [this, id](const base::Result<std::string>& page) {
+    pending_.set_deadline(id, carriers_.loop().now() + question.scrape.timeout);
+    timeout_.set(pending_.next_deadline());
+    const auto on_done = [this, id](const base::Result<http::HttpResponse>& page) {
         const std::optional<PendingQuestion> asked = pending_.take(id);
         if (!asked) {
             return;
@@ -126,16 +129,13 @@ void AdminServer::scrape(Connection& client, const http::Question& question) {
         if (!page) {
             return asked->client->answer(http::respond(asked->question, page.error()));
         }
-        http::HttpResponse response;
-        response.type = "text/plain; version=0.0.4; charset=utf-8";
-        response.body = *page;
-        asked->client->answer(response);
+        asked->client->answer(*page);
     };
     pending_.find(id)->scrape = std::make_unique<Scrape>(
         carriers_, streams_, machine,
         envelope::StreamRequest{
             .service = question.service, .address = address, .from = client.owner()},
-        path, on_done);
+        http::ScrapePlan(question.service, *where, path, question.scrape), scraped_bytes_, on_done);
 }
 
 void AdminServer::ask(Connection& client, const http::Question& question) {
@@ -227,7 +227,8 @@ void AdminServer::answer(std::uint64_t id, const base::Result<envelope::Json>& a
 
 void AdminServer::on_timeout() {
     while (const std::uint64_t id = pending_.due(carriers_.loop().now())) {
-        answer(id, base::Error{"timeout", "the router did not answer in time"});
+        const std::string who = pending_.find(id)->scrape ? "the instance" : "the router";
+        answer(id, base::Error{"timeout", who + " did not answer in time"});
     }
     timeout_.set(pending_.next_deadline());
 }

@@ -3,8 +3,8 @@
 // those about other machines go through the mesh, from an in-process terminal.
 //
 // Limits: `client_limit` connections at once, then the one that has waited longest is closed for a
-// new one; one request at a time on each; `ask_timeout` for an answer; `patience` for a client that
-// doesn't read its answer.
+// new one; one request at a time on each; `ask_timeout` for a router's answer; `patience` for a
+// client that doesn't read its answer.
 #pragma once
 
 #include <memory>
@@ -64,6 +64,7 @@ private:
     std::unique_ptr<InProcessClient> terminal_;  // sends the requests to other machines
     WayRequests way_requests_;                   // pings and traces
     DoctorRequests doctor_{carriers_};
+    std::size_t scraped_bytes_ = 0;  // that the scrapes of `pending_` hold
     base::PendingRequests<PendingQuestion> pending_;
     io::Timer timeout_;
     std::uint64_t denied_ = 0;  // requests
