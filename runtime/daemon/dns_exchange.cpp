@@ -14,7 +14,11 @@ DnsExchange::DnsExchange(io::Loop& loop, io::Endpoint server, DnsRequest request
       server_(std::move(server)),
       request_(std::move(request)),
       on_done_(std::move(on_done)),
-      resend_timer_(loop, [this] { send_datagram(); }),
+      resend_timer_(loop,
+                    [this] {
+                        send_datagram();
+                        ask_over_tcp();
+                    }),
       deadline_(loop, [this] { finish({}); }) {
     ensure(RAND_bytes(request_.message.data(), sizeof(request_.query.id)) == 1,
            "the system has random numbers");
@@ -22,7 +26,7 @@ DnsExchange::DnsExchange(io::Loop& loop, io::Endpoint server, DnsRequest request
     auto udp = io::Datagrams::connect(
         loop, server_,
         [this](base::ByteView message, const io::Datagrams::Path&) { on_datagram(message); },
-        [this] { finish({}); });
+        [this] { on_udp_ended(); });
     if (!udp) {
         deadline_.set(loop.now());
         return;
@@ -47,15 +51,40 @@ void DnsExchange::on_datagram(base::ByteView message) {
         finish({header->code, {message.begin(), message.end()}});
         return;
     }
+    if (std::exchange(has_tcp_failed_, false)) {
+        dialler_ = nullptr;  // the server is there now, so TCP gets another attempt
+    }
+    on_udp_ended();
+}
+
+void DnsExchange::ask_over_tcp() {
+    if (request_.over_tcp && dialler_ == nullptr) {
+        dialler_ = std::make_unique<io::Dialler>(
+            loop_, server_, timeout, [this](auto stream) { on_connected(std::move(stream)); });
+    }
+}
+
+void DnsExchange::on_udp_ended() {
+    if (!request_.over_tcp || has_tcp_failed_) {
+        finish({});
+        return;
+    }
     resend_timer_.cancel();
     udp_ = nullptr;
-    dialler_ = std::make_unique<io::Dialler>(
-        loop_, server_, timeout, [this](auto stream) { on_connected(std::move(stream)); });
+    ask_over_tcp();
+}
+
+void DnsExchange::on_tcp_failed() {
+    has_tcp_failed_ = true;
+    received_.clear();
+    if (udp_ == nullptr) {
+        finish({});
+    }
 }
 
 void DnsExchange::on_connected(base::Result<std::unique_ptr<io::Stream>> stream) {
     if (!stream) {
-        finish({});
+        on_tcp_failed();
         return;
     }
     tcp_ = std::move(*stream);

@@ -1,7 +1,8 @@
 // DnsExchange: passes one DNS message to one server, and brings back its reply.
 //
 // It asks over UDP with a random port and ID (RFC 5452), and again each second. A truncated reply
-// goes to a UDP client as it is. For a TCP client, the server is asked again over TCP.
+// goes to a UDP client as it is. For a TCP client, the server is also asked over TCP if its reply is
+// truncated, or if UDP is refused or gets no reply for a second.
 //
 // c-ares can't do this job: it takes no UDP reply above 512 bytes unless it may edit the OPT
 // record, which belongs to the client.
@@ -30,7 +31,8 @@ struct DnsReply {
 
 class DnsExchange final : private io::StreamHandler {
 public:
-    static constexpr base::Duration timeout = std::chrono::seconds(4);  // glibc and musl wait for 5
+    // By default, glibc waits 5 s for each of two attempts.
+    static constexpr base::Duration timeout = std::chrono::seconds(10);
     using Done = std::function<void(DnsReply)>;
 
     // `on_done` is called once, never from the constructor, and may destroy this object.
@@ -39,10 +41,13 @@ public:
 private:
     void send_datagram();
     void on_datagram(base::ByteView message);
+    void ask_over_tcp();
+    void on_udp_ended();
+    void on_tcp_failed();
     void on_connected(base::Result<std::unique_ptr<io::Stream>> stream);
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
     void on_writable() override {}
-    void on_closed(const base::Error& /*why*/) override { finish({}); }
+    void on_closed(const base::Error& /*why*/) override { on_tcp_failed(); }
     void finish(DnsReply reply);
 
     io::Loop& loop_;
@@ -53,6 +58,7 @@ private:
     std::unique_ptr<io::Dialler> dialler_;
     std::unique_ptr<io::Stream> tcp_;
     base::Bytes received_;  // over TCP
+    bool has_tcp_failed_ = false;
     io::Timer resend_timer_;
     io::Timer deadline_;
 };

@@ -30,15 +30,15 @@ public:
           on_done_(std::move(on_done)),
           next_try_(loop, [this] { connect_next(); }),
           timer_(loop, [this] { timed_out(); }) {
-        timer_.set(loop.now() + timeout);
-        begin();
+        begin(timeout);
     }
 
     Attempt(const Attempt&) = delete;
     Attempt& operator=(const Attempt&) = delete;
 
 private:
-    void begin() {
+    void begin(base::Duration timeout) {
+        deadline_ = loop_.now() + timeout;
         if (to_.kind == Endpoint::Kind::unix_socket) {
             const auto address = unix_address(to_.path);
             if (address) {
@@ -49,10 +49,12 @@ private:
         } else {
             addresses_ = numeric_addresses(to_);
             if (addresses_.empty()) {
-                lookup_.emplace(loop_, to_, [this](Lookup::Found found) { looked_up(found); });
+                lookup_.emplace(
+                    loop_, to_, [this](Lookup::Found found) { looked_up(found); }, timeout);
                 return;
             }
         }
+        timer_.set(deadline_);
         connect_next();
     }
 
@@ -63,6 +65,7 @@ private:
         } else {
             why_ = found.error();
         }
+        timer_.set(deadline_);
         connect_next();
     }
 
@@ -132,8 +135,7 @@ private:
 
     void timed_out() {
         if (!ended_) {
-            why_ = lookup_ ? no_answer(to_)
-                           : system_error(ETIMEDOUT, "can't connect to " + to_.text());
+            why_ = system_error(ETIMEDOUT, "can't connect to " + to_.text());
         }
         cancel();
         const Done done = std::move(on_done_);
@@ -151,6 +153,7 @@ private:
     Endpoint to_;
     Done on_done_;
     std::vector<SocketAddress> addresses_;
+    base::Instant deadline_{};
     std::size_t next_ = 0;
     bool ended_ = false;
     base::Error why_;

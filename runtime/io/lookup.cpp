@@ -1,6 +1,7 @@
 #include "runtime/io/lookup.h"
 
 #include <ares.h>
+#include <netinet/in.h>
 
 #include <algorithm>
 #include <array>
@@ -12,11 +13,13 @@
 namespace jetway::io {
 namespace {
 
-// The first try waits 500 ms for each server, and the second one twice that. The times of
-// /etc/resolv.conf are longer than a dialler waits. It must have time left to connect, because some
-// servers never answer the question for IPv6 addresses.
+// The first try waits 500 ms for each server, and the second one twice that. So a dead server, or
+// one that never answers the question for IPv6 addresses, leaves a dialler time to connect. The
+// C library keeps the longer times of /etc/resolv.conf.
 constexpr int first_timeout_ms = 500;
 constexpr int tries_each = 2;
+constexpr base::Duration c_ares_head_start = std::chrono::milliseconds(100);
+constexpr base::Duration system_poll_interval = std::chrono::milliseconds(10);
 
 base::Error error_of(int status, const std::string& name) {
     const std::string doing = "can't look up " + name + ": ";
@@ -42,25 +45,38 @@ std::vector<SocketAddress> addresses_of(const ares_addrinfo& answer) {
     return found;
 }
 
-}  // namespace
-
-base::Error no_answer(const Endpoint& tcp) {
-    return error_of(ARES_ETIMEOUT, tcp.text());
+std::vector<SocketAddress> with_port(const std::vector<SocketAddress>& addresses,
+                                     std::uint16_t port) {
+    std::vector<SocketAddress> distinct;  // /etc/hosts may name an address twice
+    for (SocketAddress address : addresses) {
+        if (address.family() == AF_INET) {
+            reinterpret_cast<sockaddr_in*>(&address.storage)->sin_port = htons(port);
+        } else {
+            reinterpret_cast<sockaddr_in6*>(&address.storage)->sin6_port = htons(port);
+        }
+        if (std::ranges::count(distinct, address.endpoint(), &SocketAddress::endpoint) == 0) {
+            distinct.push_back(address);
+        }
+    }
+    return distinct;
 }
 
-Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done)
-    : name_(tcp.text()),
+}  // namespace
+
+Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done, base::Duration timeout)
+    : loop_(loop),
+      wanted_(tcp),
       on_done_(std::move(on_done)),
-      timer_(loop,
-             [this] {
-                 const Done done = std::move(on_done_);
-                 done(Found(std::move(*found_)));  // may destroy this
-             }),
+      started_(loop.now()),
+      timeout_(timeout),
+      system_(tcp.host),
+      timer_(loop, [this] { advance(); }),
       dns_(loop, [this] {
           if (found_ && on_done_) {
               timer_.set(base::Instant());
           }
       }) {
+    timer_.set(started_ + std::min(c_ares_head_start, timeout / 3));
     std::array<char, 3> hosts_then_dns{"fb"};
     ares_options options{};
     options.timeout = first_timeout_ms;
@@ -68,28 +84,69 @@ Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done)
     options.lookups = hosts_then_dns.data();
     const int status = dns_.open(options, ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_LOOKUPS);
     if (status != ARES_SUCCESS) {
-        found_ = error_of(status, name_);
+        found_ = error_of(status, tcp.text());
         timer_.set(base::Instant());
         return;
     }
     ares_addrinfo_hints hints{};
     hints.ai_family = AF_UNSPEC;
     hints.ai_socktype = SOCK_STREAM;
-    hints.ai_flags = ARES_AI_NUMERICSERV;
-    const std::string port = std::to_string(tcp.port);
-    const char* service = tcp.port == 0 ? nullptr : port.c_str();  // c-ares refuses "0"
-    ares_getaddrinfo(dns_.get(), tcp.host.c_str(), service, &hints, &Lookup::answered, this);
+    ares_getaddrinfo(dns_.get(), tcp.host.c_str(), nullptr, &hints, &Lookup::answered, this);
     dns_.wake();
 }
 
-void Lookup::answered(void* self, int status, int /*timeouts*/, ares_addrinfo* answer) {
+void Lookup::answered(void* self, int status, int timeouts, ares_addrinfo* answer) {
     auto& lookup = *static_cast<Lookup*>(self);
     if (status == ARES_SUCCESS && answer != nullptr && answer->nodes != nullptr) {
         lookup.found_ = addresses_of(*answer);
+        lookup.may_be_partial_ = timeouts > 0;
     } else {
-        lookup.found_ = error_of(status == ARES_SUCCESS ? ARES_ENODATA : status, lookup.name_);
+        lookup.found_ =
+            error_of(status == ARES_SUCCESS ? ARES_ENODATA : status, lookup.wanted_.text());
     }
     ares_freeaddrinfo(answer);
+}
+
+void Lookup::advance() {
+    const base::Instant now = loop_.now();
+    const std::optional<Found> found = outcome(now);
+    if (!found) {
+        timer_.set(std::min(now + system_poll_interval, started_ + timeout_));
+        return;
+    }
+    const Done done = std::exchange(on_done_, nullptr);
+    done(*found ? Found(with_port(**found, wanted_.port)) : *found);  // may destroy this
+}
+
+std::optional<Lookup::Found> Lookup::outcome(base::Instant now) {
+    if (found_ && *found_) {
+        std::vector<SocketAddress> addresses = **found_;
+        const auto recent = may_be_partial_ ? system_.recent_answer() : SystemLookup::Addresses();
+        if (recent.empty()) {
+            system_.update_recent_answer(addresses);
+        }
+        addresses.insert(addresses.end(), recent.begin(), recent.end());
+        return addresses;
+    }
+    // RFC 7686 keeps names in .onion from DNS servers, and the C library doesn't know that.
+    asks_system_ = asks_system_ || (!wanted_.host.ends_with(".onion") && system_.start());
+    const std::optional<Found> of_system = system_.result();
+    if (of_system && *of_system) {
+        return of_system;
+    }
+    if (found_ && (of_system || !asks_system_)) {
+        const bool is_unknown = of_system && of_system->error().code == "EAI_NONAME";
+        return is_unknown ? Found(error_of(ARES_ENOTFOUND, wanted_.text())) : *found_;
+    }
+    if (now >= started_ + timeout_ / 3) {
+        if (SystemLookup::Addresses recent = system_.recent_answer(); !recent.empty()) {
+            return recent;
+        }
+    }
+    if (now >= started_ + timeout_) {
+        return found_.value_or(error_of(ARES_ETIMEOUT, wanted_.text()));
+    }
+    return std::nullopt;
 }
 
 base::Result<std::vector<Endpoint>> look_up_now(const Endpoint& at, base::Duration patience) {
@@ -100,19 +157,16 @@ base::Result<std::vector<Endpoint>> look_up_now(const Endpoint& at, base::Durati
     }
     Loop loop;
     std::optional<Lookup::Found> found;
-    const Lookup lookup(loop, at, [&found](Lookup::Found answer) { found = std::move(answer); });
-    const base::Instant deadline = loop.now() + patience;
-    while (!found && loop.now() < deadline) {
-        loop.run_once(deadline - loop.now());
+    const Lookup lookup(
+        loop, at, [&found](Lookup::Found answer) { found = std::move(answer); }, patience);
+    while (!found) {
+        loop.run_once(system_poll_interval);
     }
-    if (!found || !*found) {
-        return found ? found->error() : no_answer(at);
+    if (!*found) {
+        return found->error();
     }
     for (const SocketAddress& address : **found) {
-        const Endpoint one = address.endpoint();
-        if (std::find(endpoints.begin(), endpoints.end(), one) == endpoints.end()) {
-            endpoints.push_back(one);  // /etc/hosts may name an address twice
-        }
+        endpoints.push_back(address.endpoint());
     }
     return endpoints;
 }

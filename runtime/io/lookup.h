@@ -1,13 +1,14 @@
-// Lookup: asks for the addresses of a host name, first in /etc/hosts, and then by DNS.
+// Lookup: asks for the addresses of a host name. It finds every name that the C library finds.
 //
-// Each Lookup has its own sockets, and reads /etc/resolv.conf again. So a name that no server
-// answers for delays nobody else, and a changed file counts at once. Other sources of
-// nsswitch.conf, such as mDNS, aren't asked.
+// It asks c-ares first, which reads /etc/hosts and then asks DNS from the event loop. So a name
+// that no server answers for delays nobody else, and a changed file counts at once. If c-ares fails
+// or is slow, the C library is asked too (system_lookup.h), and the first answer wins. After a third
+// of the timeout, a recent answer for the same name is good enough.
 //
 // `on_done` is called exactly once, never from the constructor, and may destroy the Lookup. The
-// destructor cancels: `on_done` isn't called any more. A deadline is left to the caller.
+// destructor cancels: `on_done` isn't called any more.
 //
-// Errors: EAI_NONAME if there is no such name, and EAI_AGAIN if no DNS server answers.
+// Errors: EAI_NONAME if there is no such name, and EAI_AGAIN if no DNS server answers in time.
 #pragma once
 
 #include <functional>
@@ -19,6 +20,7 @@
 #include "runtime/io/dns_channel.h"
 #include "runtime/io/endpoint.h"
 #include "runtime/io/loop.h"
+#include "runtime/io/system_lookup.h"
 #include "runtime/io/timer.h"
 
 struct ares_addrinfo;
@@ -30,21 +32,28 @@ public:
     using Found = base::Result<std::vector<SocketAddress>>;  // never empty
     using Done = std::function<void(Found)>;
 
-    Lookup(Loop& loop, const Endpoint& tcp, Done on_done);
+    Lookup(Loop& loop, const Endpoint& tcp, Done on_done,
+           base::Duration timeout = std::chrono::seconds(10));
     Lookup(const Lookup&) = delete;
     Lookup& operator=(const Lookup&) = delete;
 
 private:
     static void answered(void* self, int status, int timeouts, ares_addrinfo* answer);
-    std::string name_;
+    void advance();
+    std::optional<Found> outcome(base::Instant now);
+
+    Loop& loop_;
+    Endpoint wanted_;
     Done on_done_;
-    std::optional<Found> found_;
+    base::Instant started_;
+    base::Duration timeout_;
+    std::optional<Found> found_;   // by c-ares
+    bool may_be_partial_ = false;  // c-ares may have given up on IPv4 or on IPv6
+    SystemLookup system_;
+    bool asks_system_ = false;
     Timer timer_;  // calls on_done, because c-ares must not be destroyed while it calls back
     DnsChannel dns_;
 };
-
-// No DNS server has answered in time.
-base::Error no_answer(const Endpoint& tcp);
 
 // The endpoint with its host written as a number: one for each address of a name, and the endpoint
 // itself if there is nothing to look up. Blocking, for at most `patience`.
