@@ -40,6 +40,8 @@ bool is_in_range(std::string_view range, const std::string& bits) {
 
 bool is_in_domain(std::string_view domain, std::string_view host) {
     domain.remove_prefix(std::min(domain.find_first_not_of("*."), domain.size()));
+    domain.remove_suffix(domain.ends_with('.') ? 1 : 0);
+    host.remove_suffix(host.ends_with('.') ? 1 : 0);
     if (domain.empty() || domain.size() > host.size()) {
         return false;
     }

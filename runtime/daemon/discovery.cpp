@@ -1,5 +1,6 @@
 #include "runtime/daemon/discovery.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "runtime/io/interface_hosts.h"
@@ -8,6 +9,8 @@ namespace jetway::daemon {
 
 namespace {
 constexpr base::Duration interface_check_interval = std::chrono::seconds(2);
+// The next lookup of the seed gets an answer that comes later.
+constexpr base::Duration seed_lookup_timeout = std::chrono::seconds(3);
 }  // namespace
 
 Discovery::Discovery(Carriers& carriers)
@@ -42,6 +45,9 @@ void Discovery::update(const config::MachineConfig& machine) {
     for (const config::Address& seed : machine.seeds) {
         options.seeds.push_back(seed.text());
     }
+    std::erase_if(seeds_by_address_, [&options](const auto& one) {
+        return std::ranges::count(options.seeds, one.second) == 0;
+    });
     membership_.set_options(std::move(options));
     listen_ = machine.listen;
     announce();
@@ -114,42 +120,67 @@ void Discovery::on_time() {
 
 void Discovery::apply_links() {
     for (const KnownMachine& machine : membership_.links()) {
-        carriers_.set_target(machine.name,
-                             transport::Target(*base::parse_address(machine.address)));
+        carriers_.set_target(machine.name, target_of(*base::parse_address(machine.address)));
     }
     carriers_.router().set_links(membership_.all_links(), carriers_.loop().now());
     carriers_.turn();
 }
 
+// An address of a seed keeps the seed's name, also when the mesh or etcd has told us that address.
+transport::Target Discovery::target_of(const base::Address& address) const {
+    transport::Target target(address);
+    if (const auto seed = seeds_by_address_.find(target.text()); seed != seeds_by_address_.end()) {
+        target.host_name = base::parse_address(seed->second)->host;
+    }
+    return target;
+}
+
 void Discovery::look_up(const std::string& seed) {
     const transport::Target named(*base::parse_address(seed));
+    if (transport::dial_routes(named, carriers_.proxy()).front()) {  // the proxy resolves it
+        std::erase_if(seeds_by_address_, [&seed](const auto& one) { return one.second == seed; });
+        membership_.on_resolved(seed, {seed});
+        timer_.set(carriers_.loop().now());
+        return;
+    }
     lookups_[seed] = std::make_unique<io::Lookup>(
-        carriers_.loop(), named.endpoint, [this, seed, named](const io::Lookup::Found& found) {
-            std::vector<std::string> addresses;
-            if (found) {
-                for (const io::SocketAddress& one : *found) {
-                    addresses.push_back(
-                        transport::Target(named.scheme, one.endpoint(), named.path).text());
-                }
-                timer_.set(carriers_.loop().now());
-            }
-            // A proxy may know names that we can't resolve, and a web server needs its site's name.
-            const auto routes = transport::dial_routes(named, carriers_.proxy());
-            const bool needs_name =
-                routes.front() ||
-                (found ? named.scheme == transport::Scheme::wss : routes.back().has_value());
-            if (needs_name && (routes.front() || addresses.size() == 1)) {
-                addresses.clear();
-            }
-            if (needs_name &&
-                std::find(addresses.begin(), addresses.end(), seed) == addresses.end()) {
-                addresses.insert(addresses.begin(), seed);
-            } else if (!found) {
-                report_failure(seed, found.error(), true);
-            }
-            membership_.on_resolved(seed, std::move(addresses));
+        carriers_.loop(), named.endpoint,
+        [this, seed](const io::Lookup::Found& found) {
+            on_resolved(seed, found);
             lookups_.erase(lookups_.find(seed));
-        });
+        },
+        seed_lookup_timeout);
+}
+
+void Discovery::on_resolved(const std::string& seed, const io::Lookup::Found& found) {
+    const transport::Target named(*base::parse_address(seed));
+    if (!found) {
+        if (transport::dial_routes(named, carriers_.proxy()).back()) {
+            membership_.on_resolved(seed, {seed});  // the proxy may know the name
+        } else {
+            report_failure(seed, found.error(), true);
+            membership_.on_resolved(seed, {});
+        }
+        return;
+    }
+    std::erase_if(seeds_by_address_, [&seed](const auto& one) { return one.second == seed; });
+    const bool has_name = io::numeric_addresses(named.endpoint).empty();
+    const bool is_site = has_name && named.scheme == transport::Scheme::wss;
+    bool dials_name = is_site;
+    std::vector<std::string> addresses;
+    for (const io::SocketAddress& one : *found) {
+        std::string address = transport::Target(named.scheme, one.endpoint(), named.path).text();
+        if (has_name && !seeds_by_address_.emplace(address, seed).second) {
+            dials_name = true;  // another seed has this address, and SNI may tell them apart
+        } else if (!is_site || found->size() > 1) {
+            addresses.push_back(std::move(address));
+        }
+    }
+    if (dials_name) {
+        addresses.insert(addresses.begin(), seed);
+    }
+    membership_.on_resolved(seed, std::move(addresses));
+    timer_.set(carriers_.loop().now());
 }
 
 void Discovery::probe(const discovery::Probe& probe) {
@@ -159,7 +190,8 @@ void Discovery::probe(const discovery::Probe& probe) {
     }
     const auto slot = probes_.emplace(probes_.end());
     *slot = std::make_unique<Introduction>(
-        carriers_.loop(), *address, tls_, router::our_hello(carriers_.router().options()),
+        carriers_.loop(), target_of(*address), tls_,
+        router::our_hello(carriers_.router().options()),
         [this, probe, slot](const base::Result<Introduction::Met>& met) {
             on_met(probe, met);
             probes_.erase(slot);

@@ -39,6 +39,8 @@ private:
     void announce();
     void apply_links();
     void look_up(const std::string& seed);
+    void on_resolved(const std::string& seed, const io::Lookup::Found& found);
+    transport::Target target_of(const base::Address& address) const;
     void probe(const discovery::Probe& probe);
     void on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met);
     void report_failure(const std::string& address, const base::Error& why, bool is_seed);
@@ -55,6 +57,8 @@ private:
     std::unique_ptr<Etcd> etcd_;
     std::vector<KnownMachine> listed_;                            // by etcd
     std::map<std::string, std::unique_ptr<io::Lookup>> lookups_;  // by seed
+    // For each address that a seed's name has led to, that seed.
+    std::map<std::string, std::string> seeds_by_address_;
     std::list<std::unique_ptr<Introduction>> probes_;
     base::FailureLog failures_;
     io::Timer timer_;

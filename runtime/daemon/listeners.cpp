@@ -93,6 +93,7 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
         }
     }
     for (WantedListener& one : wanted) {
+        one.target.host_name = has_host_name(one.target.endpoint) ? one.target.endpoint.host : "";
         one.target.max_frame = machine.router.terminal.max_frame;
         one.target.left_free = one.serves == Serves::neighbours ? 0 : kept_for_neighbours;
     }
@@ -179,6 +180,16 @@ base::Result<void> Listeners::update(std::vector<WantedListener> wanted, ListenP
     }
     refresh_timer_.set(loop_.now() + listen_retry_interval);
     return {};
+}
+
+std::vector<io::Endpoint> Listeners::new_names(const std::vector<WantedListener>& wanted) const {
+    std::vector<io::Endpoint> names;
+    for (const WantedListener& one : wanted) {
+        if (has_host_name(one.target.endpoint) && !open_.contains(one.key())) {
+            names.push_back(one.target.endpoint);
+        }
+    }
+    return names;
 }
 
 void Listeners::refresh() {

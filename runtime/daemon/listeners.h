@@ -64,6 +64,9 @@ public:
     // Opens the listeners that are new, then closes those that aren't wanted any more. After an
     // error nothing has changed.
     base::Result<void> update(std::vector<WantedListener> wanted, ListenPhase phase);
+    // The host names that update() would look up. It waits only briefly for them at a reload, so
+    // look them up before: io::Lookup keeps a slow answer.
+    std::vector<io::Endpoint> new_names(const std::vector<WantedListener>& wanted) const;
     void close_all_but(Serves serves);
 
     // Pairs of who connects and where: "neighbours", "10.0.0.1:9001".

@@ -121,7 +121,12 @@ void TlsStream::set_expectations(const Options& options) {
     SSL_set_connect_state(ssl_);
     SSL_set_verify(ssl_, options.any_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER,
                    options.any_certificate ? nullptr : &TlsStream::verify);
-    expected_ = options.expected;
+    // Certificates and SNI have names without the final dot of DNS.
+    const auto without_final_dot = [](const std::string& name) {
+        return name.substr(0, name.size() - (name.size() > 1 && name.ends_with('.') ? 1 : 0));
+    };
+    expected_ =
+        options.expected_may_be_address ? without_final_dot(options.expected) : options.expected;
     X509_VERIFY_PARAM* wanted = SSL_get0_param(ssl_);
     X509_VERIFY_PARAM_set_hostflags(
         wanted, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
@@ -131,7 +136,9 @@ void TlsStream::set_expectations(const Options& options) {
         ensure(X509_VERIFY_PARAM_set1_host(wanted, expected_.c_str(), expected_.size()) == 1,
                "a name can be expected");
         // Server name indication, RFC 6066, section 3.
-        SSL_ctrl(ssl_, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, expected_.data());
+        std::string name =
+            options.server_name.empty() ? expected_ : without_final_dot(options.server_name);
+        SSL_ctrl(ssl_, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
     }
     ERR_clear_error();
 }

@@ -44,6 +44,8 @@ public:
         // always verifies the certificates that it gets.
         bool asked = true;
         bool required = false;
+        // Client: the name for SNI, if it isn't `expected`.
+        std::string server_name{};
     };
     // Called exactly once, never from the constructor. It may destroy the TlsStream.
     using OnHandshake = std::function<void(const base::Result<void>&)>;

@@ -36,6 +36,8 @@ public:
     const DialRoute route;
     const Security security;
 
+    bool has_connected() const { return handshakes_ != nullptr; }
+
 private:
     void connected(base::Result<std::unique_ptr<io::Stream>> socket) {
         if (!socket && route) {  // ECONNREFUSED would mean that the target isn't running
@@ -85,8 +87,7 @@ void Dialler::start(const DialRoute& route, const Security& security) {
     attempts_.push_back(std::make_unique<Attempt>(*this, route, security));
 }
 
-void Dialler::on_failed(const Attempt& attempt, const base::Error& why) {
-    head_start_.cancel();
+void Dialler::note_failure(const Attempt& attempt, const base::Error& why) {
     const InnerTls inner = attempt.security.inner_tls;
     if (inner == InnerTls::required && why.code.find("upgrade") != std::string::npos) {
         why_ = {};  // it is a web site, so its certificate was not the problem
@@ -96,11 +97,31 @@ void Dialler::on_failed(const Attempt& attempt, const base::Error& why) {
     why_.detail +=
         attempt.route ? "through the proxy " + attempt.route->address.place() + ": " : "";
     why_.detail += (inner == InnerTls::required ? "as a web site: " : "") + why.detail;
-    if (to_.scheme == Scheme::wss && inner == InnerTls::offered && security_.tls &&
+}
+
+bool Dialler::may_need_machine_as_sni(const Attempt& attempt, const base::Error& why) const {
+    const io::Endpoint named = to_.named_endpoint();
+    return attempt.has_connected() && why.code != "proxy" && why.code != "ETIMEDOUT" &&
+           to_.is_encrypted() && !security_.machine.empty() && security_.machine != named.host &&
+           io::numeric_addresses(named).empty();
+}
+
+void Dialler::on_failed(const Attempt& attempt, const base::Error& why) {
+    head_start_.cancel();
+    const bool is_last_of_route = attempt.security.sends_machine_as_sni;
+    if (!is_last_of_route) {
+        note_failure(attempt, why);
+    }
+    if (!is_last_of_route && to_.scheme == Scheme::wss &&
+        attempt.security.inner_tls == InnerTls::offered && security_.tls &&
         (why.code == "certificate" || why.code == "tls")) {
         Security as_site = security_;
         as_site.inner_tls = InnerTls::required;
         start(attempt.route, as_site);
+    } else if (!is_last_of_route && may_need_machine_as_sni(attempt, why)) {
+        Security by_machine = security_;
+        by_machine.sends_machine_as_sni = true;
+        start(attempt.route, by_machine);
     } else if (next_route_ < routes_.size()) {
         start(routes_[next_route_++], security_);
     }

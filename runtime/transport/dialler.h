@@ -1,9 +1,11 @@
 // Dialler: one attempt to reach a Target. It connects and does the handshakes of the target's
 // layers, all within one timeout. Trying again is left to the caller.
 //
-// There are two fallbacks, each with a timeout of its own. If proxy.h gives two routes, the second
-// starts when the first has failed or doesn't connect soon. And if a wss:// link doesn't find the
-// machine's certificate, it is dialled again as a web site, with the routers' TLS inside.
+// There are three fallbacks, each with a timeout of its own. If proxy.h gives two routes, the second
+// starts when the first has failed or doesn't connect soon. If a wss:// link doesn't find the
+// machine's certificate, it is dialled again as a web site, with the routers' TLS inside. And if the
+// handshakes fail with the host's name in SNI, the machine's name is tried: before 0.2.0, routers
+// sent only that, so a proxy may route by it.
 //
 // As with io::Dialler, `on_done` is called exactly once, never from the constructor, and may
 // destroy the Dialler. The destructor cancels: `on_done` isn't called any more.
@@ -35,6 +37,8 @@ private:
     class Attempt;
 
     void start(const DialRoute& route, const Security& security);
+    void note_failure(const Attempt& attempt, const base::Error& why);
+    bool may_need_machine_as_sni(const Attempt& attempt, const base::Error& why) const;
     void on_failed(const Attempt& attempt, const base::Error& why);
     void finish(base::Result<std::unique_ptr<io::Stream>> result);
 

@@ -17,7 +17,12 @@ public:
         options_.required = security.certificate_required && !security.admits_anonymous;
         // Browsers that are asked for a certificate give up the WebSocket.
         options_.asked = security.certificate_required || target.scheme != Scheme::wss;
-        options_.expected = security.machine.empty() ? target.endpoint.host : security.machine;
+        const io::Endpoint named = target.named_endpoint();
+        options_.expected = security.machine.empty() ? named.host : security.machine;
+        if (role == Role::dialler && !security.sends_machine_as_sni &&
+            io::numeric_addresses(named).empty()) {
+            options_.server_name = named.host;
+        }
         options_.expected_may_be_address = security.machine.empty();
         options_.any_certificate = security.any_certificate;
     }

@@ -41,6 +41,8 @@ struct Security {
     InnerTls inner_tls = InnerTls::off;
     // Listener: a peer without a certificate gets in all the same. It may want to join.
     bool admits_anonymous = false;
+    // Dialler: SNI names `machine`, also if the host that is dialled has a name.
+    bool sends_machine_as_sni = false;
 };
 
 class Layer {

@@ -89,7 +89,7 @@ std::vector<DialRoute> dial_routes(const Target& to, const ProxySettings& settin
         of_environment ? either_variable("https_proxy", "HTTPS_PROXY") : settings.url);
     const std::string bypass =
         settings.bypass + "," + (of_environment ? either_variable("no_proxy", "NO_PROXY") : "");
-    if (!proxy || http::bypasses_proxy(bypass, to.endpoint.host, to.endpoint.port)) {
+    if (!proxy || http::bypasses_proxy(bypass, to.named_endpoint().host, to.endpoint.port)) {
         return {direct};
     }
     if (!of_environment) {
@@ -102,7 +102,7 @@ std::vector<DialRoute> dial_routes(const Target& to, const ProxySettings& settin
 }
 
 std::unique_ptr<Layer> proxy_layer(const http::Proxy& proxy, const Target& to) {
-    return std::make_unique<ProxyLayer>(proxy, to.endpoint.text());
+    return std::make_unique<ProxyLayer>(proxy, to.named_endpoint().text());
 }
 
 }  // namespace jetway::transport

@@ -21,6 +21,8 @@ using Scheme = base::Address::Scheme;
 struct Target {
     Scheme scheme = Scheme::tcp;
     io::Endpoint endpoint;
+    // The host as it was written, if `endpoint` has one of its addresses. May be empty.
+    std::string host_name;
     std::string path;  // ws and wss: of the request, "/" at least; empty for the others
     // For listeners with ws and wss: web pages from these origins may connect, and also those from
     // the listener's own host. `*`: all.
@@ -39,6 +41,11 @@ struct Target {
 
     bool is_encrypted() const { return scheme == Scheme::tls || scheme == Scheme::wss; }
     bool is_websocket() const { return scheme == Scheme::ws || scheme == Scheme::wss; }
+
+    // The endpoint as proxies, TLS and HTTP must see it.
+    io::Endpoint named_endpoint() const {
+        return host_name.empty() ? endpoint : io::Endpoint::tcp(host_name, endpoint.port);
+    }
 
     // "10.0.0.2:9001", "/run/jetway/a.sock", "tls://10.0.0.2:9001", "wss://host:443/path"
     std::string text() const;

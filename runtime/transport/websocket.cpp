@@ -280,9 +280,9 @@ void WebSocketLayer::begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Do
         server_.emplace(with_subprotocols(policy(), inner_));
     } else {
         client_.emplace(
-            with_subprotocols(
-                http::UpgradeClient::Target{.host = target_.endpoint.text(), .path = target_.path},
-                inner_),
+            with_subprotocols(http::UpgradeClient::Target{.host = target_.named_endpoint().text(),
+                                                          .path = target_.path},
+                              inner_),
             random_);
         below_->write(chunk_of(client_->request()));
     }
@@ -297,6 +297,9 @@ http::UpgradeServer::Policy WebSocketLayer::policy() const {
         .path = target_.path, .own_hosts = {here}, .origins = target_.origins};
     if (const std::string& host = target_.endpoint.host; host != "0.0.0.0" && host != "::") {
         policy.own_hosts.push_back(host);
+    }
+    if (!target_.host_name.empty()) {
+        policy.own_hosts.push_back(target_.host_name);
     }
     if (here.starts_with("127.") || here == "::1") {
         policy.own_hosts.insert(policy.own_hosts.end(), {"localhost", "127.0.0.1", "::1"});
