@@ -61,12 +61,22 @@ def spans_of(request):
 
 
 class Collector(http.server.ThreadingHTTPServer):
-    """It answers with `status`, and only while `is_answering` is set."""
+    """It answers with `status`, and only while `is_answering` is set.
+
+    Before that it uses up `failures`: each is a status with its fields, or None to hang up."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
             self.server.is_answering.wait()
+            self.server.requests.append(body)
+            if self.server.failures:
+                if failure := self.server.failures.pop(0):
+                    self.send_response(failure[0])
+                    for name, value in failure[1].items():
+                        self.send_header(name, value)
+                    self.end_headers()
+                return
             is_otlp = (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/x-protobuf")
             status = self.server.status if is_otlp else 400
             if status == 200:
@@ -83,6 +93,7 @@ class Collector(http.server.ThreadingHTTPServer):
         self.socket = tls.wrap_socket(self.socket, server_side=True) if tls else self.socket
         self.url = f"https://{host}:{port}" if tls else f"http://{host}:{port}"
         self.spans, self.status, self.is_answering = [], 200, threading.Event()
+        self.requests, self.failures = [], []
         self.is_answering.set()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
         for step in (self.server_close, self.shutdown, self.is_answering.set):

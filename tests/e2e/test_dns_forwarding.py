@@ -92,6 +92,24 @@ class Forwarding(TestCase):
                 dns.query.send_tcp(tcp, response(dns.query.receive_tcp(tcp)[0], 200))
         self.assertEqual(len(receive().answer[0]), 200)
 
+    def test_a_tcp_client_reaches_a_server_whose_udp_is_closed_or_silent(self):
+        self.start()
+        with socket.create_server((self.host, self.upstreams[0])) as server:
+            server.settimeout(TIMEOUT)
+            for udp in "closed", "silent":
+                receive = self.pipeline(query())
+                with server.accept()[0] as tcp:
+                    dns.query.send_tcp(tcp, response(dns.query.receive_tcp(tcp)[0]))
+                self.assertTrue(receive().answer)
+                if udp == "closed":
+                    self.upstream(0, lambda asked: None)
+
+    def test_an_answer_may_come_after_the_first_timeout_of_the_c_library(self):
+        self.start()
+        each_second = iter(range(20))
+        self.upstream(0, lambda asked: next(each_second) >= 5 and response(asked))
+        self.assertTrue(self.ask(query()).answer)
+
     def test_all_pipelined_questions_are_answered(self):
         self.start()
         self.upstream(0, response)

@@ -131,7 +131,7 @@ class Tracing(ObservedLine):
                 client.send("echo", number, headers=SAMPLED)
             self.assertEqual([client.receive().data for _ in range(500)], list(range(500)))
             sent += 500
-        self.collector.status = 503
+        self.collector.status = 500
         self.collector.is_answering.set()
         until(lambda: sum(spans()["dropped"].values()) == 2 * sent, what="a count for every span")
         self.assertIn("spans dropped", run_jetway("doctor", socket=a.socket).stdout)
@@ -139,7 +139,7 @@ class Tracing(ObservedLine):
         client.request("echo", 1, headers=SAMPLED)
         until(lambda: spans()["exported"] == 2, what="the next export")
 
-    def test_a_reload_turns_tracing_on_and_an_absent_collector_is_counted(self):
+    def test_a_reload_turns_tracing_on_and_an_absent_collector_is_reported(self):
         a, _, _ = self.start()
         client = a.client()
         self.assertIsNone(client.request("echo", 1).headers)
@@ -147,7 +147,19 @@ class Tracing(ObservedLine):
         self.write({"tracing": {"endpoint": f"http://{host}:{port}", "sample": "100%"}})
         a.signal(signal.SIGHUP)
         until(lambda: client.request("echo", 1).headers, what="a traceparent")
-        until(lambda: a.ask("statistics")["spans"]["dropped"]["collector"] == 2)
+        until(lambda: "spans delayed" in run_jetway("doctor", socket=a.socket).stdout, what="a warning")
+        collector = Collector(self.world)
+        self.write({"tracing": {"endpoint": collector.url}})
+        a.signal(signal.SIGHUP)
+        until(lambda: len(collector.spans) == 2, what="the spans that waited")
+
+    def test_a_batch_is_sent_again_until_the_collector_takes_it(self):
+        a, _, _ = self.trace()
+        self.collector.failures += [None, (503, {"Retry-After": "1"})]
+        a.client().request("echo", 1, headers=SAMPLED)
+        until(lambda: a.ask("statistics")["spans"] == {"exported": 2, "dropped": {"queue": 0, "collector": 0}}, 20)
+        self.assertEqual(self.collector.requests[:3], self.collector.requests[:1] * 3)
+        self.assertEqual(len(self.collector.spans), 2)
 
     def test_https_needs_a_certificate_that_the_system_trusts(self):
         key, certificate = self.world.folder / "key.pem", self.world.folder / "certificate.pem"

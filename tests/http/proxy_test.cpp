@@ -28,8 +28,9 @@ TEST_SUITE("http.proxy") {
     TEST_CASE("no_proxy has domains, addresses, ranges and ports") {
         const std::string list =
             ".Corp.example, *.lan,,10.0.0.0/9 fd00::/8,db:443,web:80,2.3.4,[::2]:443";
-        for (const std::string host : {"corp.example", "a.corp.example", "b.lan", "10.127.0.1",
-                                       "fd12::1", "db", "::2", "127.0.0.1", "localhost"}) {
+        for (const std::string host :
+             {"corp.example", "a.corp.example", "a.corp.example.", "b.lan", "10.127.0.1", "fd12::1",
+              "db", "::2", "127.0.0.1", "localhost"}) {
             CAPTURE(host);
             CHECK(bypasses_proxy(list, host, 443));
         }
