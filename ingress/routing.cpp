@@ -190,8 +190,16 @@ Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dea
     read_retry_on(section, placement);
     placement.has_retries = section.find("retries") != nullptr;
     placement.has_timeout = section.find("timeout") != nullptr;
+    if (!placement.check.empty() && placement.endpoints.empty() && !placement.services.empty()) {
+        problems.warn(section.place_of("check"),
+                      "check: it has no effect on `mesh:` endpoints; give the service a `check` of "
+                      "its own");
+    }
     read_canary(section, placement);
     placement.retries = section.read_count("retries", {0, 10}).value_or(placement.retries);
+    if (placement.retry_on && placement.retries == 0) {
+        problems.warn(section.place_of("retry_on"), "retry_on: it has no effect with `retries: 0`");
+    }
     placement.timeout =
         section.read_duration("timeout", {std::chrono::milliseconds(10), std::chrono::hours(24)})
             .value_or(placement.timeout);
@@ -245,6 +253,8 @@ public:
             problems().add({}, "expected `default`, the placement of unknown keys");
         }
         read_keys();
+        warn_of_unused_keys();
+        warn_of_unused_rules();
         const auto services = section_.read_list(
             "services", {"the name of a service", [](std::string_view name) {
                              return envelope::valid_name(name) && !envelope::reserved_name(name);
@@ -273,6 +283,48 @@ private:
                                           "`mesh:SERVICE`"));
         }
         return text;
+    }
+
+    void warn_of_unused_keys() {
+        const bool routes_take_all = std::ranges::any_of(routing_.routes, [](const Rule& route) {
+            return route.host.empty() && route.path.empty() && route.header.empty();
+        });
+        for (const std::string key : {"keys", "default"}) {
+            if (routes_take_all && section_.find(key) != nullptr) {
+                problems().warn(section_.place_of(key),
+                                key + ": it has no effect, because a route takes every request");
+            }
+        }
+    }
+
+    // A request is moved only once.
+    void warn_of_unused_rules() {
+        std::set<std::string> moved_to;
+        for (const auto& [name, placement] : routing_.placements) {
+            for (const Rule& rule : placement.rules) {
+                moved_to.insert(rule.to);
+            }
+            moved_to.insert(placement.canary ? placement.canary->to : "");
+        }
+        moved_to.erase(routing_.otherwise);
+        for (const Rule& route : routing_.routes) {
+            moved_to.erase(route.to);
+        }
+        for (const auto& [key, name] : routing_.keys) {
+            moved_to.erase(name);
+        }
+        const YamlNode* nodes = section_.find("placements");
+        for (std::size_t i = 0; nodes != nullptr && i < nodes->keys.size(); ++i) {
+            const std::string& name = nodes->keys[i].text;
+            for (const std::string key : {"rules", "canary"}) {
+                if (moved_to.contains(name) && nodes->items[i].find(key) != nullptr) {
+                    problems().warn(
+                        nodes->items[i].place_of(key),
+                        key + ": it has no effect, because only a rule or a canary leads to " +
+                            name + ", and a request is moved only once");
+                }
+            }
+        }
     }
 
     void read_key_sources() {

@@ -198,6 +198,29 @@ TEST_SUITE("ingress.haproxy") {
                   .empty());
     }
 
+    TEST_CASE("a setting without an effect gets a warning") {
+        const auto warnings_of = [](const std::string& placement, const std::string& more) {
+            config::Problems problems;
+            CHECK(parse_routing(
+                "placements:\n  a: {endpoints: ['mesh:a'], canary: {to: b, share: 1%}}\n"
+                "  b: {endpoints: ['mesh:b']" +
+                    placement + "}\ndefault: a\n" + more,
+                problems));
+            std::string keys;
+            for (const config::Problem& warning : problems.take_warnings()) {
+                keys += warning.text.substr(0, warning.text.find(" it has no effect"));
+            }
+            return keys;
+        };
+        const std::string rules = ", rules: [{path: /x, to: a}]";
+        CHECK(warnings_of(rules, "keys: {k: b}").empty());
+        CHECK(warnings_of(rules, "") == "rules:");
+        CHECK(warnings_of(", canary: {to: a, share: 1%}", "") == "canary:");
+        CHECK(warnings_of(", check: /up", "") == "check:");
+        CHECK(warnings_of(", retries: 0, retry_on: [5xx]", "") == "retry_on:");
+        CHECK(warnings_of("", "keys: {k: b}\nroutes: [{to: a}]") == "default:keys:");
+    }
+
     TEST_CASE("the zone of an IPv6 endpoint can't carry HAProxy's syntax") {
         const std::string start = "{default: a, placements: {a: {endpoints: ['http://[fe80::1%";
         CHECK(problems_of(start + "eth0]']}}}").empty());
