@@ -1,6 +1,7 @@
 #include "ingress/config_writer.h"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 
 #include "ingress/quoting.h"
@@ -35,9 +36,14 @@ std::string as_name(std::string_view text) {
     return name;
 }
 
+std::string tls_name_of(std::string_view host) {
+    host.remove_suffix(host.ends_with('.') ? 1 : 0);
+    return as_name(host) == host ? std::string(host) : std::string();
+}
+
 std::string server_options(const Server& server) {
     return " id " + std::to_string(server.id) + " weight " + std::to_string(server.weight) +
-           server.options;
+           sni_option(server) + server.options;
 }
 
 void ConfigWriter::add(std::string_view lines) {
@@ -46,8 +52,14 @@ void ConfigWriter::add(std::string_view lines) {
 }
 
 void ConfigWriter::add_backend(const std::string& name, std::string_view own_settings,
-                               std::string_view settings, std::vector<Server> servers) {
+                               std::string settings, const std::optional<ChoiceRules>& choice,
+                               std::vector<Server> servers) {
     give_ids(servers);
+    if (choice) {
+        ServerChoice made = server_choice(name, *choice, servers);
+        settings += made.settings;
+        std::ranges::move(made.map, std::back_inserter(config_.server_map));
+    }
     std::vector<Server> twins = servers;
     for (Server& twin : twins) {
         twin.options += twin.is_encrypted ? " alpn h2" : " proto h2";
@@ -85,7 +97,8 @@ HaproxyConfig ConfigWriter::finish() && {
                                " mode 600 level admin\n"
                                "    fd-hard-limit 50000\n"
                                "    tune.bufsize 32768\n"
-                               "    tune.http.maxhdr 256\n";
+                               "    tune.http.maxhdr 256\n" +
+                               std::string(choice_globals());
     config_.name = "rules-" + std::to_string(services::instance_id(global, fixed_));
     config_.text.insert(0, "# Jetway writes this file, and replaces it when the rules change.\n" +
                                global + "    set-var proc.rules str(" + config_.name + ")\n");

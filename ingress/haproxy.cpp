@@ -8,6 +8,7 @@
 #include "ingress/conditions.h"
 #include "ingress/placements.h"
 #include "ingress/quoting.h"
+#include "ingress/request_syntax.h"
 #include "ingress/spans.h"
 
 namespace jetway::ingress {
@@ -43,7 +44,9 @@ backend clients from usual
     stick-table type ipv6 size 100k expire 1h store conn_cur
 
 frontend ingress from usual
-    tcp-request connection track-sc2 src,ipmask(32,64) table clients
+    # At a listener for IPv6, a client with IPv4 has a mapped address.
+    tcp-request connection set-var(sess.client) src,regsub(^::ffff:,)
+    tcp-request connection track-sc2 var(sess.client),ipmask(32,64) table clients
     tcp-request connection reject if { sc2_conn_cur gt 4000 }
 )";
 
@@ -74,28 +77,20 @@ constexpr std::string_view after_log_format = R"(}'
     http-request set-query %[var(txn.query)] if { var(txn.query) -m found }
     http-request normalize-uri path-strip-dot
     http-request normalize-uri path-strip-dotdot full
-    http-request del-header upgrade if { req.hdr(upgrade) -m sub -i h2c }
 
     # Who asks, and how the request is found again in other logs.
-    acl traced req.fhdr(traceparent) -m reg ^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$
     http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._-]{8,64}$ }
     http-request set-var(txn.id) uuid unless { var(txn.id) -m found }
 )";
 
-constexpr std::string_view without_tracing =
-    R"(    http-request set-var(txn.trace) uuid,regsub(-,,g) unless traced
-    http-request set-var(txn.span) uuid,regsub(-,,g),bytes(0,16) unless traced
-    http-request set-header traceparent 00-%[var(txn.trace)]-%[var(txn.span)]-01 unless traced
-)";
-
 constexpr std::string_view after_tracing =
     R"(    http-request set-header X-Request-Id %[var(txn.id)]
-    http-request del-header x-forwarded- -m beg
+    # CGI and WSGI read `_` in a name as `-`.
+    http-request del-header ^x[-_](forwarded[-_]|real[-_]ip$) -m reg
     http-request del-header forwarded
-    http-request del-header x-real-ip
-    http-request set-header X-Forwarded-For %[src]
+    http-request set-header X-Forwarded-For %[var(sess.client)]
     http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
-    http-request set-header X-Forwarded-Host %[req.fhdr(host)]
+    http-request set-header X-Forwarded-Host %[req.fhdr(host)] if { req.fhdr(host) -m found }
 
     # What Jetway itself answers.
     http-request return status 200 content-type application/json lf-string "%[str(@state),map(routes.map)]" if { path /debug/config } { var(txn.near) -m found }
@@ -141,7 +136,7 @@ backend services from usual
     timeout server 70s
     # A client can't take all places.
     stick-table type ipv6 size 100k expire 1h store conn_cur
-    http-request track-sc1 src,ipmask(32,64)
+    http-request track-sc1 var(sess.client),ipmask(32,64)
     http-request return status 429 hdr Retry-After 1 hdr X-Error rate-limit content-type text/plain string "too many requests at once\n" if { sc1_conn_cur gt 100 }
     http-error status 503 content-type text/plain string "Jetway doesn't run here\n" hdr X-Error no-router hdr Retry-After 1
 )";
@@ -280,6 +275,7 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
     text += ingress_defaults;
     text += shared_sections();
     text += frontend_start;
+    text += syntax_rules_at_ingress();
     text += listeners(site);
     if (routing.placements.empty()) {
         text +=
@@ -290,8 +286,8 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
     text += access_log;
     text += is_tracing ? span_log_fields() : "";
     text += after_log_format;
-    text +=
-        is_tracing ? span_rules(site.tracing.sampled_per_million) : std::string(without_tracing);
+    text += context_rules();
+    text += is_tracing ? span_rules(site.tracing.sampled_per_million) : "";
     text += after_tracing;
     text += routing.services.empty() ? "    acl message always_false\n"
                                      : "    acl message path_beg /svc/\n";

@@ -40,7 +40,6 @@ struct Resolved {
 };
 using ResolvedEndpoints = std::map<std::string, Resolved>;  // by the endpoint's text
 
-bool has_ip_address(const envelope::InstanceAddress& endpoint);
 // HOST:PORT, with brackets around an IPv6 address.
 std::string place_of(const envelope::InstanceAddress& address);
 

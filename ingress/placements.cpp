@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <set>
 
-#include "base/ipv4.h"
 #include "ingress/quoting.h"
 
 namespace jetway::ingress {
@@ -33,8 +32,8 @@ std::string tls_options(const envelope::InstanceAddress& endpoint, const Resolve
         return verify +
                quote(resolved.certified_name.empty() ? endpoint.host : resolved.certified_name);
     }
-    return verify + quote(endpoint.host) + " check-sni " + quote(endpoint.host) + " sni str(" +
-           quote(endpoint.host, Syntax::argument) + ")";
+    const std::string name = quote(tls_name_of(endpoint.host));
+    return verify + name + " check-sni " + name;
 }
 
 std::vector<Server> static_servers(const Placement& placement, const ResolvedEndpoints& all) {
@@ -50,7 +49,10 @@ std::vector<Server> static_servers(const Placement& placement, const ResolvedEnd
              .is_encrypted = is_https(endpoint),
              .is_static = true,
              .port = endpoint.port,
-             .follows_name = !has_ip_address(endpoint)});
+             .follows_name = !has_ip_address(endpoint),
+             .tls_name = is_https(endpoint) && !has_ip_address(endpoint)
+                             ? tls_name_of(endpoint.host)
+                             : ""});
     }
     return servers;
 }
@@ -89,29 +91,44 @@ std::string tries_of(const Placement& placement, const services::Policy* policy)
     const bool takes_timeout =
         policy != nullptr && policy->timeout > base::Duration{} && !placement.has_timeout;
     const base::Duration timeout = takes_timeout ? policy->timeout : placement.timeout;
-    const auto attempts = static_cast<std::uint32_t>(placement.retries + 1);
-    if (placement.retry_on) {
-        const base::Duration each = placement.retries_timeouts ? timeout : base::Duration{};
-        return retry_settings(
-            {.attempts = attempts, .on = *placement.retry_on, .try_timeout = each},
-            placement.retries_timeouts ? attempts * timeout : timeout);
+    services::Retry retry = policy != nullptr ? policy->retry : services::Retry();
+    if (policy == nullptr || placement.has_retries) {
+        retry.attempts = static_cast<std::uint32_t>(placement.retries + 1);
     }
-    if (policy != nullptr && policy->retry.repeats_requests()) {
-        services::Retry retry = policy->retry;
-        retry.attempts = placement.has_retries ? attempts : retry.attempts;
+    if (placement.retry_on) {
+        retry.on = *placement.retry_on;
+        retry.try_timeout = placement.retries_timeouts ? timeout : base::Duration{};
+        return retry_settings(retry,
+                              placement.retries_timeouts ? retry.attempts * timeout : timeout);
+    }
+    if (retry.repeats_requests()) {
         return retry_settings(retry, timeout);
     }
-    return "    timeout server " + in_milliseconds(timeout) + "\n    retries " +
-           std::to_string(placement.retries) +
-           "\n    retry-on conn-failure empty-response 502 503\n";
+    std::string text = "    timeout server " + in_milliseconds(timeout) + "\n    retries " +
+                       std::to_string(retry.attempts - 1) +
+                       "\n    retry-on conn-failure empty-response 502 503\n";
+    if (retry.attempts > 1) {
+        text += body_wait_settings();
+        text += retry.budget != services::Retry().budget ? budget_settings(retry.budget) : "";
+    }
+    return text;
+}
+
+// With two endpoints, it is enough that HAProxy avoids the previous one.
+std::optional<ChoiceRules> choice_of(const Placement& placement) {
+    if (placement.services.empty() && placement.endpoints.size() <= 2) {
+        return std::nullopt;
+    }
+    return ChoiceRules{.session_key = "var(txn.user)"};
 }
 
 std::string settings_of(const std::string& name, const Placement& placement,
                         const services::Policy* policy) {
     using Key = services::Policy::Key;
-    std::string text =
-        "    balance hash var(txn.user)\n    hash-type consistent\n"
-        "    load-server-state-from-file global\n";
+    std::string text = "    load-server-state-from-file global\n";
+    if (!choice_of(placement)) {
+        text += "    balance hash var(txn.user)\n    hash-type consistent\n";
+    }
     if (policy != nullptr && (policy->key == Key::header || policy->key == Key::cookie)) {
         text += std::string("    http-request set-var(txn.user) ") +
                 (policy->key == Key::header ? "req.fhdr(" : "req.cook(") +
@@ -160,11 +177,6 @@ std::string add_instances(std::vector<Server>& servers, const std::string& name,
 
 }  // namespace
 
-bool has_ip_address(const envelope::InstanceAddress& endpoint) {
-    return endpoint.host.find(':') != std::string::npos ||
-           base::parse_ipv4(endpoint.host).has_value();
-}
-
 std::string place_of(const envelope::InstanceAddress& address) {
     const bool v6 = address.host.find(':') != std::string::npos;
     return (v6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
@@ -190,7 +202,7 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
         own_settings += add_instances(servers, service, {}, services);
     }
     writer.add_backend(backend_of(name), own_settings, settings_of(name, placement, policy),
-                       std::move(servers));
+                       choice_of(placement), std::move(servers));
     if (policy == nullptr) {
         return;
     }
@@ -202,7 +214,7 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
         writer.add_backend(backend_of(name) + ":" + std::to_string(++number), comment,
                            settings_of(name, placement,
                                        target != services.end() ? &target->second.policy : nullptr),
-                           std::move(chosen));
+                           choice_of(placement), std::move(chosen));
     }
 }
 

@@ -1,6 +1,7 @@
 #include "ingress/service_proxy.h"
 
 #include "ingress/quoting.h"
+#include "ingress/request_syntax.h"
 
 namespace jetway::ingress {
 
@@ -20,28 +21,43 @@ defaults usual
     timeout queue 2s
     timeout server 24h
     timeout tunnel 24d
+    .if version_atleast(3.1)
+    option accept-unsafe-violations-in-http-response
+    .else
+    option accept-invalid-http-response
+    .endif
 )";
 
-std::string balance_of(const services::Policy& policy) {
+// Nothing if HAProxy's own `leastconn` does it. That ignores weights while servers are idle, and
+// prefers a failing server for a retry, since that one has the fewest requests.
+std::optional<ChoiceRules> choice_of(const services::Policy& policy) {
     using Kind = services::Policy::Kind;
     using Key = services::Policy::Key;
-    if (policy.kind != Kind::sticky) {
-        const bool by_load = policy.kind == Kind::least_conn || policy.kind == Kind::fastest;
-        return by_load ? "leastconn" : policy.kind == Kind::random ? "random" : "roundrobin";
+    using Order = ChoiceRules::Order;
+    const bool by_load = policy.kind == Kind::least_conn || policy.kind == Kind::fastest;
+    if (by_load && policy.split.empty() && !policy.retry.repeats_requests()) {
+        return std::nullopt;
     }
-    const std::string name = quote(policy.header, Syntax::argument);
-    return (policy.key == Key::header   ? "hash req.fhdr(" + name + ")"
-            : policy.key == Key::cookie ? "hash req.cook(" + name + ")"
-                                        : "source") +
-           "\n    hash-type consistent sdbm avalanche";
+    ChoiceRules rules{.order = by_load                       ? Order::least_loaded
+                               : policy.kind == Kind::random ? Order::at_random
+                                                             : Order::in_turn,
+                      .server_requests_max = requests_max(policy.breaker)};
+    if (policy.kind == Kind::sticky) {
+        const std::string name = quote(policy.header, Syntax::argument);
+        rules.session_key = policy.key == Key::header   ? "req.fhdr(" + name + ")"
+                            : policy.key == Key::cookie ? "req.cook(" + name + ")"
+                                                        : "src";
+    }
+    return rules;
 }
 
 void add_service_backend(ConfigWriter& writer, const std::string& name, const Service& service,
                          services::Wanted wanted) {
     const services::BreakerRules& limits = service.policy.breaker;
+    const std::optional<ChoiceRules> choice = choice_of(service.policy);
     // The comment makes HAProxy reload when the options of its servers change.
     std::string settings =
-        "    #" + limit_options(limits) + "\n    balance " + balance_of(service.policy) + "\n" +
+        "    #" + limit_options(limits) + (choice ? "\n" : "\n    balance leastconn\n") +
         retry_settings(service.policy.retry, service.policy.timeout) + quiet_stream_settings();
     if (limits.pending > 0) {
         settings +=
@@ -53,7 +69,7 @@ void add_service_backend(ConfigWriter& writer, const std::string& name, const Se
     for (Server& server : servers) {
         server.options += " send-proxy";
     }
-    writer.add_backend(name, {}, settings, std::move(servers));
+    writer.add_backend(name, {}, std::move(settings), choice, std::move(servers));
 }
 
 std::string use_backend(const std::string& backend, const std::string& acl) {
@@ -88,6 +104,7 @@ HaproxyConfig service_proxy_config(const Services& services, const Folder& folde
         writer.add("\nfrontend from:" + name + " from usual\n    bind " +
                    quote("unix@" + frontend_socket(folder, name)) +
                    " accept-proxy\n    acl http2 fc_http_major 2\n");
+        writer.add(syntax_rules_between_services());
         writer.add(repeatable_rules());
         writer.add("    http-response set-header " + std::string(instance_field) +
                    " %[srv_name] if { dst_port " + std::to_string(port_of_messages) + " }\n");

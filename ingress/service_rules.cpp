@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/ipv4.h"
 #include "base/units.h"
 #include "http/headers.h"
 #include "ingress/quoting.h"
@@ -52,7 +53,7 @@ std::vector<const Instance*> take_standbys(Group& group, const services::Retry& 
     });
     std::vector<const Instance*> standbys(far, group.instances.end());
     group.instances.erase(far, group.instances.end());
-    const std::size_t tries = retry.repeats_requests() ? retry.attempts : 0;
+    const std::size_t tries = retry.attempts;
     standbys.resize(std::min(standbys.size(), tries - std::min(tries, group.instances.size())));
     return standbys;
 }
@@ -67,9 +68,26 @@ std::string instance_name(std::string_view machine, const envelope::InstanceAddr
     return as_name(std::string(machine) + ":" + place + (is_encrypted ? ":tls" : ""));
 }
 
-std::string limit_options(const services::BreakerRules& limits) {
+bool has_ip_address(const envelope::InstanceAddress& endpoint) {
+    return endpoint.host.find(':') != std::string::npos ||
+           base::parse_ipv4(endpoint.host).has_value();
+}
+
+// SNI must not be an IP address (RFC 6066, section 3).
+void set_tls(Instance& instance, const envelope::InstanceAddress& address) {
+    instance.is_encrypted = address.scheme == envelope::InstanceAddress::Scheme::https;
+    if (instance.is_encrypted && !has_ip_address(address)) {
+        instance.tls_name = tls_name_of(address.host);
+    }
+}
+
+std::uint32_t requests_max(const services::BreakerRules& limits) {
     const auto [lower, higher] = std::minmax(limits.requests, limits.connections);
-    return higher == 0 ? "" : " maxconn " + std::to_string(lower > 0 ? lower : higher);
+    return lower > 0 ? lower : higher;
+}
+
+std::string limit_options(const services::BreakerRules& limits) {
+    return requests_max(limits) == 0 ? "" : " maxconn " + std::to_string(requests_max(limits));
 }
 
 std::vector<Server> servers_of(const Service& service, services::Wanted wanted,
@@ -112,7 +130,10 @@ std::vector<Server> servers_of(const Service& service, services::Wanted wanted,
              .weight = static_cast<std::uint32_t>(std::max(1.0, std::round(share * scale))),
              .options = " pool-purge-delay 5s pool-max-conn 100" + limit_options(policy.breaker) +
                         (instance->is_encrypted ? " ssl verify none" : ""),
-             .is_encrypted = instance->is_encrypted});
+             .is_encrypted = instance->is_encrypted,
+             .tls_name = instance->tls_name,
+             .is_standby = share == 0,
+             .split_version = groups.size() > 1 ? instance->version : 0});
     }
     return servers;
 }
@@ -155,27 +176,39 @@ std::string retry_settings(const services::Retry& retry, base::Duration timeout)
     text += retry.on >= services::Retry::On::gateway_error ? " 502 503 504" : "";
     text += retry.on >= services::Retry::On::server_error ? " 500 501" : "";
     text += has_try_timeout ? " response-timeout\n" : "\n";
-    if (!retry.repeats_requests()) {
+    if (attempts == 1) {
         return text;
     }
-    // What is neither answered at the first try nor under way has used up the budget.
-    return text +
-           "    http-request track-sc1 be_id table retries\n"
+    text += body_wait_settings();
+    return text + budget_settings(retry.budget);
+}
+
+// What is neither answered at the first try nor under way has used up the budget.
+std::string budget_settings(std::uint32_t percent) {
+    return "    http-request track-sc1 be_id table retries\n"
            "    http-request sc-inc-gpc0(1)\n"
            "    http-request set-var(txn.answered) sc1_gpc1_rate\n"
            "    http-request set-var(txn.open) be_conn\n"
            "    http-request set-var(txn.allowed) sc1_gpc0_rate,mul(" +
-           std::to_string(retry.budget) +
+           std::to_string(percent) +
            "),div(100),add(10),add(txn.answered),add(txn.open)\n"
            "    http-request disable-l7-retry if { sc1_gpc0_rate,sub(txn.allowed) gt 0 }\n"
            "    http-response set-var-fmt(txn.retries) %rc\n"
            "    http-response sc-inc-gpc1(1) if { var(txn.retries) -m str 0 }\n";
 }
 
+// No body in the buffer is that long, but HAProxy waits for the whole body before it decides that. Unlike
+// `wait-for-body`, the request goes on when the time is over.
+std::string_view body_wait_settings() {
+    return R"(    tcp-request inspect-delay 1s
+    tcp-request content accept if { var(txn.keeps_body) -m found } { req.body -m len gt 32768 }
+)";
+}
+
 std::string quiet_stream_settings() {
-    return R"(    http-request set-timeout server 24h if { req.hdr(accept) -m beg text/event-stream } or { req.fhdr(content-type) -m beg application/grpc }
+    return R"(    http-request set-timeout server 24h if { req.hdr(accept) -i -m beg text/event-stream } or { req.fhdr(content-type) -m beg application/grpc }
     .if version_atleast(2.9)
-    http-response set-timeout server 24h if { res.fhdr(content-type) -m beg text/event-stream }
+    http-response set-timeout server 24h if { res.fhdr(content-type) -i -m beg text/event-stream }
     .endif
 )";
 }
@@ -191,6 +224,10 @@ defaults endpoints from usual
 # For each backend: its requests, and those that were answered at the first try.
 backend retries from usual
     stick-table type integer size 100k expire 1m store gpc0_rate(10s),gpc1_rate(10s)
+
+# For each server of a backend that compares loads: its requests in flight.
+backend loads from usual
+    stick-table type integer size 100k expire 1m store conn_cur
 )";
 }
 
@@ -198,6 +235,13 @@ std::string_view repeatable_rules() {
     return R"(    acl repeatable method GET HEAD OPTIONS
     acl repeatable req.hdr(idempotency-key) -m found
     http-request disable-l7-retry unless repeatable
+    acl too_large_to_keep req.hdr_val(content-length) gt 31744
+    acl has_body req.hdr_val(content-length) gt 0
+    acl has_body req.hdr(transfer-encoding) -m found
+    acl has_body fc_http_major 2
+    http-request set-var(txn.keeps_body) bool(true) if repeatable has_body !too_large_to_keep ! { req.fhdr(content-type) -m beg application/grpc }
+    # This answers 100 Continue, without which the body would not come.
+    http-request wait-for-body time 1h at-least 1 if { var(txn.keeps_body) -m found } { req.hdr(expect) -i -m str 100-continue }
 )";
 }
 

@@ -24,6 +24,20 @@ std::string_view span_log_fields() {
     return R"(,"traceparent":"%[var(txn.traceparent)]","parentSpan":"%[var(txn.parent)]","beganUs":"%[var(txn.began)]","endedUs":"%[date(0,us)]")";
 }
 
+// Later versions of the header may have further fields. The IDs are hashed, since a UUID has fixed
+// bits where samplers expect random ones.
+std::string_view context_rules() {
+    return R"(    acl has_context req.fhdr(traceparent) -m reg ^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-|$)
+    acl invalid_context req.fhdr(traceparent) -m reg ^ff ^00.{54} ^..-0{32} ^.{36}0{16}
+    acl invalid_context req.fhdr_cnt(traceparent) gt 1
+    http-request set-var(txn.traced) bool(true) if has_context !invalid_context
+    acl traced var(txn.traced) -m found
+    http-request set-var(txn.trace) uuid,sha1,bytes(0,16),hex,lower unless traced
+    http-request set-header traceparent 00-%[var(txn.trace)]-%[uuid,sha1,bytes(0,8),hex,lower]-00 unless traced
+    http-request del-header tracestate unless traced
+)";
+}
+
 // Only lines of the level `notice` go to the ring.
 std::string span_rules(std::uint32_t sampled_per_million) {
     return R"(    log ring@spans len 8192 format raw local0 notice
@@ -32,12 +46,11 @@ std::string span_rules(std::uint32_t sampled_per_million) {
     http-request set-var(txn.parent) req.fhdr(traceparent),field(3,-) if traced
     http-request set-var(txn.trace) req.fhdr(traceparent),field(2,-) if traced
     http-request set-var(txn.flags) req.fhdr(traceparent),field(4,-) if traced
-    http-request set-var(txn.trace) uuid,regsub(-,,g) unless traced
     http-request set-var(txn.flags) str(00) unless traced
     http-request set-var(txn.flags) str(01) if !traced { rand,mod(1000000) -m int lt )" +
            std::to_string(sampled_per_million) + R"( }
-    http-request set-var(txn.span) uuid,regsub(-,,g),bytes(0,16)
-    http-request set-header traceparent 00-%[var(txn.trace)]-%[var(txn.span)]-%[var(txn.flags)] if !traced or sampled
+    http-request set-var(txn.span) uuid,sha1,bytes(0,8),hex,lower
+    http-request set-header traceparent 00-%[var(txn.trace)]-%[var(txn.span)]-%[var(txn.flags)] if sampled
     http-request set-var(txn.traceparent) req.fhdr(traceparent)
     http-request set-log-level notice if sampled
 )";

@@ -15,7 +15,9 @@ namespace jetway::ingress {
 std::string span_ring(const std::string& socket);
 // For the end of the log format.
 std::string_view span_log_fields();
-// For the frontend. They need the ACL `traced`.
+// For the frontend: a request without a valid context gets a new one, which is not sampled.
+std::string_view context_rules();
+// For the frontend, after context_rules().
 std::string span_rules(std::uint32_t sampled_per_million);
 
 // Ignores a line that isn't of a sampled request.

@@ -228,9 +228,8 @@ base::Result<ingress::Service> ServiceProxy::describe(const std::string& name) {
              .capabilities = offer.capabilities ? *offer.capabilities : services::Capabilities(),
              .cost = machine.cost,
              .is_ejected =
-                 entry->connecting->breakers.is_open(offer.reach->id, carriers_.loop().now()),
-             .is_encrypted =
-                 offer.reach->address.scheme == envelope::InstanceAddress::Scheme::https});
+                 entry->connecting->breakers.is_open(offer.reach->id, carriers_.loop().now())});
+        ingress::set_tls(service.instances.back(), offer.reach->address);
     }
     return service;
 }

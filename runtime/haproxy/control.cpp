@@ -21,7 +21,24 @@ constexpr std::size_t longest_file = std::size_t{64} << 20U;
 constexpr std::size_t longest_command = 14'000;  // HAProxy says nothing to one beyond its buffer
 constexpr unsigned private_file = 0600;
 
-const std::string map_name(ingress::Folder::map_name);
+std::string joined(const std::vector<std::string>& lines) {
+    return std::accumulate(lines.begin(), lines.end(), std::string());
+}
+
+// `stats` is HAProxy's CSV for the backends. Its fifth column counts the requests in flight.
+bool lists_requests(std::string_view stats) {
+    for (auto line = services::next_part(stats, "\n"); !line.empty();
+         line = services::next_part(stats, "\n")) {
+        std::string_view count;
+        for (int column = 0; column < 5; ++column) {
+            count = services::next_part(line, ",");
+        }
+        if (count != "0" && count != "scur") {
+            return true;
+        }
+    }
+    return false;
+}
 
 // Only a user's own PATH may lack the folder where Debian has it.
 std::string search_path() {
@@ -57,11 +74,10 @@ void Control::apply(ingress::HaproxyConfig config, Done on_done) {
     config_ = std::move(config);
     last_words_.clear();
     base::Result<void> written;
-    for (const auto& [file, text] :
-         {std::pair(folder_.map(),
-                    std::accumulate(config_.map.begin(), config_.map.end(), std::string())),
-          std::pair(folder_.server_state(), failing_servers({})),
-          std::pair(folder_.config(), config_.text)}) {
+    for (const auto& [file, text] : {std::pair(folder_.map(), joined(config_.map)),
+                                     std::pair(folder_.server_map(), joined(config_.server_map)),
+                                     std::pair(folder_.server_state(), failing_servers({})),
+                                     std::pair(folder_.config(), config_.text)}) {
         const base::Result<std::string> present = io::read_file(file, longest_file);
         if (written && (!present || *present != text)) {
             written = io::write_file(file, text, private_file, io::Durable::no);
@@ -103,36 +119,43 @@ void Control::look() {
 
 // The new table isn't visible before the commit.
 void Control::swap() {
-    if (config_.map == known_map_) {
+    const bool has_keys = config_.map == known_map_;
+    if (has_keys && config_.server_map == known_server_map_) {
         return sync_servers(false);
     }
-    ask(folder_.admin(), "prepare map " + map_name + "\n", [this](const std::string& answer) {
-        const std::size_t number = answer.find(": ");
-        if (number == std::string::npos) {
-            return fail(answer);
-        }
-        add_keys(0, std::to_string(std::stoul(answer.substr(number + 2))));
-    });
+    const Upload upload =
+        has_keys ? Upload{std::string(ingress::Folder::server_map_name), &config_.server_map,
+                          &known_server_map_}
+                 : Upload{std::string(ingress::Folder::map_name), &config_.map, &known_map_};
+    ask(folder_.admin(), "prepare map " + upload.name + "\n",
+        [this, upload](const std::string& answer) {
+            const std::size_t number = answer.find(": ");
+            if (number == std::string::npos) {
+                return fail(answer);
+            }
+            add_keys(upload, 0, std::to_string(std::stoul(answer.substr(number + 2))));
+        });
 }
 
-void Control::add_keys(std::size_t from, const std::string& version) {
-    if (from == config_.map.size()) {
-        return ask(folder_.admin(), "commit map @" + version + " " + map_name + "\n",
-                   [this](const std::string& answer) {
+void Control::add_keys(const Upload& upload, std::size_t from, const std::string& version) {
+    const std::vector<std::string>& lines = *upload.lines;
+    if (from == lines.size()) {
+        return ask(folder_.admin(), "commit map @" + version + " " + upload.name + "\n",
+                   [this, upload](const std::string& answer) {
                        if (!is_done(answer)) {
                            return fail(answer);
                        }
-                       known_map_ = config_.map;
-                       sync_servers(false);
+                       *upload.known = *upload.lines;
+                       swap();
                    });
     }
-    std::string command = "add map @" + version + " " + map_name + " <<\n";
+    std::string command = "add map @" + version + " " + upload.name + " <<\n";
     std::size_t end = from;
-    while (end < config_.map.size() && command.size() + config_.map[end].size() < longest_command) {
-        command += config_.map[end++];
+    while (end < lines.size() && command.size() + lines[end].size() < longest_command) {
+        command += lines[end++];
     }
-    ask(folder_.admin(), command + "\n", [this, end, version](const std::string& answer) {
-        is_done(answer) ? add_keys(end, version) : fail(answer);
+    ask(folder_.admin(), command + "\n", [this, upload, end, version](const std::string& answer) {
+        is_done(answer) ? add_keys(upload, end, version) : fail(answer);
     });
 }
 
@@ -251,6 +274,7 @@ void Control::wait_for_it() {
         ask(folder_.admin(), "get var proc.rules\n", [this](const std::string& answer) {
             if (has_it(answer)) {
                 known_map_ = config_.map;
+                known_server_map_ = config_.server_map;
                 return sync_servers(false);
             }
             again_.set(loop_.now() + between_looks);

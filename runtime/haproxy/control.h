@@ -46,13 +46,22 @@ public:
     // Calls `on_done` once, perhaps before it returns. Don't call it again before that.
     void apply(ingress::HaproxyConfig config, Done on_done);
 
+    // True if HAProxy has requests in flight. Each call asks HAProxy, and returns its previous
+    // answer, so call it repeatedly. Before the first answer, it is true.
+    bool has_requests();
+
 private:
+    struct Upload {
+        std::string name;  // of the map
+        const std::vector<std::string>* lines;
+        std::vector<std::string>* known;
+    };
     using Then = std::function<void(const std::string& answer)>;
 
     void ask(const std::string& socket, const std::string& command, Then then);
     void look();
     void swap();
-    void add_keys(std::size_t from, const std::string& version);
+    void add_keys(const Upload& upload, std::size_t from, const std::string& version);
     void reload();
     void sync_servers(bool is_check);
     void send_commands(std::deque<std::string> commands, bool needs_check);
@@ -70,6 +79,7 @@ private:
     ingress::HaproxyConfig config_;
 
     std::vector<std::string> known_map_;  // the one that HAProxy has
+    std::vector<std::string> known_server_map_;
     Done on_done_;
     Change change_ = Change::keys;
     base::Instant until_{};

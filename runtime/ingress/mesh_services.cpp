@@ -141,8 +141,10 @@ Instance MeshServices::instance_of(const std::string& service, const Json& row, 
         .weight = static_cast<std::uint32_t>(
             std::clamp<std::uint64_t>(console::number_at(row, "weight"), 1, UINT16_MAX)),
         .version = services::version_number(console::text_at(row, "version")),
-        .is_ejected = console::flag_at(row, "ejected"),
-        .is_encrypted = address && address->scheme == envelope::InstanceAddress::Scheme::https};
+        .is_ejected = console::flag_at(row, "ejected")};
+    if (address) {
+        set_tls(instance, *address);
+    }
     for (const Json& capability : console::list_at(row, "capabilities")) {
         instance.capabilities.push_back(services::capability_number(
             capability.is_string() ? capability.get<std::string>() : ""));

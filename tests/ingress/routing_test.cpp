@@ -227,6 +227,15 @@ TEST_SUITE("ingress.haproxy") {
         CHECK(problems_of(start + "a#]']}}}").starts_with("1: expected an endpoint"));
     }
 
+    TEST_CASE("TLS gets the name of an endpoint without its final dot") {
+        const std::string text =
+            haproxy_config(routing_of("routes: [{to: 'https://app.example.'}]"),
+                           {.folder = "/run/x", .listen = {}})
+                .text;
+        CHECK(text.find("iif(app.example,app.example) ssl") != std::string::npos);
+        CHECK(text.find("verifyhost app.example check-sni app.example ") != std::string::npos);
+    }
+
     TEST_CASE("the answer of /debug/config stays short, however many keys there are") {
         ingress::Routing routing = routing_of(example);
         CHECK(haproxy_map(routing, "now").front().find("\"keys\":{\"acme\"") != std::string::npos);

@@ -98,10 +98,10 @@ TEST_SUITE("ingress.service_rules") {
         CHECK(weights_of(service, {.capability = services::capability_number("gpu")}).empty());
     }
 
-    TEST_CASE(
-        "with nearest, farther instances get requests only if they may have to take retries") {
+    TEST_CASE("with nearest, farther instances are servers only if they may have to take retries") {
         const std::vector<std::string> instances{"a v 1 5", "b v 1 1", "c v 1 9", "d v 1 3"};
-        CHECK(weights_of(service_with("nearest", instances)) == "b=1 ");
+        CHECK(weights_of(service_with("nearest retry=attempts:1", instances)) == "b=1 ");
+        CHECK(weights_of(service_with("nearest", instances)) == "d=1 a=1 b=256 ");
         CHECK(weights_of(service_with("nearest retry=on:5xx", instances)) == "d=1 a=1 b=256 ");
     }
 

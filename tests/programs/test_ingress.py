@@ -123,7 +123,7 @@ class Ingress(TestCase):
         self.assertNotIn("6.6.6.6", str(sent))
         self.assertEqual(sent["x-request-id"], "request-12345")
         self.assertEqual(headers["X-Request-Id"], "request-12345")
-        self.assertRegex(sent["traceparent"], "^00-[0-9a-f]{32}-[0-9a-f]{16}-01$")
+        self.assertRegex(sent["traceparent"], "^00-[0-9a-f]{32}-[0-9a-f]{16}-00$")
         self.assertEqual(self.ask("visa", "/a/../../b//./c")[2]["path"], "/b/c")
         # Behind another proxy, nobody may look into the rules.
         self.assertEqual(self.ask("visa", "/debug/config")[2]["version"], "2")
