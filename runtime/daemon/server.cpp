@@ -468,7 +468,9 @@ void Server::watch_shutdown() {
     const base::Duration grace = options_.machine.shutdown_grace;
     if (answers_over_ != base::never) {
         carriers_.turn();
-        if (!router_.is_quiet(answers_quiet, loop_.now()) && loop_.now() < answers_over_) {
+        const bool is_busy =
+            streams_.proxy().has_requests() || !router_.is_quiet(answers_quiet, loop_.now());
+        if (is_busy && loop_.now() < answers_over_) {
             shutdown_timer_.set(loop_.now() + shutdown_step);
             return;
         }

@@ -74,6 +74,9 @@ public:
     }
     void update_soon() { timer_.set(carriers_.loop().now()); }
 
+    // For a router that stops: see haproxy::Control::has_requests().
+    bool has_requests() const { return applied_ && haproxy_->has_requests(); }
+
     // Says which HTTP rules have no effect here, and why. Empty if all have.
     std::string problem() const;
 

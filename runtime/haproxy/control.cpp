@@ -5,11 +5,15 @@
 #include <algorithm>
 #include <cstdlib>
 #include <numeric>
+#include <optional>
 #include <sstream>
 #include <utility>
 
 #include "runtime/haproxy/server_sync.h"
+#include "runtime/haproxy/stop.h"
+#include "runtime/io/descriptor.h"
 #include "runtime/io/file.h"
+#include "services/words.h"
 
 namespace jetway::haproxy {
 
@@ -87,6 +91,18 @@ void Control::apply(ingress::HaproxyConfig config, Done on_done) {
         return finish(written.error());
     }
     start_ == Start::as_child && (process_ == nullptr || !process_->running()) ? start() : look();
+}
+
+bool Control::has_requests() {
+    if (!is_counting_) {
+        is_counting_ = true;
+        count_ = std::make_unique<Command>(loop_, folder_.admin(), "show stat -1 2 -1\n",
+                                           [this](const base::Result<std::string>& stats) {
+                                               is_counting_ = false;
+                                               has_requests_ = stats && lists_requests(*stats);
+                                           });
+    }
+    return has_requests_;
 }
 
 bool Control::has_it(const std::string& answer) const {
@@ -223,12 +239,34 @@ void Control::start() {
     if (!is_installed()) {
         return fail(std::string(not_installed));
     }
+    spawn();
+}
+
+void Control::spawn() {
     io::SpawnOptions options;
+    std::optional<io::Descriptor> lock;
     if (start_ == Start::detached) {
         // It must not end with us, and there must not be two of them.
-        options.args = {"setsid", "--fork", "flock", "--nonblock", folder_.path + "/lock"};
+        const base::Result<int> taken = take_lock(folder_);
+        is_lock_busy_ = !taken;
+        if (!taken) {  // the other one is starting or ending
+            return taken.error().code == "EWOULDBLOCK" ? again_.set(loop_.now() + between_looks)
+                                                       : finish(taken.error());
+        }
+        lock.emplace(*taken);
+        options.args = {"setsid", "--fork"};
     } else {
-        options.args = {"setpriv", "--pdeathsig", "TERM", "--ambient-caps", "-all"};
+        // A master that reloads can lose SIGTERM. Its workers end when it is killed. The shell
+        // checks that this program has not ended before the signal was set.
+        options.args = {"setpriv",
+                        "--pdeathsig",
+                        "KILL",
+                        "--ambient-caps",
+                        "-all",
+                        "sh",
+                        "-c",
+                        R"([ "$PPID" = "$0" ] && exec "$@")",
+                        std::to_string(::getpid())};
         options.own_group = true;
         options.stdio = io::SpawnOptions::Stdio::lines;
         options.on_line = [this](std::string_view line, auto) {
@@ -265,6 +303,9 @@ void Control::on_child_exit() {
 void Control::wait_for_it() {
     if (loop_.now() >= until_) {
         return fail("HAProxy has not taken the new configuration in time");
+    }
+    if (change_ == Change::started && start_ == Start::detached && !is_locked(folder_)) {
+        return is_lock_busy_ ? spawn() : fail("HAProxy has ended at its start: see its log");
     }
     ask(folder_.master(), "show proc\n", [this](const std::string& processes) {
         if (processes.find("[failed: 0]") == std::string::npos) {

@@ -1,6 +1,6 @@
 // Control: keeps a HAProxy on this machine up to date with a configuration (ingress/config_writer.h).
 //
-//     apply ──► write both files ──► does HAProxy have this configuration?
+//     apply ──► write the files ───► does HAProxy have this configuration?
 //                                      yes ──► swap the map, and change the servers
 //                                      no ───► reload, and wait until the new process has it
 //                                      nobody answers ──► start it
@@ -66,6 +66,7 @@ private:
     void sync_servers(bool is_check);
     void send_commands(std::deque<std::string> commands, bool needs_check);
     void start();
+    void spawn();
     void on_child_exit();
     void wait_for_it();
     bool has_it(const std::string& answer) const;
@@ -85,7 +86,12 @@ private:
     base::Instant until_{};
     std::string last_words_;  // HAProxy's alerts, or its answer to the last commands
 
+    bool is_lock_busy_ = false;  // another HAProxy had it when this one was to start
+    bool is_counting_ = false;
+    bool has_requests_ = true;
+
     std::unique_ptr<Command> command_;
+    std::unique_ptr<Command> count_;
     std::unique_ptr<io::Process> process_;
     io::Timer again_;
 };

@@ -63,6 +63,7 @@ class Sites(TestCase):
         self.ingress = self.world.process("ingress", *before, BINARY, "ingress", self.file, "--folder", self.folder,
                                           "--listen", f"http://{self.host}:{self.port}", *more)
         self.addCleanup(lambda: run_jetway("ingress", "--stop", "--folder", self.folder))
+        self.addCleanup(self.ingress.end)  # first, since a running ingress could start HAProxy again
         self.world.ingress_folders.append(self.world.folder)
         self.says("HAProxy started")
 
