@@ -21,6 +21,7 @@
 #include "cli/verbs.h"
 #include "faces/console/debug_session.h"
 #include "runtime/client/control.h"
+#include "runtime/io/file.h"
 #include "runtime/io/readable.h"
 #include "runtime/io/signals.h"
 #include "runtime/io/timer.h"
@@ -54,11 +55,7 @@ std::string history_file() {
         folder /= ".local/state";
     }
     folder /= "jetway";
-    std::error_code failed;
-    if (std::filesystem::create_directories(folder, failed)) {
-        std::filesystem::permissions(folder, std::filesystem::perms::owner_all, failed);
-    }
-    return failed ? std::string() : (folder / "history").string();
+    return io::make_private_folder(folder) ? (folder / "history").string() : std::string();
 }
 
 class Debugger {

@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 
+#include "base/plain_text.h"
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
 #include "runtime/io/file.h"
@@ -99,7 +100,8 @@ std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_
             exit_code = exit_usage;
             return std::nullopt;
         }
-        access.options.token = token->substr(0, token->find_first_of("\r\n"));
+        const std::string lines = base::trimmed_text(*token);
+        access.options.token = lines.substr(0, lines.find('\n'));
     }
     if (access.router.is_encrypted()) {
         auto tls = io::TlsContext::load(

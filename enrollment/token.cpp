@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/hex.h"
+#include "base/plain_text.h"
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/digest.h"
@@ -60,6 +61,11 @@ bool read_token(base::ByteView bytes, Token& token) {
 
 }  // namespace
 
+bool Token::is_for_ca(std::string_view ca) const {
+    return envelope::sha256_hex(base::as_bytes(ca)) == ca_hash ||
+           envelope::sha256_hex(base::as_bytes(base::plain_text(ca))) == ca_hash;
+}
+
 std::string token_text(const Token& token) {
     base::Bytes bytes;
     envelope::Packer packer(bytes);
@@ -78,14 +84,15 @@ std::string token_text(const Token& token) {
     return std::string(token_prefix) + text;
 }
 
-base::Result<Token> parse_token(std::string_view text) {
+base::Result<Token> parse_token(std::string_view saved) {
+    const std::string text = base::plain_text(saved);
     const std::size_t start = text.find(token_prefix);
     if (start == std::string_view::npos) {
         return base::Error{"usage",
                            "that is not a token: expected the word from `jetway invite` "
                            "that begins with `jetway1-`"};
     }
-    std::string encoded(text.substr(start + token_prefix.size()));
+    std::string encoded = text.substr(start + token_prefix.size());
     std::erase_if(encoded, [](char c) { return c == ' ' || (c >= '\t' && c <= '\r'); });
     std::ranges::replace(encoded, '-', '+');
     std::ranges::replace(encoded, '_', '/');

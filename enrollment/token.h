@@ -19,12 +19,15 @@ struct Token {
     std::string ca_hash{};                   // SHA-256 of `ca.pem`, in hexadecimal
     base::Bytes secret{};
 
+    // True if `ca` is the text of the token's CA, even if an editor has saved it since.
+    bool is_for_ca(std::string_view ca) const;
+
     friend bool operator==(const Token&, const Token&) = default;
 };
 
 // One word that needs no quotes in a shell.
 std::string token_text(const Token& token);
 // White space is ignored, and so is a `jetway join` before the token. Errors have the code `usage`.
-base::Result<Token> parse_token(std::string_view text);
+base::Result<Token> parse_token(std::string_view saved);
 
 }  // namespace jetway::enrollment

@@ -1,6 +1,9 @@
 # What `cmake --install` puts into the system: the program, its manual and completions, the units for
 # systemd, and the first deployment file.
 include(GNUInstallDirs)
+# Every user must be able to enter the folders, whatever the umask is.
+install(CODE "set(CMAKE_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE
+                  GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)" COMPONENT jetway)
 
 set(manual ${CMAKE_CURRENT_BINARY_DIR}/manual)
 set(pages ${manual}/jetway.1 ${manual}/deployment.yml.5)

@@ -10,6 +10,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/plain_text.h"
 #include "runtime/io/file.h"
 
 namespace jetway::daemon {
@@ -81,9 +82,7 @@ Result<std::string> token_in(const std::string& path) {
     if (!text) {
         return Error{"config", "token_file: " + text.error().detail};
     }
-    while (!text->empty() && (text->back() == '\n' || text->back() == '\r')) {
-        text->pop_back();
-    }
+    *text = base::trimmed_text(*text);
     if (text->empty() || text->find('\n') != std::string::npos) {
         return Error{"config", "token_file: " + path + " must have one line, with the token"};
     }

@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "runtime/io/descriptor.h"
 #include "runtime/io/handle.h"
 
 namespace jetway::io {
@@ -62,14 +63,20 @@ bool is_missing(const std::string& path) {
     return ::lstat(path.c_str(), &found) != 0 && (errno == ENOENT || errno == ENOTDIR);
 }
 
-base::Result<void> write_file(const std::string& path, const std::string& contents, unsigned mode,
-                              Durable durable) {
+namespace {
+
+// The file gets the owner and group of `former`, unless that is null.
+base::Result<void> replace_file(const std::string& path, const std::string& contents, unsigned mode,
+                                Durable durable, const struct stat* former) {
     const std::string beside = path + ".new";
     static_cast<void>(::unlink(beside.c_str()));  // left over from an interrupted write
-    const int file =
-        ::open(beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, mode);
+    const int file = ::open(beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW,
+                            S_IRUSR | S_IWUSR);
     if (file < 0) {
         return system_error(errno, "can't make " + beside);
+    }
+    if (former != nullptr && ::fchown(file, former->st_uid, former->st_gid) != 0) {
+        mode &= S_IRWXU;  // the group is another one now
     }
     int error_number = ::fchmod(file, mode) == 0 ? 0 : errno;
     std::size_t done = 0;
@@ -97,6 +104,35 @@ base::Result<void> write_file(const std::string& path, const std::string& conten
     return {};
 }
 
+base::Result<void> make_one_folder(const std::string& folder, mode_t mode) {
+    if (::mkdir(folder.c_str(), mode) != 0) {
+        return errno == EEXIST ? base::Result<void>()
+                               : system_error(errno, "can't make the folder " + folder);
+    }
+    // By its descriptor, so that no link can take its place. Some file systems have no modes.
+    const Descriptor made(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    struct stat found {};
+    if (::fstat(made.get(), &found) == 0 && (found.st_mode & mode) != mode) {
+        static_cast<void>(::fchmod(made.get(), mode | (found.st_mode & S_ISGID)));
+    }
+    return {};
+}
+
+}  // namespace
+
+base::Result<void> write_file(const std::string& path, const std::string& contents, unsigned mode,
+                              Durable durable) {
+    return replace_file(path, contents, mode, durable, nullptr);
+}
+
+base::Result<void> write_key_file(const std::string& path, const std::string& contents) {
+    struct stat former {};
+    const bool exists = ::lstat(path.c_str(), &former) == 0 && S_ISREG(former.st_mode);
+    return replace_file(path, contents,
+                        S_IRUSR | S_IWUSR | (exists ? former.st_mode & S_IRGRP : 0U), Durable::yes,
+                        exists ? &former : nullptr);
+}
+
 std::string folder_of(const std::string& path) {
     const auto slash = path.rfind('/');
     if (slash == std::string::npos) {
@@ -117,10 +153,14 @@ base::Result<void> make_folders(const std::string& folder) {
     const char* runtime = std::getenv("XDG_RUNTIME_DIR");
     const bool is_private = runtime != nullptr && *runtime != '\0' &&
                             folder.compare(0, std::string_view(runtime).size(), runtime) == 0;
-    if (::mkdir(folder.c_str(), is_private ? 0700 : 0755) != 0 && errno != EEXIST) {
-        return system_error(errno, "can't make the folder " + folder);
-    }
-    return {};
+    return make_one_folder(folder, is_private ? 0700 : 0755);
+}
+
+base::Result<void> make_private_folder(const std::string& folder) {
+    const std::string path =
+        folder.substr(0, std::max(folder.find_last_not_of('/') + 1, std::size_t{1}));
+    const base::Result<void> above = make_folders(folder_of(path));
+    return above ? make_one_folder(path, 0700) : above;
 }
 
 base::Result<void> check_folder(const std::string& folder) {

@@ -27,11 +27,17 @@ enum class Durable : bool { no, yes };
 base::Result<void> write_file(const std::string& path, const std::string& contents, unsigned mode,
                               Durable durable = Durable::yes);
 
+// Replaces a private key. It keeps the owner and the group of the old file, and the group's right to
+// read it, so that the router can still use it. A new file is only for its owner.
+base::Result<void> write_key_file(const std::string& path, const std::string& contents);
+
 // The folder that a file is in.
 std::string folder_of(const std::string& path);
 
-// Makes a folder, and those above it that are missing.
+// Makes a folder, and those above it that are missing. The umask has no effect on their modes.
 base::Result<void> make_folders(const std::string& folder);
+// The same, but a new folder is only for its owner.
+base::Result<void> make_private_folder(const std::string& folder);
 
 // Fails with `unsafe-folder` if another user could have made the folder, or can change what is in
 // it. Use it for a folder that is only known by its name, such as /tmp/jetway-1000. Root counts as

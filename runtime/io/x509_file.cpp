@@ -6,12 +6,27 @@
 
 #include <algorithm>
 
+#include "base/plain_text.h"
+
 namespace jetway::io {
 
 namespace {
 
 using OwnedPkcs7 = std::unique_ptr<PKCS7, FreeWith<PKCS7_free>>;
 using OwnedPkcs12 = std::unique_ptr<PKCS12, FreeWith<PKCS12_free>>;
+
+// OpenSSL silently skips a block whose first line has anything before `-----BEGIN`. That happens when
+// a file with a byte order mark is appended, or when the file before it has no final newline.
+std::string as_pem(const std::string& bytes) {
+    constexpr std::string_view joint = "----------BEGIN ";
+    constexpr std::size_t dashes = 5;
+    std::string text = base::trimmed_text(bytes) + "\n";
+    for (std::size_t at = text.find(joint); at != std::string::npos;
+         at = text.find(joint, at + 1)) {
+        text.insert(at + dashes, "\n");
+    }
+    return text;
+}
 
 base::Error unreadable(const std::string& bytes, const char* why) {
     const OwnedPkcs12 archive(d2i_PKCS12_bio(bio_of(bytes).get(), nullptr));
@@ -21,7 +36,8 @@ base::Error unreadable(const std::string& bytes, const char* why) {
 }
 
 std::vector<OwnedX509> from_pkcs7(const std::string& bytes) {
-    OwnedPkcs7 bundle(PEM_read_bio_PKCS7(bio_of(bytes).get(), nullptr, no_password, nullptr));
+    const std::string pem = as_pem(bytes);
+    OwnedPkcs7 bundle(PEM_read_bio_PKCS7(bio_of(pem).get(), nullptr, no_password, nullptr));
     if (!bundle) {
         bundle.reset(d2i_PKCS7_bio(bio_of(bytes).get(), nullptr));
     }
@@ -47,7 +63,8 @@ std::vector<OwnedX509> from_der(const std::string& bytes) {
 
 base::Result<std::vector<OwnedX509>> parse_certificates(const std::string& bytes) {
     std::vector<OwnedX509> all;
-    const OwnedBio bio = bio_of(bytes);
+    const std::string pem = as_pem(bytes);
+    const OwnedBio bio = bio_of(pem);
     while (OwnedX509 one{PEM_read_bio_X509_AUX(bio.get(), nullptr, no_password, nullptr)}) {
         all.push_back(std::move(one));
     }
@@ -68,7 +85,8 @@ base::Result<std::vector<OwnedX509>> parse_certificates(const std::string& bytes
 }
 
 base::Result<OwnedKey> parse_private_key(const std::string& bytes) {
-    OwnedKey key(PEM_read_bio_PrivateKey(bio_of(bytes).get(), nullptr, no_password, nullptr));
+    const std::string pem = as_pem(bytes);
+    OwnedKey key(PEM_read_bio_PrivateKey(bio_of(pem).get(), nullptr, no_password, nullptr));
     if (!key) {
         key.reset(d2i_PrivateKey_bio(bio_of(bytes).get(), nullptr));
     }
