@@ -1,5 +1,6 @@
 // `jetway certs`: makes a CA for a deployment, and a certificate for each machine.
 #include <arpa/inet.h>
+#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include "runtime/io/file.h"
 #include "runtime/io/issuer.h"
 #include "runtime/io/loop.h"
+#include "runtime/io/tls_context.h"
 
 namespace jetway::cli {
 
@@ -30,7 +32,6 @@ constexpr std::int64_t clocks_differ =
     60 * 60;  // seconds; certificates are valid that much earlier
 constexpr std::size_t max_file = std::size_t{1} << 20U;
 constexpr unsigned for_all = 0644;
-constexpr unsigned for_owner = 0600;
 
 struct CertsOptions {
     std::string file;
@@ -97,9 +98,8 @@ public:
           now_(static_cast<std::int64_t>(io::wall_clock_ms() / 1000)) {}
 
     base::Result<void> make(const config::Deployment& deployment) {
-        std::error_code failed;
-        if (std::filesystem::create_directories(out_, failed)) {
-            std::filesystem::permissions(out_, std::filesystem::perms::owner_all, failed);
+        if (base::Result<void> made = io::make_private_folder(out_); !made) {
+            return made;
         }
         if (const base::Result<void> done = open_ca(); !done) {
             return done;
@@ -135,7 +135,7 @@ private:
     }
 
     base::Result<void> write(const std::string& name, const io::Issued& pem) {
-        if (const auto key = io::write_file(path(name + ".key"), pem.key, for_owner); !key) {
+        if (const auto key = io::write_key_file(path(name + ".key"), pem.key); !key) {
             return key;
         }
         return io::write_file(path(name + ".pem"), pem.certificate, for_all);
@@ -173,6 +173,9 @@ private:
                                    path("ca.pem") + " expired " + io::date_of(facts.not_after) +
                                        ": renew it, or remove it and ca.key to make a new CA"};
             }
+            if (facts.not_before > now_) {
+                return daemon::check_ca_is_valid(facts);
+            }
             if (is_foreign || facts.not_after - now_ >= soon) {
                 ca_ = std::move(*ca);
                 ca_until_ = facts.not_after;
@@ -180,11 +183,13 @@ private:
                 return {};
             }
         }
-        ca_until_ = now_ + std::max(ca_days, options_.days) * day;
+        const enrollment::Validity validity =
+            enrollment::new_ca_validity(now_, std::max(ca_days, options_.days) * day);
+        ca_until_ = validity.until;
         auto made = io::Issuer::make({.name = ca_name_prefix + io::date_of(now_),
                                       .names = {},
                                       .addresses = {},
-                                      .from = now_ - clocks_differ,
+                                      .from = validity.from,
                                       .until = ca_until_});
         if (!made) {
             return made.error();
@@ -214,6 +219,13 @@ private:
             return "the old one " + std::string(facts->not_after < now_ ? "expired " : "expires ") +
                    io::date_of(facts->not_after);
         }
+        if (facts->not_before > now_ + enrollment::clock_skew_max) {
+            return "the old one is not valid before " + io::date_and_time_of(facts->not_before);
+        }
+        if (!io::TlsContext::load({path("ca.pem"), path(name + ".pem"), path(name + ".key")}) &&
+            ::access(path(name + ".key").c_str(), R_OK) == 0) {
+            return "the old key doesn't belong to the certificate";
+        }
         if (!ca_->has_signed(*pem)) {
             return "the old one was not made by this CA";
         }
@@ -235,12 +247,17 @@ private:
             return {};
         }
         const std::int64_t until = std::min(ca_until_, now_ + options_.days * day);
-        const auto issued = ca_->issue(
-            {.name = name,
-             .names = needs.names,
-             .addresses = needs.addresses,
-             .from = enrollment::after_revocations(revocations_, name, now_ - clocks_differ),
-             .until = until});
+        const std::int64_t from =
+            enrollment::after_revocations(revocations_, name, now_ - clocks_differ);
+        if (from > now_ + enrollment::clock_skew_max) {
+            complain("warning: a revocation covers all certificates of " + name + " until " +
+                     io::date_and_time_of(from) + ", so the new one begins then: check the clock");
+        }
+        const auto issued = ca_->issue({.name = name,
+                                        .names = needs.names,
+                                        .addresses = needs.addresses,
+                                        .from = from,
+                                        .until = until});
         if (!issued) {
             return issued.error();
         }

@@ -19,9 +19,9 @@ struct InitOptions {
 };
 
 base::Result<std::vector<NewMachine::File>> make_first_certificates(const NewMachine& machine) {
-    constexpr base::Duration ca_lifetime = std::chrono::hours(24 * 3650);
+    constexpr std::int64_t ca_lifetime_seconds = std::int64_t{3650} * 24 * 3600;
     const std::int64_t now = daemon::unix_seconds();
-    const enrollment::Validity of_ca = enrollment::new_validity(now, ca_lifetime);
+    const enrollment::Validity of_ca = enrollment::new_ca_validity(now, ca_lifetime_seconds);
     const base::Result<io::Issuer> ca = io::Issuer::make({.name = "Jetway CA " + io::date_of(now),
                                                           .names = {},
                                                           .addresses = {},

@@ -1,10 +1,14 @@
 // `jetway invite`: makes a token, and leaves its invitation where the issuer's router finds it.
+#include <sys/stat.h>
+
 #include <CLI/CLI.hpp>
+#include <algorithm>
 
 #include "base/hex.h"
 #include "base/in_quotes.h"
 #include "base/units.h"
 #include "cli/deployment_file.h"
+#include "cli/join_client.h"
 #include "cli/machine_setup.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
@@ -64,15 +68,24 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
         std::int64_t{30} * 24 * 3'600;  // to say why it fails
     const std::string& issuer = machine.security.issuer;
     if (issuer.empty()) {
-        return base::Error{"usage",
-                           options.file + " has no `security.issuer`: run `jetway init` first"};
+        return base::Error{
+            "usage",
+            options.file + " has no `security.issuer`: " +
+                (is_replaceable(options.file) ? "run `jetway init` first"
+                 : machine.security.complete()
+                     ? "write `issuer: MACHINE` there, for the machine that has ca.key, and reload"
+                     : "move it away, and run `jetway init`")};
     }
     const daemon::CaFolder folder(ca_folder_of(machine, options.file));
     const AsOwnerOf owner(ca_folder_of(machine, options.file));
-    if (const base::Result<io::Issuer> ca = folder.issuer(); !ca) {
+    const base::Result<io::Issuer> ca = folder.issuer();
+    if (!ca) {
         return ca.error().code == "ENOENT" && machine.name != issuer
                    ? base::Error{"forbidden", "only " + issuer + " has the CA: invite there"}
                    : ca.error();
+    }
+    if (const base::Result<void> valid = daemon::check_ca_is_valid(ca->certificate()); !valid) {
+        return valid.error();
     }
     const auto addresses = token_addresses(options, machine);
     const base::Result<std::string> ca_text = folder.ca_text();
@@ -97,6 +110,31 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
 }
 
+// A token can be made before the router starts, so these are warnings.
+void warn_if_unusable(const enrollment::Token& token, const config::MachineConfig& machine,
+                      const std::string& file) {
+    const std::string folder = ca_folder_of(machine, file);
+    struct stat found {};
+    if (::stat(folder.c_str(), &found) == 0 && found.st_uid == 0 && has_packaged_unit(file)) {
+        complain("warning: the router can't use the token until you run `chown -R jetway: " +
+                 folder + "`");
+    }
+    const auto listener = std::ranges::find_if(machine.listen, &base::Address::is_encrypted);
+    if (listener == machine.listen.end()) {
+        return;  // behind a reverse proxy
+    }
+    base::Address address = *listener;
+    if (base::is_wildcard_host(address.host)) {
+        address.host = address.host == "0.0.0.0" ? "127.0.0.1" : "::1";
+    }
+    if (const base::Result<void> answered = probe_issuer(token, address);
+        !answered && answered.error().code != "overloaded") {
+        complain("warning: the token works only while the router of " + token.issuer +
+                 " runs with this file (" + answered.error().detail + "): start it with `" +
+                 start_command(file) + "`");
+    }
+}
+
 int invite_machine(const InviteOptions& options) {
     if (const base::Result<void> valid = check_invited_name(options); !valid) {
         return fail_setup(valid.error());
@@ -109,11 +147,12 @@ int invite_machine(const InviteOptions& options) {
     if (!deployment) {
         return exit_code;
     }
-    const base::Result<enrollment::Token> token =
-        make_invitation(options, own_machine_of(*deployment));
+    const config::MachineConfig machine = own_machine_of(*deployment);
+    const base::Result<enrollment::Token> token = make_invitation(options, machine);
     if (!token) {
         return fail_setup(token.error());
     }
+    warn_if_unusable(*token, machine, options.file);
     complain(
         "run this on " +
         (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +

@@ -5,11 +5,12 @@
 #include "base/hex.h"
 #include "cli/join_client.h"
 #include "cli/machine_setup.h"
+#include "cli/systemd.h"
 #include "cli/verbs.h"
-#include "envelope/digest.h"
 #include "runtime/daemon/ca_folder.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
+#include "runtime/io/tls_context.h"
 
 namespace jetway::cli {
 
@@ -47,8 +48,7 @@ std::optional<config::MachineConfig> former_member(const std::string& file,
         return std::nullopt;
     }
     const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
-    const bool is_same_mesh =
-        ca ? envelope::sha256_hex(base::as_bytes(*ca)) == token.ca_hash : true;
+    const bool is_same_mesh = !ca || token.is_for_ca(*ca);
     const bool has_same_seed = std::ranges::any_of(machine.seeds, [&](const base::Address& seed) {
         return std::ranges::count(token.addresses, seed.text(), &base::Address::text) > 0;
     });
@@ -63,13 +63,41 @@ std::string default_listen(const enrollment::Token& token) {
         .text();
 }
 
+// The proxy that the machine's router uses. Without one in the file, that of the environment applies.
+transport::ProxySettings proxy_of(const config::MachineConfig& machine) {
+    transport::ProxySettings proxy{.url = machine.proxy};
+    for (const std::string& pattern : machine.no_proxy) {
+        proxy.bypass += pattern + ",";
+    }
+    return proxy;
+}
+
+// The router must take the route that this command could take.
+base::Result<void> pass_proxy_on(const std::string& file, const transport::ProxySettings& proxy) {
+    if (proxy.url.empty()) {
+        return {};
+    }
+    if (!is_packaged(file)) {
+        print("This command had a proxy. Give the router the same `https_proxy` and `no_proxy`.\n");
+        return {};
+    }
+    base::Result<void> stored = store_packaged_proxy(proxy);
+    print(stored ? std::string("Wrote ") + packaged_proxy_file +
+                       ", so that the router has the same proxy.\n"
+                 : "");
+    return stored;
+}
+
 // Returns the name of this machine.
 base::Result<std::string> enroll_machine(const SetupOptions& options,
                                          const enrollment::Token& token) {
     const std::optional<config::MachineConfig> former = former_member(options.file, token);
     const std::string asked = former ? former->name : options.machine;
     if (former && !options.machine.empty() && options.machine != asked) {
-        return base::Error{"usage", options.file + " says that this machine is " + asked};
+        return base::Error{
+            "usage", options.file + " says that this machine is " + asked +
+                         ". To join under another name, stop the router, and move that file and " +
+                         ca_folder_of(*former, options.file) + " away"};
     }
     NewMachine machine{.file = options.file,
                        .name = token.issuer,  // any name, until the issuer has given one
@@ -86,19 +114,29 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
     if (!csr) {
         return csr;
     }
+    const transport::ProxySettings of_file =
+        former ? proxy_of(*former) : transport::ProxySettings();
+    const transport::ProxySettings of_caller =
+        of_file.url.empty() ? proxy_of_environment() : transport::ProxySettings();
+    if (is_packaged(options.file)) {
+        adopt_packaged_proxy();
+    }
     const base::Result<enrollment::Message> answer =
-        ask_to_join(token, {.request = "join",
-                            .secret = base::to_hex(token.secret),
-                            .machine = asked,
-                            .host = io::host_name(),
-                            .csr = *csr});
+        ask_to_join(token,
+                    {.request = "join",
+                     .secret = base::to_hex(token.secret),
+                     .machine = asked,
+                     .host = io::host_name(),
+                     .csr = *csr},
+                    of_file);
     if (!answer) {
         return answer.error();
     }
     machine.name = answer->machine;
     const base::Result<io::Certificate> certificate = io::parse_certificate(answer->certificate);
-    if (!enrollment::check_machine_name(machine.name) || !certificate ||
-        !certificate->names_dns(machine.name)) {
+    const auto trust = io::TlsContext::trusting(answer->ca);
+    if (!enrollment::check_machine_name(machine.name) || !certificate || !trust ||
+        !(*trust)->has_issuer_of(answer->certificate) || !certificate->names_dns(machine.name)) {
         return base::Error{"certificate",
                            "the issuer's answer has no certificate for this machine"};
     }
@@ -111,7 +149,8 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
     }
     print((former ? "Kept " : "Wrote ") + options.file + ". This machine has joined as " +
           machine.name + ".\n");
-    return machine.name;
+    done = pass_proxy_on(options.file, of_caller);
+    return done ? base::Result<std::string>(machine.name) : done.error();
 }
 
 int join_mesh(const JoinOptions& options) {
@@ -130,6 +169,7 @@ void add_join(CLI::App& verb, Context& context) {
         "revoked joins again with a new token, and keeps its deployment file.\n\n"
         "Examples:\n"
         "  sudo jetway join jetway1-kbZ0bHM6…\n"
+        "  sudo https_proxy=http://proxy.example:3128 jetway join jetway1-kbZ0bHM6…\n"
         "  sudo jetway join --token-file token --machine edge-17\n"
         "  ssh hub sudo jetway invite laptop | sudo jetway join -");
     const auto options = std::make_shared<JoinOptions>();

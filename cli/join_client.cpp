@@ -2,8 +2,11 @@
 
 #include <optional>
 
-#include "envelope/digest.h"
+#include "base/units.h"
+#include "cli/systemd.h"
+#include "enrollment/validity.h"
 #include "runtime/client/runtime.h"
+#include "runtime/daemon/ca_folder.h"
 #include "runtime/daemon/enroll_channel.h"
 #include "runtime/transport/dialler.h"
 
@@ -13,28 +16,56 @@ namespace {
 
 constexpr base::Duration join_dial_timeout = std::chrono::seconds(10);
 
-// One connection to one address.
+// A machine whose clock refuses the issuer's certificate would use up its token, and get no link.
+base::Result<void> check_clocks(const io::Certificate& issuer, const enrollment::Message& answer) {
+    const std::int64_t now = daemon::unix_seconds();
+    if (enrollment::Validity{issuer.not_before, issuer.not_after}.includes(now)) {
+        return {};
+    }
+    const std::string name = issuer.subject();
+    const std::string remedy = ", and run this command again. The token is unused";
+    const base::Result<std::uint64_t> theirs = base::parse_count(answer.time);
+    if (!theirs) {  // an issuer before 0.2.0
+        return base::Error{"certificate", "the certificate of " + name + " is valid from " +
+                                              io::date_and_time_of(issuer.not_before) + " until " +
+                                              io::date_and_time_of(issuer.not_after) +
+                                              ", and it is " + io::date_and_time_of(now) +
+                                              " here: set the clocks, or upgrade " + name + remedy};
+    }
+    const auto time = static_cast<std::int64_t>(*theirs);
+    if (time >= now - enrollment::clock_skew_max && time <= now + enrollment::clock_skew_max) {
+        return {};  // its clock has just been set, and it is about to renew its certificate
+    }
+    return base::Error{"certificate", "it is " + io::date_and_time_of(time) + " at " + name +
+                                          ", and " + io::date_and_time_of(now) +
+                                          " here, so no link would work: set the wrong clock" +
+                                          remedy};
+}
+
+// One connection to one address. Without a request, it ends when the issuer is checked.
 class JoinAttempt {
 public:
     JoinAttempt(io::Loop& loop, const base::Address& address, const enrollment::Token& token,
-                const enrollment::Message& request)
+                const enrollment::Message& request, const transport::ProxySettings& proxy)
         : token_(token),
           request_(request),
-          dialler_(loop, address,
-                   {.tls = io::TlsContext::without_trust(),
-                    .machine = token.issuer,
-                    .any_certificate = true,
-                    .inner_tls = transport::InnerTls::offered},
-                   join_dial_timeout,
-                   [this, &loop](base::Result<std::unique_ptr<io::Stream>> stream) {
-                       if (!stream) {
-                           result_.emplace(stream.error());
-                           return;
-                       }
-                       channel_.emplace(loop, std::move(*stream),
-                                        [this](const auto& message) { on_message(message); });
-                       channel_->send({.request = "ca"});
-                   }) {}
+          dialler_(
+              loop, address,
+              {.tls = io::TlsContext::without_trust(),
+               .machine = token.issuer,
+               .any_certificate = true,
+               .inner_tls = transport::InnerTls::offered},
+              join_dial_timeout,
+              [this, &loop](base::Result<std::unique_ptr<io::Stream>> stream) {
+                  if (!stream) {
+                      result_.emplace(stream.error());
+                      return;
+                  }
+                  channel_.emplace(loop, std::move(*stream),
+                                   [this](const auto& message) { on_message(message); });
+                  channel_->send({.request = "ca"});
+              },
+              proxy) {}
 
     const std::optional<base::Result<enrollment::Message>>& result() const { return result_; }
     bool has_sent_secret() const { return !ca_.empty(); }
@@ -53,6 +84,10 @@ private:
                 .machine = message->machine, .ca = ca_, .certificate = message->certificate});
         } else if (const base::Result<void> trusted = check_issuer(message->ca); !trusted) {
             result_.emplace(trusted.error());
+        } else if (request_.request.empty()) {
+            result_.emplace(*message);
+        } else if (const base::Result<void> in_time = check_times(*message); !in_time) {
+            result_.emplace(in_time.error());
         } else {
             ca_ = message->ca;
             channel_->send(request_);
@@ -62,8 +97,9 @@ private:
     // Every member has the CA's certificate, and one of its own. Only the issuer may get the secret.
     base::Result<void> check_issuer(const std::string& ca) const {
         const std::string not_sent = ", so the secret was not sent";
-        if (envelope::sha256_hex(base::as_bytes(ca)) != token_.ca_hash) {
-            return base::Error{"certificate", "its CA is not that of the token" + not_sent};
+        if (!token_.is_for_ca(ca)) {
+            return base::Error{"certificate", "its CA is not that of the token" + not_sent +
+                                                  ". If ca.pem has changed, get a new token"};
         }
         const auto trust = io::TlsContext::trusting(ca);
         const io::Certificate* peer = channel_->stream().peer_certificate();
@@ -73,6 +109,14 @@ private:
                                "it has not proved to be " + token_.issuer + not_sent};
         }
         return {};
+    }
+
+    base::Result<void> check_times(const enrollment::Message& answer) const {
+        base::Result<void> valid = check_clocks(*channel_->stream().peer_certificate(), answer);
+        // A file with several CAs can have one that is no longer used.
+        const base::Result<io::Certificate> ca = io::parse_certificate(answer.ca);
+        const bool is_only_ca = answer.ca.find("-----BEGIN") == answer.ca.rfind("-----BEGIN");
+        return valid && ca && is_only_ca ? daemon::check_ca_is_valid(*ca) : valid;
     }
 
     const enrollment::Token& token_;
@@ -86,13 +130,19 @@ private:
 }  // namespace
 
 base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
-                                              const enrollment::Message& request) {
+                                              const enrollment::Message& request,
+                                              const transport::ProxySettings& proxy) {
     client::Runtime runtime;
     base::Error failure{"no-router", "can't join"};
     for (const base::Address& address : token.addresses) {
-        const JoinAttempt attempt(runtime.loop(), address, token, request);
+        const JoinAttempt attempt(runtime.loop(), address, token, request, proxy);
         runtime.wait_until([&attempt] { return attempt.result().has_value(); }, base::never);
         base::Result<enrollment::Message> result = attempt.result().value_or(failure);
+        if (!result && attempt.has_sent_secret() && result.error().detail.starts_with("can't ")) {
+            return base::Error{"issuer",
+                               "at " + token.issuer + ", the router " + result.error().detail +
+                                   ". It must be able to write to its folder of certificates"};
+        }
         if (result || attempt.has_sent_secret() || result.error().code == "overloaded") {
             return result;
         }
@@ -100,7 +150,24 @@ base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
         failure.detail += (&address == &token.addresses.front() ? " at " : "; at ") +
                           address.text() + ": " + result.error().detail;
     }
+    if (failure.code == "no-router" && proxy.url.empty() && proxy_of_environment().url.empty()) {
+        failure.detail += ". The router of " + token.issuer +
+                          " must run, and its port must be open. Behind a proxy, "
+                          "run `sudo https_proxy=URL jetway join …`";
+    }
     return failure;
+}
+
+base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address) {
+    constexpr base::Duration probe_timeout = std::chrono::seconds(5);
+    client::Runtime runtime;
+    const enrollment::Message no_request;
+    const JoinAttempt attempt(runtime.loop(), address, token, no_request, {.url = "none"});
+    runtime.wait_until([&attempt] { return attempt.result().has_value(); },
+                       runtime.now() + probe_timeout);
+    const base::Result<enrollment::Message> result =
+        attempt.result().value_or(base::Error{"timeout", "it doesn't answer"});
+    return result ? base::Result<void>() : result.error();
 }
 
 }  // namespace jetway::cli

@@ -5,12 +5,17 @@
 
 #include "enrollment/message.h"
 #include "enrollment/token.h"
+#include "runtime/transport/proxy.h"
 
 namespace jetway::cli {
 
 // Tries the token's addresses in turn. It sends `request` only to the machine that the token names,
-// with a certificate from the token's CA. The answer has `machine`, `certificate` and `ca`.
+// with a certificate from the token's CA, and only if the clocks allow a link. The answer has `machine`, `certificate` and `ca`.
 base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
-                                              const enrollment::Message& request);
+                                              const enrollment::Message& request,
+                                              const transport::ProxySettings& proxy);
+
+// Checks that the token's issuer answers at an address of this machine. It sends no secret.
+base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address);
 
 }  // namespace jetway::cli

@@ -9,8 +9,10 @@
 #include <nlohmann/json.hpp>
 
 #include "base/ensure.h"
+#include "base/plain_text.h"
 #include "cli/find_router.h"
 #include "cli/output.h"
+#include "cli/systemd.h"
 #include "enrollment/token.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
@@ -31,11 +33,6 @@ constexpr std::array packaged_deployment_hashes = {
     "952910b6fe439d6d19093e304c7e69b553ca2432bfcb959ac1707c3384d0611a",
     "a661d2f75a8123e8633d13b71b1f24a34400572cbd7282b58568f062c7060653",
 };
-
-bool is_packaged(const std::string& file) {
-    std::error_code ignored;
-    return std::filesystem::absolute(file, ignored).lexically_normal() == packaged_deployment;
-}
 
 // As the deployment file has it.
 std::string state_setting(const std::string& file) {
@@ -80,15 +77,21 @@ std::string deployment_text(const NewMachine& machine) {
            yaml_string(machine.listen) + "\n";
 }
 
-base::Result<void> check_can_listen(const base::Address& address) {
+base::Result<void> check_can_listen(const base::Address& address, const std::string& file) {
     io::Loop loop;
     const auto listener = io::Listener::open(loop, transport::Target(address).endpoint,
                                              [](std::unique_ptr<io::Stream>) {});
     if (listener) {
         return {};
     }
-    return base::Error{listener.error().code,
-                       listener.error().detail + ": choose another address with --listen"};
+    const std::string other_remedy =
+        listener.error().code != "EADDRINUSE" ? ""
+        : has_packaged_unit(file)
+            ? ". If the router has it, run `systemctl stop jetway.socket jetway`"
+            : ", or stop the program that has it";
+    return base::Error{
+        listener.error().code,
+        listener.error().detail + ": choose another address with --listen" + other_remedy};
 }
 
 base::Result<void> make_state_folder(const std::string& file) {
@@ -106,23 +109,6 @@ base::Result<void> make_state_folder(const std::string& file) {
     return {};
 }
 
-bool run_systemctl(client::Runtime& runtime, std::vector<std::string> arguments) {
-    constexpr base::Duration systemctl_timeout = std::chrono::minutes(2);
-    io::SpawnOptions spawn;
-    spawn.args = std::move(arguments);
-    spawn.args.insert(spawn.args.begin(), "systemctl");
-    spawn.stdio = io::SpawnOptions::Stdio::lines;
-    spawn.on_line = [](std::string_view, auto) {};
-    std::optional<bool> succeeded;
-    const auto process =
-        io::Process::spawn(runtime.loop(), std::move(spawn),
-                           [&](int status, int signal) { succeeded = status == 0 && signal == 0; });
-    return process &&
-           runtime.wait_until([&] { return succeeded.has_value(); },
-                              runtime.now() + systemctl_timeout) &&
-           succeeded.value_or(false);
-}
-
 bool wait_for_link(client::Runtime& runtime, client::Client& router) {
     constexpr base::Duration link_timeout = std::chrono::seconds(20);
     constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
@@ -137,6 +123,15 @@ bool wait_for_link(client::Runtime& runtime, client::Client& router) {
 }
 
 }  // namespace
+
+bool is_packaged(const std::string& file) {
+    std::error_code ignored;
+    return std::filesystem::absolute(file, ignored).lexically_normal() == packaged_deployment;
+}
+
+bool has_packaged_unit(const std::string& file) {
+    return is_packaged(file) && run_systemctl({"cat", "jetway.service"});
+}
 
 AsOwnerOf::AsOwnerOf(const std::string& folder) {
     struct stat found {};
@@ -195,12 +190,16 @@ base::Result<std::vector<base::Address>> parse_issuer_addresses(
     return addresses;
 }
 
-config::MachineConfig own_machine_of(const config::Deployment& deployment) {
+std::string own_machine_name(const config::Deployment& deployment) {
     const char* variable = std::getenv("JETWAY_MACHINE");
+    return variable != nullptr && *variable != '\0' ? variable
+           : !deployment.own_machine.empty()        ? deployment.own_machine
+                                                    : io::host_name();
+}
+
+config::MachineConfig own_machine_of(const config::Deployment& deployment) {
     const std::optional<config::MachineConfig> own =
-        deployment.machine(variable != nullptr               ? variable
-                           : !deployment.own_machine.empty() ? deployment.own_machine
-                                                             : io::host_name());
+        deployment.machine(own_machine_name(deployment));
     return own ? *own : deployment.machines.front();
 }
 
@@ -214,8 +213,9 @@ bool is_replaceable(const std::string& file) {
     constexpr std::size_t packaged_bytes_max = 4'096;
     const base::Result<std::string> text = io::read_regular_file(file, packaged_bytes_max);
     return io::is_missing(file) ||
-           (text && std::ranges::count(packaged_deployment_hashes,
-                                       envelope::sha256_hex(base::as_bytes(*text))) > 0);
+           (text &&
+            std::ranges::count(packaged_deployment_hashes,
+                               envelope::sha256_hex(base::as_bytes(base::plain_text(*text)))) > 0);
 }
 
 base::Result<void> check_writable(const std::string& folder) {
@@ -264,19 +264,20 @@ base::Result<void> NewMachine::check() const {
     if (!config::insecure_listeners(machine).empty()) {
         return base::Error{"usage", "--listen " + listen + " would not be encrypted"};
     }
-    return check_can_listen(machine.listen.front());
+    return check_can_listen(machine.listen.front(), file);
 }
 
 base::Result<void> write_certificates(const std::string& folder,
                                       const std::vector<NewMachine::File>& files) {
     const AsOwnerOf owner(io::is_missing(folder) ? io::folder_of(folder) : folder);
-    if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) {
-        return base::Error{"EACCES", "can't make the folder " + folder};
+    if (base::Result<void> made = io::make_private_folder(folder); !made) {
+        return made;
     }
     for (const auto& [name, content] : files) {
-        const unsigned mode = name.ends_with(".key") ? 0600 : 0644;
-        if (base::Result<void> written =
-                io::write_file(std::filesystem::path(folder) / name, content, mode);
+        const std::string path = std::filesystem::path(folder) / name;
+        if (base::Result<void> written = name.ends_with(".key")
+                                             ? io::write_key_file(path, content)
+                                             : io::write_file(path, content, 0644);
             !written) {
             return written;
         }
@@ -294,23 +295,29 @@ base::Result<void> NewMachine::write(const std::vector<File>& files) const {
     return done ? io::write_file(file, deployment_text(*this), 0644) : done;
 }
 
+std::string start_command(const std::string& file) {
+    return has_packaged_unit(file) ? "systemctl restart jetway" : "jetway run " + file;
+}
+
 int start_router(const SetupOptions& options, const std::string& machine, bool needs_link) {
-    client::Runtime runtime;
-    if (options.no_start || !is_packaged(options.file) || io::is_missing("/run/systemd/system") ||
-        !run_systemctl(runtime, {"cat", "jetway.service"})) {
-        print("Start the router, or restart it: jetway run " + options.file + "\n");
+    if (options.no_start || !has_packaged_unit(options.file)) {
+        print("Start the router, or restart it: " + start_command(options.file) + "\n");
         return exit_yes;
     }
-    const std::string remedy = ": see `journalctl -u jetway`";
-    if (!run_systemctl(runtime, {"restart", "jetway.service"})) {
+    const std::string remedy =
+        ": `journalctl -u jetway` says why. Mend that, and run `systemctl restart jetway`. This "
+        "machine has its certificate, so don't repeat this command";
+    if (!run_systemctl({"restart", "jetway.service"})) {
         complain("the router didn't start" + remedy);
         return exit_no_router;
     }
+    ::unsetenv("JETWAY_SOCKET");  // it can name another router than the packaged one
+    client::Runtime runtime;
     int exit_code = exit_yes;
     const auto router = reach_router(runtime, {}, exit_code);
     if (router && router->machine_id() != machine) {
         complain("the router runs as " + router->machine_id() +
-                 ": remove JETWAY_MACHINE from its unit");
+                 ": remove JETWAY_MACHINE from its unit, and run `systemctl restart jetway`");
         return exit_negative;
     }
     if (router && needs_link && !wait_for_link(runtime, *router)) {

@@ -15,6 +15,10 @@ namespace jetway::cli {
 
 inline constexpr const char* packaged_deployment = "/etc/jetway/deployment.yml";
 
+bool is_packaged(const std::string& file);
+// True if systemd runs the router of this file.
+bool has_packaged_unit(const std::string& file);
+
 // While it exists, root acts as the owner of a folder. So the router can use the files, and a link
 // that the router's user has put there can't make root write elsewhere.
 class AsOwnerOf {
@@ -41,6 +45,8 @@ void add_setup_options(CLI::App& verb, SetupOptions& options);
 base::Result<std::vector<base::Address>> parse_issuer_addresses(
     const std::vector<std::string>& texts);
 
+// The machine that `jetway run` takes without --machine.
+std::string own_machine_name(const config::Deployment& deployment);
 // This machine's part of a deployment, or any part if the file doesn't know this machine.
 config::MachineConfig own_machine_of(const config::Deployment& deployment);
 // The folder of its `ca.pem`; empty if it has no certificates.
@@ -71,10 +77,12 @@ struct NewMachine {
     base::Result<void> write(const std::vector<File>& files) const;
 };
 
-// Keys are only for their owner.
+// New keys are only for their owner.
 base::Result<void> write_certificates(const std::string& folder,
                                       const std::vector<NewMachine::File>& files);
 
+// The command that starts the router of this file, or restarts it.
+std::string start_command(const std::string& file);
 // Restarts the packaged router, or says how to start one. With `needs_link`, it waits until the
 // router has joined the others. Returns the exit code.
 int start_router(const SetupOptions& options, const std::string& machine, bool needs_link);

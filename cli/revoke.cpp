@@ -1,5 +1,6 @@
 // `jetway revoke`: signs a revocation with the CA's key, and gives it to a router of the mesh.
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/spelling.h"
@@ -7,6 +8,7 @@
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
 #include "cli/verbs.h"
+#include "enrollment/validity.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
 #include "runtime/client/control.h"
@@ -25,7 +27,8 @@ struct RevokeOptions {
 };
 
 base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
-                                                   const std::string& folder_path) {
+                                                   const std::string& folder_path,
+                                                   bool has_issuer) {
     const AsOwnerOf owner(folder_path);
     const daemon::CaFolder folder(folder_path);
     const base::Result<io::Issuer> ca = folder.issuer();
@@ -42,7 +45,17 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
     envelope::Revocation revocation{.machine = options.name,
                                     .issued_until = daemon::unix_seconds() - 1};
     if (const std::optional<io::Certificate> latest = folder.certificate(options.name)) {
-        revocation.issued_until = std::max(revocation.issued_until, latest->not_before);
+        // A member keeps its key, so the key covers a certificate from a clock that was ahead. With
+        // that certificate's begin, the name would be blocked until then.
+        if (!has_issuer ||
+            latest->not_before <= revocation.issued_until + enrollment::clock_skew_max) {
+            revocation.issued_until = std::max(revocation.issued_until, latest->not_before);
+        } else {
+            complain("the certificate of " + options.name + " begins " +
+                     io::date_and_time_of(latest->not_before) +
+                     ". If this machine's clock is behind, set it, and revoke again to cover all "
+                     "earlier keys");
+        }
         revocation.keys.push_back(latest->key);
         if (base::lower_case(latest->subject()) == base::lower_case(options.name)) {
             revocation.machine = latest->subject();
@@ -97,25 +110,46 @@ base::Result<void> publish_revocation(client::Client& router,
     return {};
 }
 
+// False if the router keeps its link to the machine. Links end within a turn of its loop.
+bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
+                         const std::string& machine, base::Duration timeout) {
+    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
+    const auto is_link = [&machine](const envelope::Json& row) {
+        return console::text_at(row, "machineId") == machine &&
+               console::text_at(row, "state") == "up";
+    };
+    for (const base::Instant until = runtime.now() + timeout; runtime.now() < until;) {
+        const auto answer = client::control(router, {"neighbours", nullptr, {}}, timeout);
+        if (!answer || std::ranges::none_of(console::list_at(*answer, "neighbours"), is_link)) {
+            return true;
+        }
+        runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
+    }
+    return false;
+}
+
 int revoke_machine(const RevokeOptions& options) {
     if (const base::Result<void> valid = enrollment::check_machine_name(options.name); !valid) {
         return fail_setup(valid.error());
     }
     int exit_code = exit_yes;
     std::string folder = options.certs;
+    bool has_issuer = false;
     if (folder.empty()) {
         const std::optional<config::Deployment> deployment =
             read_deployment(options.file, exit_code);
         if (!deployment) {
             return exit_code;
         }
-        folder = ca_folder_of(own_machine_of(*deployment), options.file);
+        const config::MachineConfig machine = own_machine_of(*deployment);
+        folder = ca_folder_of(machine, options.file);
+        has_issuer = !machine.security.issuer.empty();
     }
     const base::Result<envelope::Revocation> revocation =
         folder.empty()
             ? base::Error{"usage",
                           options.file + " has no certificates: name the CA's folder with --certs"}
-            : sign_revocation(options, folder);
+            : sign_revocation(options, folder, has_issuer);
     if (!revocation) {
         return fail_setup(revocation.error());
     }
@@ -128,8 +162,15 @@ int revoke_machine(const RevokeOptions& options) {
         !published) {
         return fail_setup(published.error());
     }
-    print(revocation->machine + " is revoked. `jetway members` shows who has heard of it.\n");
     const base::Result<void> noted = note_revocation(folder, *revocation);
+    if (!wait_until_unlinked(runtime, *router, revocation->machine, options.router.timeout)) {
+        complain("the certificates of " + revocation->machine + " are revoked, but its link to " +
+                 router->machine_id() +
+                 " stays up. If the link has no TLS, write `security: {network: tls}` into every "
+                 "file, and restart the routers. Otherwise check the clocks, and revoke again");
+        return exit_negative;
+    }
+    print(revocation->machine + " is revoked. `jetway members` shows who has heard of it.\n");
     return noted ? exit_yes : fail_setup(noted.error());
 }
 

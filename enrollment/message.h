@@ -16,6 +16,7 @@ struct Message {
     std::string csr{};          // PKCS #10, as PEM
     std::string ca{};           // the content of `ca.pem`
     std::string certificate{};  // PEM
+    std::string time{};         // with `ca`: the issuer's clock, in seconds since 1970
 
     friend bool operator==(const Message&, const Message&) = default;
 };

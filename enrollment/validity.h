@@ -19,6 +19,7 @@ struct Validity {
     // A machine has two thirds of the lifetime to reach its issuer.
     std::int64_t renew_at() const { return from + (until - from + 2) / 3; }
     std::int64_t overdue_at() const { return until - (until - from) / 3; }
+    bool includes(std::int64_t now) const { return from <= now && now <= until; }
     base::Duration retry_delay() const {
         constexpr std::int64_t delay_max = 60;
         return std::chrono::seconds(std::clamp<std::int64_t>((until - from) / 30, 1, delay_max));
@@ -32,6 +33,18 @@ inline Validity new_validity(std::int64_t now, base::Duration lifetime) {
     return {.from = now - std::clamp<std::int64_t>(seconds / 10, 1, backdating_max),
             .until = now + seconds};
 }
+
+// A CA can't be renewed, so it must be valid even if the clock was wrong when it was made. Its begin
+// protects nothing: each certificate has its own.
+inline Validity new_ca_validity(std::int64_t now, std::int64_t lifetime_seconds) {
+    constexpr std::int64_t year_2000 = 946'684'800;
+    constexpr std::int64_t year_2026 = 1'767'225'600;  // a clock that says less is behind
+    return {.from = std::min(new_validity(now, std::chrono::hours(24)).from, year_2000),
+            .until = std::max(now, year_2026) + lifetime_seconds};
+}
+
+// A time that is further in the future than this many seconds comes from a wrong clock.
+inline constexpr std::int64_t clock_skew_max = 60;
 
 // The earliest begin of a certificate for this machine that no revocation covers.
 inline std::int64_t after_revocations(const std::vector<envelope::Revocation>& revocations,

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/plain_text.h"
 #include "base/spelling.h"
 #include "config/state_files.h"
+#include "enrollment/validity.h"
 #include "envelope/digest.h"
 #include "router/revocations.h"
 #include "runtime/io/file.h"
@@ -29,7 +31,7 @@ std::vector<std::filesystem::path> files_in(const std::string& folder) {
 
 base::Result<enrollment::Invitation> read_invitation(const std::string& path) {
     const base::Result<std::string> text = io::read_regular_file(path, ca_file_bytes_max);
-    return text ? enrollment::parse_invitation(*text) : text.error();
+    return text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
 }
 
 }  // namespace
@@ -43,6 +45,17 @@ bool is_revoked(const io::Certificate& certificate,
     const router::PeerCertificate peer{certificate.names, certificate.key, certificate.not_before};
     return std::ranges::any_of(revocations,
                                [&peer](const auto& one) { return router::covers(one, peer); });
+}
+
+base::Result<void> check_ca_is_valid(const io::Certificate& ca) {
+    const std::int64_t now = unix_seconds();
+    if (enrollment::Validity{ca.not_before, ca.not_after}.includes(now)) {
+        return {};
+    }
+    return base::Error{"certificate", "the CA is valid from " +
+                                          io::date_and_time_of(ca.not_before) + " until " +
+                                          io::date_and_time_of(ca.not_after) + ", and it is " +
+                                          io::date_and_time_of(now) + ": " + io::invalid_ca_remedy};
 }
 
 base::Result<std::string> CaFolder::ca_text() const {
@@ -123,6 +136,14 @@ base::Result<void> CaFolder::store_certificate(const std::string& machine,
 
 base::Result<void> CaFolder::check_name_is_free(
     const std::string& machine, const std::vector<envelope::Revocation>& revocations) const {
+    if (const std::int64_t from = enrollment::after_revocations(revocations, machine, 0);
+        from > unix_seconds() + enrollment::clock_skew_max) {
+        return base::Error{"forbidden", "the revocation of " + machine +
+                                            " covers all its certificates until " +
+                                            io::date_and_time_of(from) +
+                                            ": check the issuer's clock. If it is right, wait "
+                                            "until then, or choose another name"};
+    }
     const std::optional<io::Certificate> present = certificate(machine);
     if (!present || present->not_after < unix_seconds() || is_revoked(*present, revocations) ||
         is_of_removed_ca(present->subject())) {
@@ -172,7 +193,7 @@ base::Result<std::vector<envelope::Revocation>> CaFolder::revocations() const {
     if (!text) {
         return text.error();
     }
-    const auto all = config::parse_revocations(*text);
+    const auto all = config::parse_revocations(base::plain_text(*text));
     return all ? all
                : base::Error{"certificate", file + " is damaged (" + all.error().detail +
                                                 "): replace it by a router's copy"};

@@ -22,6 +22,9 @@ std::int64_t unix_seconds();
 bool is_revoked(const io::Certificate& certificate,
                 const std::vector<envelope::Revocation>& revocations);
 
+// Error `certificate` unless the CA is valid by this machine's clock.
+base::Result<void> check_ca_is_valid(const io::Certificate& ca);
+
 class CaFolder {
 public:
     explicit CaFolder(std::string folder) : folder_(std::move(folder)) {}
@@ -38,6 +41,7 @@ public:
     std::set<std::string> of_former_ca(const std::vector<std::string>& machines) const;
     base::Result<void> store_certificate(const std::string& machine, const std::string& pem) const;
     // Fails with `forbidden` if a machine has that name, and its certificate still counts.
+    // The same while a revocation would cover a new certificate.
     base::Result<void> check_name_is_free(
         const std::string& machine, const std::vector<envelope::Revocation>& revocations) const;
 

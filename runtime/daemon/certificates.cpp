@@ -63,8 +63,8 @@ base::Report validity(const io::Certificate& certificate, std::int64_t now, bool
     if (certificate.not_after < now) {
         say(Level::error, "it has expired");
     } else if (certificate.not_before > now) {
-        say(Level::error,
-            "it is not valid before " + io::date_of(certificate.not_before) + ": check the clock");
+        say(Level::error, "it is not valid before " + io::date_and_time_of(certificate.not_before) +
+                              ": check the clock");
     } else if (certificate.not_after - now < soon && !is_renewed) {
         say(Level::warning,
             "it expires in " + std::to_string((certificate.not_after - now) / day) + " days");

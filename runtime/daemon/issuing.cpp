@@ -67,7 +67,7 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
     } else if (message.request == "ca" && !std::exchange(session.has_sent_ca, true)) {
         const base::Result<std::string> ca = folder_->ca_text();
         if (ca) {
-            session.channel->send({.ca = *ca});
+            session.channel->send({.ca = *ca, .time = std::to_string(unix_seconds())});
             return true;
         }
         answer = ca.error();

@@ -8,7 +8,7 @@ namespace jetway::daemon {
 namespace {
 
 // Timers stand still while a laptop sleeps, and the wall clock can be set.
-constexpr std::int64_t renewal_check_seconds_max = 600;
+constexpr base::Duration renewal_check_interval = std::chrono::seconds(1);
 
 enrollment::Validity validity_of(const io::TlsContext& tls) {
     return {.from = tls.own()->not_before, .until = tls.own()->not_after};
@@ -29,6 +29,7 @@ void Renewal::configure(std::string issuer, io::TlsFiles files,
     issuer_ = std::move(issuer);
     files_ = std::move(files);
     tls_ = issuer_.empty() ? nullptr : std::move(tls);
+    is_from_newest_ca_ = tls_ && tls_->is_from_newest_ca();
     timer_.set(tls_ ? carriers_.loop().now() : base::never);
 }
 
@@ -36,16 +37,22 @@ bool Renewal::is_overdue() const {
     return tls_ && unix_seconds() >= validity_of(*tls_).overdue_at();
 }
 
+// An issuer whose clock was ahead replaces its certificate as soon as the clock is right. A member
+// can't: with such a certificate it doesn't reach the issuer.
+bool Renewal::is_due() const {
+    const std::int64_t now = unix_seconds();
+    const enrollment::Validity validity = validity_of(*tls_);
+    return now >= validity.renew_at() || !is_from_newest_ca_ ||
+           (issuing_.is_on() && validity.from > now + enrollment::clock_skew_max);
+}
+
 void Renewal::on_time() {
     constexpr std::size_t key_bytes_max = std::size_t{1} << 20U;
     if (is_asking_) {
         return;
     }
-    const std::int64_t due_in_ms = std::min(
-        1'000 * validity_of(*tls_).renew_at() - static_cast<std::int64_t>(io::wall_clock_ms()),
-        1'000 * renewal_check_seconds_max);
-    if (due_in_ms > 0 && tls_->is_from_newest_ca()) {
-        timer_.set(carriers_.loop().now() + std::chrono::milliseconds(due_in_ms));
+    if (!is_due()) {
+        timer_.set(carriers_.loop().now() + renewal_check_interval);
         return;
     }
     const base::Result<std::string> key = io::read_regular_file(files_.key, key_bytes_max);
@@ -108,7 +115,7 @@ void Renewal::finish(const base::Result<std::string>& certificate) {
                                   now)) {
         carriers_.report(*report);
     }
-    timer_.set(now + validity_of(*tls_).retry_delay());
+    timer_.set(now + (is_due() ? validity_of(*tls_).retry_delay() : renewal_check_interval));
 }
 
 }  // namespace jetway::daemon

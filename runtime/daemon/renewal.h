@@ -23,6 +23,7 @@ public:
     bool is_overdue() const;
 
 private:
+    bool is_due() const;
     void on_time();
     void ask_issuer(const std::string& csr);
     void finish(const base::Result<std::string>& certificate);
@@ -37,6 +38,7 @@ private:
     std::shared_ptr<const io::TlsContext> tls_;  // null if nothing is renewed
     std::unique_ptr<EnrollChannel> channel_;
     bool is_asking_ = false;
+    bool is_from_newest_ca_ = false;
     base::FailureLog failures_;
     io::Timer timer_;
 };

@@ -133,11 +133,16 @@ base::Result<Certificate> parse_certificate(const std::string& text) {
 }
 
 std::string date_of(std::int64_t seconds) {
+    const std::string text = date_and_time_of(seconds);
+    return text.substr(0, text.find(' '));
+}
+
+std::string date_and_time_of(std::int64_t seconds) {
     const std::time_t time = seconds;
     std::tm parts{};
     std::array<char, 32> text{};
     if (gmtime_r(&time, &parts) == nullptr ||
-        std::strftime(text.data(), text.size(), "%Y-%m-%d", &parts) == 0) {
+        std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M UTC", &parts) == 0) {
         return "?";
     }
     return text.data();

@@ -39,5 +39,13 @@ base::Result<Certificate> parse_certificate(const std::string& text);
 
 // The date in UTC, such as "2026-01-01".
 std::string date_of(std::int64_t seconds);
+// The same with the time: "2026-01-01 14:03 UTC".
+std::string date_and_time_of(std::int64_t seconds);
+
+// The advice for a CA that is not valid now. No new certificate of a machine helps then.
+inline constexpr const char* invalid_ca_remedy =
+    "check the clocks. If they are right, make a new CA: at the issuer, stop the router, move the "
+    "deployment file and `certs` away, run `jetway init`, and invite every machine. Without an "
+    "issuer, remove ca.pem and ca.key, and run `jetway certs`";
 
 }  // namespace jetway::io

@@ -7,7 +7,8 @@
 namespace jetway::io {
 namespace {
 
-constexpr const char* make_one = "make a new one with `jetway certs`, or `jetway join` again";
+constexpr const char* make_one =
+    "make a new one with `jetway certs`, or `jetway invite` that machine again";
 
 base::Error certificate_error(std::string detail) {
     return {"certificate", std::move(detail)};
@@ -38,7 +39,7 @@ std::string facts_of(const std::optional<Certificate>& own, std::int64_t now) {
         return ours + " expired " + date_of(own->not_after) + "; " + make_one;
     }
     if (own->not_before > now) {
-        return ours + " is not valid before " + date_of(own->not_before) +
+        return ours + " is not valid before " + date_and_time_of(own->not_before) +
                ": check the clocks, or " + make_one;
     }
     return "ours is for " + list(*own) + ", valid from " + date_of(own->not_before) + " until " +
@@ -49,16 +50,20 @@ std::string facts_of(const std::optional<Certificate>& own, std::int64_t now) {
 
 base::Error refused_by_us(const RefusedCertificate& refused, const std::string& expected) {
     const Certificate& shown = refused.certificate;
+    const bool is_ca = refused.depth > 0;
     const std::string whose =
-        std::string(refused.depth > 0 ? "certificate of the CA " : "certificate of ") +
-        shown.subject();
+        std::string(is_ca ? "certificate of the CA " : "certificate of ") + shown.subject();
     switch (refused.error) {
         case X509_V_ERR_CERT_HAS_EXPIRED:
-            return certificate_error(whose + " expired " + date_of(shown.not_after) + "; " +
-                                     make_one);
+            return certificate_error(
+                whose + " expired " + date_of(shown.not_after) + "; " +
+                (is_ca ? invalid_ca_remedy
+                       : make_one +
+                             std::string(". If it is not that late, set this machine's clock")));
         case X509_V_ERR_CERT_NOT_YET_VALID:
-            return certificate_error(whose + " is not valid before " + date_of(shown.not_before) +
-                                     ": check the clocks, or " + make_one);
+            return certificate_error(
+                whose + " is not valid before " + date_and_time_of(shown.not_before) + ": " +
+                (is_ca ? invalid_ca_remedy : std::string("check the clocks, or ") + make_one));
         case X509_V_ERR_HOSTNAME_MISMATCH:
         case X509_V_ERR_IP_ADDRESS_MISMATCH:
             if (shown.names.empty() && shown.addresses.empty()) {

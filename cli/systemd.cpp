@@ -1,0 +1,84 @@
+#include "cli/systemd.h"
+
+#include <cstdlib>
+#include <iomanip>
+#include <optional>
+#include <sstream>
+
+#include "base/plain_text.h"
+#include "runtime/client/runtime.h"
+#include "runtime/io/file.h"
+#include "runtime/io/process.h"
+
+namespace jetway::cli {
+
+namespace {
+
+std::string first_variable_of(std::initializer_list<const char*> names) {
+    for (const char* name : names) {
+        if (const char* value = std::getenv(name); value != nullptr && *value != '\0') {
+            return value;
+        }
+    }
+    return {};
+}
+
+}  // namespace
+
+bool run_systemctl(std::vector<std::string> arguments) {
+    constexpr base::Duration timeout = std::chrono::minutes(12);  // more than any `shutdown_grace`
+    if (io::is_missing("/run/systemd/system")) {
+        return false;
+    }
+    client::Runtime runtime;
+    io::SpawnOptions spawn;
+    spawn.args = std::move(arguments);
+    spawn.args.insert(spawn.args.begin(), "systemctl");
+    spawn.stdio = io::SpawnOptions::Stdio::lines;
+    spawn.on_line = [](std::string_view, auto) {};
+    std::optional<bool> succeeded;
+    const auto process =
+        io::Process::spawn(runtime.loop(), std::move(spawn),
+                           [&](int status, int signal) { succeeded = status == 0 && signal == 0; });
+    return process &&
+           runtime.wait_until([&] { return succeeded.has_value(); }, runtime.now() + timeout) &&
+           succeeded.value_or(false);
+}
+
+transport::ProxySettings proxy_of_environment() {
+    const std::string url = first_variable_of({"https_proxy", "HTTPS_PROXY"});
+    if (url.empty() || !http::parse_proxy(url)) {
+        return {};
+    }
+    return {.url = url, .bypass = first_variable_of({"no_proxy", "NO_PROXY"})};
+}
+
+base::Result<void> store_packaged_proxy(const transport::ProxySettings& proxy) {
+    // Between double quotes, systemd expands nothing, and takes a backslash as std::quoted writes it.
+    std::ostringstream text;
+    text << "# From `jetway join`, for the units. After a change, restart them.\n"
+         << "https_proxy=" << std::quoted(proxy.url) << "\n"
+         << "no_proxy=" << std::quoted(proxy.bypass) << "\n";
+    return io::write_file(packaged_proxy_file, text.str(), 0600);
+}
+
+void adopt_packaged_proxy() {
+    constexpr std::size_t file_bytes_max = std::size_t{1} << 20U;
+    const base::Result<std::string> text =
+        io::read_regular_file(packaged_proxy_file, file_bytes_max);
+    if (!text || !proxy_of_environment().url.empty()) {
+        return;
+    }
+    std::istringstream lines(base::plain_text(*text));
+    for (std::string line; std::getline(lines, line);) {
+        std::istringstream assignment(line);
+        std::string name;
+        std::string value;
+        if (std::getline(assignment, name, '=') >> std::quoted(value) &&
+            (name == "https_proxy" || name == "no_proxy")) {
+            ::setenv(name.c_str(), value.c_str(), 1);
+        }
+    }
+}
+
+}  // namespace jetway::cli
