@@ -4,12 +4,18 @@
 #include <array>
 #include <filesystem>
 #include <optional>
+#include <sstream>
 
+#include "base/plain_text.h"
 #include "cli/deployment_file.h"
+#include "cli/names_probe.h"
 #include "cli/output.h"
+#include "cli/systemd.h"
 #include "cli/verbs.h"
 #include "names/resolv_conf.h"
+#include "runtime/daemon/resolved_upstream.h"
 #include "runtime/io/file.h"
+#include "runtime/io/interface_hosts.h"
 #include "runtime/io/process.h"
 
 namespace jetway::cli {
@@ -32,6 +38,14 @@ struct NamesOptions {
 
 std::string for_resolved(const config::NamesConfig& names) {
     return "[Resolve]\nDNS=" + names.listen.front().place() + "\nDomains=" + names.domain + "\n";
+}
+
+// An empty `DNS=` drops the servers of the files before this one.
+std::string for_resolved_with_servers(const config::NamesConfig& names) {
+    return "# The router forwards other names to `names.upstream`, or to the `DNS=` of the other "
+           "files.\n"
+           "[Resolve]\nDNS=\nDNS=" +
+           names.listen.front().place() + "\nDomains=" + names.domain + "\n";
 }
 
 std::string for_dnsmasq(const config::NamesConfig& names) {
@@ -65,27 +79,97 @@ struct Asker {
     std::string_view folder;  // a machine with this folder has that DNS server
     std::string_view path;
     std::string (*text)(const config::NamesConfig& names);
-    std::string_view then;  // the command that makes it work
+    std::string_view unit;  // of that DNS server
 };
 
-constexpr std::array<Asker, 4> askers = {
-    {{"/run/systemd/resolve", "/etc/systemd/resolved.conf.d/jetway.conf", for_resolved,
-      "systemctl restart systemd-resolved"},
-     {"/etc/dnsmasq.d", "/etc/dnsmasq.d/jetway.conf", for_dnsmasq, "systemctl restart dnsmasq"},
+constexpr std::array<Asker, 5> askers = {
+    {{"/run/systemd/resolve", daemon::resolved_drop_in, for_resolved, "systemd-resolved"},
+     {"/etc/dnsmasq.d", "/etc/dnsmasq.d/jetway.conf", for_dnsmasq, "dnsmasq"},
      {"/etc/unbound/unbound.conf.d", "/etc/unbound/unbound.conf.d/jetway.conf", for_unbound,
-      "systemctl restart unbound"},
-     {"/", resolv_conf, for_programs, ""}}};
+      "unbound"},
+     {"", daemon::resolved_last_drop_in, for_resolved_with_servers, "systemd-resolved"},
+     {"", resolv_conf, for_programs, ""}}};
+constexpr const Asker& resolved_asker = askers[0];
+constexpr const Asker& resolved_with_servers_asker = askers[3];
+constexpr const Asker& programs_asker = askers[4];
 
-const Asker& asker_of(const NamesOptions& options) {
-    return *std::find_if(askers.begin(), askers.end(), [&](const Asker& one) {
-        return one.path == resolv_conf ||
-               std::filesystem::exists(options.root + std::string(one.folder));
-    });
+// Empty if the text has no `nameserver`.
+std::string first_name_server(const std::string& text) {
+    std::istringstream lines(text);
+    for (std::string line; std::getline(lines, line);) {
+        std::string keyword;
+        std::string host;
+        if (std::istringstream(line) >> keyword >> host && keyword == "nameserver") {
+            return host;
+        }
+    }
+    return {};
 }
 
-void print_done(std::string_view what, const Asker& asker) {
-    print(std::string(what) + ": " + std::string(asker.path) + "\n" +
-          (asker.then.empty() ? "" : "Now run: " + std::string(asker.then) + "\n"));
+bool is_running(const Asker& asker, const std::string& root) {
+    return root.empty() && !asker.unit.empty() &&
+           run_systemctl({"is-active", std::string(asker.unit)});
+}
+
+// A DNS server counts only if programs ask it. Its folder can be there without it.
+const Asker& asker_of(const std::string& root, const std::string& original_resolv_conf) {
+    const std::string server = first_name_server(original_resolv_conf);
+    const bool is_stub = server == "127.0.0.53" || server == "127.0.0.54";
+    const bool is_local = base::is_loopback_host(server) ||
+                          (root.empty() && std::ranges::count(io::interface_hosts(), server) > 0);
+    const Asker* installed = nullptr;
+    for (const Asker& asker : askers) {
+        const bool is_asked =
+            server.empty() || (&asker == &resolved_asker ? is_stub : is_local && !is_stub);
+        if (!is_asked || asker.folder.empty() || io::is_missing(root + std::string(asker.folder))) {
+            continue;
+        }
+        if (is_running(asker, root)) {
+            return asker;
+        }
+        installed = installed != nullptr ? installed : &asker;
+    }
+    return installed != nullptr ? *installed : is_stub ? resolved_asker : programs_asker;
+}
+
+// Returns false if the user has to do it.
+bool restart_dns_server(const Asker& asker, const std::string& root) {
+    if (asker.unit.empty()) {
+        return true;
+    }
+    const std::string unit(asker.unit);
+    if (is_running(asker, root) && run_systemctl({"reset-failed", unit}) &&
+        run_systemctl({"restart", unit})) {
+        return true;
+    }
+    print("Now run: systemctl restart " + unit + "\n");
+    return false;
+}
+
+// Why systemd-resolved couldn't use the router. Empty if it can.
+std::string why_not_for_resolved(const config::NamesConfig& names, const names::ResolvedConf& conf,
+                                 const std::string& root) {
+    namespace fs = std::filesystem;
+    const std::string folder = io::folder_of(root + daemon::resolved_drop_in);
+    std::error_code ignored;
+    constexpr fs::perms readable = fs::perms::others_read | fs::perms::others_exec;
+    if (!io::is_missing(folder) &&
+        (fs::status(folder, ignored).permissions() & readable) != readable) {
+        return "systemd-resolved can't read " + folder + ": run `chmod a+rx " + folder + "`";
+    }
+    if (conf.servers.empty()) {
+        return {};
+    }
+    if (conf.uses_tls) {
+        return "systemd-resolved has `DNS=` with `DNSOverTLS=`, and the router would have to "
+               "forward "
+               "all queries without TLS: set `DNSOverTLS=no`, or use unbound";
+    }
+    if (std::ranges::count(names.upstream, "127.0.0.53", &config::Address::host) > 0) {
+        return "the router and systemd-resolved would ask each other: remove `names.upstream`, and "
+               "reload the router";
+    }
+    return {};
 }
 
 // Why the router can't be the only DNS server of this machine. Empty if it can.
@@ -108,7 +192,7 @@ bool path_exists(const std::string& path) {  // also a link that leads nowhere
 
 bool is_ours(const std::string& path) {
     const base::Result<std::string> text = io::read_file(path, longest_file);
-    return text && text->starts_with(mark);
+    return text && base::plain_text(*text).starts_with(mark);
 }
 
 // The text of the machine's own resolv.conf, also if this verb has replaced it.
@@ -130,9 +214,7 @@ base::Result<std::string> original_resolv_conf(const std::string& root) {
 
 base::Result<std::string> setup_text(const Asker& asker, config::NamesConfig config,
                                      const std::string& root) {
-    if (std::string& host = config.listen.front().host; base::is_wildcard_host(host)) {
-        host = host == "0.0.0.0" ? "127.0.0.1" : "::1";
-    }
+    config.listen.front() = daemon::local_dns_address(config);
     if (asker.path != resolv_conf) {
         return asker.text(config);
     }
@@ -162,29 +244,84 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
     return io::write_file(path, std::string(mark) + text, 0644);
 }
 
+base::Result<void> remove_setup(const std::string& path) {
+    const std::string kept = path + std::string(kept_suffix);
+    std::error_code failed;
+    if (path_exists(kept)) {
+        std::filesystem::rename(kept, path, failed);
+    } else {
+        std::filesystem::remove(path, failed);
+    }
+    return failed ? base::Error{"EACCES", "can't change " + path + ": " + failed.message()}
+                  : base::Result<void>();
+}
+
 // Takes back the files that this verb has written, unless something else has changed them since.
-int undo(const NamesOptions& options) {
+// Returns whether there were any.
+base::Result<bool> take_back(const std::string& root, const Asker* except = nullptr) {
     bool any = false;
     for (const Asker& asker : askers) {
-        const std::string path = options.root + std::string(asker.path);
-        if (!is_ours(path)) {
+        const std::string path = root + std::string(asker.path);
+        if (&asker == except || !is_ours(path)) {
             continue;
         }
-        const std::string kept = path + std::string(kept_suffix);
-        std::error_code failed;
-        if (path_exists(kept)) {
-            std::filesystem::rename(kept, path, failed);
-        } else {
-            std::filesystem::remove(path, failed);
+        if (const base::Result<void> removed = remove_setup(path); !removed) {
+            return removed.error();
         }
-        if (failed) {
-            return fail("names", {"EACCES", "can't change " + path + ": " + failed.message()});
-        }
-        print_done("Taken back", asker);
+        print("Taken back: " + std::string(asker.path) + "\n");
+        restart_dns_server(asker, root);
         any = true;
     }
+    return any;
+}
+
+int undo(const NamesOptions& options) {
+    const base::Result<bool> any = take_back(options.root);
     if (!any) {
-        print("There is nothing to take back.\n");
+        return fail("names", any.error());
+    }
+    print(*any ? "" : "There is nothing to take back.\n");
+    return exit_yes;
+}
+
+int fail_and_take_back(const std::string& why) {
+    complain(why);
+    const base::Result<bool> taken = take_back("");
+    return taken ? exit_negative : fail("names", taken.error());
+}
+
+// Puts the file that was just written into effect, and checks the result.
+int activate(const Asker& asker, const config::NamesConfig& names) {
+    const bool carries_all = &asker == &resolved_with_servers_asker;
+    const RouterDns router =
+        probe_router_dns(names, carries_all ? RouterDns::forwards : RouterDns::answers);
+    const std::string place = daemon::local_dns_address(names).place();
+    if (carries_all && router != RouterDns::forwards) {
+        return fail_and_take_back(
+            "systemd-resolved has `DNS=`, so the router must forward its queries, but it doesn't "
+            "at " +
+            place + ": restart the router with this file, and run this command again");
+    }
+    if (carries_all) {
+        print(
+            "systemd-resolved has `DNS=`, so the router now forwards all queries to those "
+            "servers.\n"
+            "While the router is stopped, they aren't asked.\n");
+    }
+    const bool is_active = restart_dns_server(asker, "");
+    if (router == RouterDns::silent) {
+        complain("warning: names don't resolve yet, because no router answers at " + place +
+                 ": start the router, or reload it");
+    } else if (!is_active) {
+        print("Then check the result: getent hosts ns." + names.domain + "\n");
+    } else if (mesh_names_resolve(names)) {
+        print("Names in " + names.domain + " resolve.\n");
+    } else {
+        return fail_and_take_back("the router answers at " + place + ", but ns." + names.domain +
+                                  " doesn't resolve on this machine: check that the server in "
+                                  "/etc/resolv.conf reads " +
+                                  std::string(asker.path) +
+                                  ", and that no other setting of it overrides that file");
     }
     return exit_yes;
 }
@@ -212,8 +349,16 @@ int set_up(const NamesOptions& options) {
                  options.file);
         return exit_invalid;
     }
-    const Asker& asker = asker_of(options);
-    if (const std::string why = asker.path == resolv_conf ? why_not_alone(machine->names) : "";
+    const base::Result<std::string> original = original_resolv_conf(options.root);
+    const Asker& found = asker_of(options.root, original ? *original : "");
+    const names::ResolvedConf resolved = daemon::read_resolved_conf(machine->names, options.root);
+    const Asker& asker = &found == &resolved_asker && !resolved.servers.empty()
+                             ? resolved_with_servers_asker
+                             : found;
+    if (const std::string why = &found == &programs_asker ? why_not_alone(machine->names)
+                                : &found == &resolved_asker
+                                    ? why_not_for_resolved(machine->names, resolved, options.root)
+                                    : "";
         !why.empty()) {
         complain(why);
         return exit_invalid;
@@ -231,8 +376,15 @@ int set_up(const NamesOptions& options) {
     if (!applied) {
         return fail("names", applied.error());
     }
-    print_done("Written", asker);
-    return exit_yes;
+    print("Written: " + std::string(asker.path) + "\n");
+    if (const base::Result<bool> others = take_back(options.root, &asker); !others) {
+        return fail("names", others.error());
+    }
+    if (!options.root.empty()) {
+        restart_dns_server(asker, options.root);
+        return exit_yes;
+    }
+    return activate(asker, machine->names);
 }
 
 }  // namespace
@@ -241,7 +393,8 @@ void add_names(CLI::App& verb, Context& context) {
     verb.footer(
         "Afterwards, `psql -h db` reaches the service `db`. It finds out whether this machine has\n"
         "systemd-resolved, dnsmasq, unbound or only /etc/resolv.conf. Without --apply, it only\n"
-        "shows what it would write.\n\n"
+        "shows what it would write. With it, it restarts that DNS server, and checks that names\n"
+        "resolve.\n\n"
         "Examples:\n"
         "  jetway names deployment.yml --machine machine-a\n"
         "  jetway names deployment.yml --apply\n"

@@ -22,6 +22,7 @@
 #include "runtime/daemon/dns_forwarder.h"
 #include "runtime/daemon/doors.h"
 #include "runtime/daemon/listen_retry.h"
+#include "runtime/daemon/resolved_upstream.h"
 #include "runtime/io/datagrams.h"
 #include "runtime/io/listener.h"
 #include "runtime/io/lookup.h"
@@ -75,6 +76,7 @@ private:
     std::map<std::string, Sockets> sockets_;  // by address
     std::unique_ptr<Doors> doors_;            // null if names have no addresses of this machine
     DnsForwarder forwarder_;
+    ResolvedUpstream resolved_upstream_;
     bool discovers_ = false;  // services can come from elsewhere than the configured links
     names::ServiceIndex index_;
     std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table

@@ -73,6 +73,8 @@ machines:
         self.assertEqual(self.ask("_db._tcp.mesh.internal", SRV), (OK, 1))
         self.assertEqual(self.ask("a.db.mesh.internal", TXT), (OK, 1))
         self.assertEqual(self.ask("gpu.mesh.internal", A), (OK, 0))
+        if self.in_joined_mode:  # with seeds, a router says "try again" for its first 10 s
+            until(lambda: self.ask("nobody.mesh.internal", A) != (FAILED, 0), 20, "a final answer", every=0.2)
         self.assertEqual(self.ask("nobody.mesh.internal", A), (UNKNOWN, 0))
         self.assertEqual(self.ask_over(self.dial(), question("db.mesh.internal", SRV), question("x.mesh.internal", A)),
                          [(OK, 1), (UNKNOWN, 0)])
@@ -152,6 +154,29 @@ class Setup(TestCase):
             self.names("--undo")
             self.assertFalse((self.root / path).exists())
             shutil.rmtree(self.root)
+
+    def test_the_router_takes_the_place_of_the_global_servers_of_resolved(self):
+        self.system("127.0.0.1:8600", "run/systemd/resolve", "etc/systemd")
+        conf, folder = self.root / "etc/systemd/resolved.conf", self.root / "etc/systemd/resolved.conf.d"
+        self.names("--apply")
+        conf.write_text("[Resolve]\nDNS=192.0.2.1\n")
+        self.names("--apply")
+        written, = folder.iterdir()
+        self.assertEqual(written.read_text().splitlines()[-3:], ["DNS=", "DNS=127.0.0.1:8600", "Domains=mesh.internal"])
+        written.write_bytes(b"\xef\xbb\xbf" + written.read_bytes().replace(b"\n", b"\r\n"))
+        self.names("--undo")
+        self.assertEqual(list(folder.iterdir()), [])
+        (folder / "private.conf").write_text("[Resolve]\nDNSOverTLS=yes\n")
+        self.assertIn("without TLS", self.names("--apply", code=3))
+        folder.chmod(0o700)
+        self.assertIn("chmod a+rx", self.names("--apply", code=3))
+
+    def test_a_server_that_programs_do_not_ask_gets_no_file(self):
+        self.system("127.0.0.1:8600", "run/systemd/resolve", "etc/dnsmasq.d")
+        for server, code, words in (("127.0.0.53", 0, "resolved.conf.d"), ("127.0.0.1", 0, "dnsmasq.d"),
+                                    ("192.0.2.1", 3, "must listen at port 53")):
+            (self.root / "etc/resolv.conf").write_text(f"nameserver {server}\n")
+            self.assertIn(words, self.names(code=code))
 
     def test_the_search_list_and_the_options_stay(self):
         self.system("127.0.0.1:53")
