@@ -170,6 +170,10 @@ void add_ingress(CLI::App& verb, Context& context) {
                     "deployment file, which is then FILE")
         ->type_name("NAME")
         ->needs(file);
+    verb.add_flag("--own-machine", options->is_own_machine,
+                  "the same for the machine that `jetway run FILE` takes")
+        ->needs(file)
+        ->excludes("--machine");
     // Hidden, for `jetway up`.
     verb.add_option("--map-loopback", options->map_loopback)->group("");
     verb.add_option("--parent", options->parent)->group("");
@@ -183,7 +187,8 @@ void add_ingress(CLI::App& verb, Context& context) {
             context.exit_code = show_ingress_status(options->router);
             return;
         }
-        if (!options->machine.empty() && !read_ingress(*options, context.exit_code)) {
+        if ((!options->machine.empty() || options->is_own_machine) &&
+            !read_ingress(*options, context.exit_code)) {
             return;
         }
         if (options->parent != 0 && !io::end_with_parent(options->parent)) {

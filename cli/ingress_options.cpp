@@ -4,8 +4,11 @@
 #include <optional>
 
 #include "cli/deployment_file.h"
+#include "cli/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/daemon/certificates.h"
+#include "runtime/io/file.h"
+#include "runtime/io/process.h"
 
 namespace jetway::cli {
 
@@ -17,6 +20,9 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     if (options.map_loopback != 0) {
         deployment = config::map_to_loopback(std::move(*deployment), nullptr, options.map_loopback);
     }
+    if (options.is_own_machine) {
+        options.machine = own_machine_name(*deployment);
+    }
     const std::optional<config::MachineConfig> machine = deployment->machine(options.machine);
     if (!machine || !machine->ingress.on()) {
         complain(options.file + ": " + options.machine +
@@ -24,6 +30,7 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
         exit_code = exit_invalid;
         return false;
     }
+    const std::string deployment_file = options.file;
     const std::filesystem::path folder = std::filesystem::path(options.file).parent_path();
     const auto in_folder = [&folder](const std::string& path) {
         return path.empty() ? path : (folder / path).string();
@@ -39,11 +46,20 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.tracing = machine->router.tracing;
     if (!machine->state.empty()) {
         options.kept_rules = in_folder(machine->state) + "/" + machine->name + ".ingress";
+        if (options.is_own_machine && io::is_missing(options.kept_rules)) {
+            std::error_code ignored;  // before 0.2.0, the unit took the host name
+            std::filesystem::rename(in_folder(machine->state) + "/" + io::host_name() + ".ingress",
+                                    options.kept_rules, ignored);
+        }
     }
-    if (options.router.socket.empty()) {
-        options.router.socket = machine->socket
-                                    ? machine->socket->path
-                                    : default_directory() + "/" + machine->name + ".sock";
+    // The packaged router's socket has the name of the host. Without a path, we search as all do.
+    const std::string usual_socket = default_directory() + "/" + machine->name + ".sock";
+    if (options.router.socket.empty() && machine->socket) {
+        options.router.socket = machine->socket->path;
+    } else if (options.router.socket.empty() &&
+               (!io::is_missing(usual_socket) ||
+                (!options.is_own_machine && !is_packaged(deployment_file)))) {
+        options.router.socket = usual_socket;
     }
     const io::TlsFiles files = daemon::certificate_files(*machine, folder.string());
     options.router.ca = files.ca;

@@ -22,6 +22,7 @@ inline std::string ingress_address_file(const std::string& folder) {
 struct IngressOptions {
     std::string file;  // the routing file, or the deployment file if there is a `machine`
     std::string machine;
+    bool is_own_machine = false;  // `machine` is the one that `jetway run` takes
     std::vector<std::string> listen{"http://127.0.0.1:8080"};
     std::string folder = default_ingress_folder();
     std::string kept_rules;  // a copy of the last good rules, in `state`; may be empty

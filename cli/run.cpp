@@ -1,13 +1,33 @@
 // `jetway run`: the router of this machine.
 #include "runtime/daemon/run.h"
 
+#include <jetway/detail/endpoint.h>
+
 #include <CLI/CLI.hpp>
+#include <cstdlib>
 
 #include "cli/find_router.h"
 #include "cli/verbs.h"
 #include "config/deployment.h"
+#include "runtime/io/process.h"
 
 namespace jetway::cli {
+
+namespace {
+
+// When the host gets another name, systemd closes jetway.socket at its next reload. The packaged
+// router then makes the socket itself, where programs look for it. Empty for any other router.
+std::string socket_of_renamed_host() {
+    const char* variable = std::getenv("RUNTIME_DIRECTORY");
+    const std::string folder = variable != nullptr ? variable : "";
+    if (folder != detail::system_folder || !default_directory().starts_with("/tmp/")) {
+        return {};
+    }
+    const std::vector<std::string> sockets = detail::list_sockets(folder);
+    return sockets.size() == 1 ? sockets.front() : folder + "/" + io::host_name() + ".sock";
+}
+
+}  // namespace
 
 void add_run(CLI::App& verb, Context& context) {
     verb.footer(
@@ -18,6 +38,7 @@ void add_run(CLI::App& verb, Context& context) {
         "  jetway run deployment.yml --log-format json --log-level debug");
     const auto options = std::make_shared<daemon::RunOptions>();
     options->socket_directory = default_directory();
+    options->default_socket = socket_of_renamed_host();
     options->file = "/etc/jetway/deployment.yml";
     verb.add_option("FILE", options->file, "the deployment file")->capture_default_str();
     verb.add_option("--machine", options->machine,

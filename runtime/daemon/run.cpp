@@ -11,6 +11,7 @@
 
 #include "runtime/daemon/certificates.h"
 #include "runtime/daemon/log.h"
+#include "runtime/daemon/sandbox.h"
 #include "runtime/daemon/server.h"
 #include "runtime/io/background.h"
 #include "runtime/io/file.h"
@@ -105,6 +106,9 @@ base::Result<std::string> socket_path(const RunOptions& options,
     if (!named.empty() || !passed.empty()) {
         return named.empty() ? passed.front() : named;
     }
+    if (!options.default_socket.empty()) {
+        return options.default_socket;
+    }
     if (const base::Result<void> made = io::make_own_folder(options.socket_directory); !made) {
         return made.error();
     }
@@ -143,6 +147,14 @@ void log_warnings(Log& log, const std::vector<config::Problem>& warnings, const 
     }
 }
 
+void log_sandbox_warnings(Server& server, const config::MachineConfig& machine) {
+    if (const base::Result<std::string> mounts = io::read_file("/proc/self/mountinfo", max_file)) {
+        for (const base::Report& warning : sandbox_warnings(machine, *mounts)) {
+            server.report(warning);
+        }
+    }
+}
+
 // One reload. The router goes on while users and groups are looked up. The destructor cancels it.
 class PendingReload {
 public:
@@ -168,6 +180,9 @@ private:
     void finish(const base::Result<Accounts>& accounts) {
         deadline_.cancel();
         lookup_.reset();
+        if (accounts) {
+            log_sandbox_warnings(server_, *fresh_);
+        }
         const base::Result<void> applied =
             accounts ? server_.reload(std::move(*fresh_), *accounts) : accounts.error();
         if (!accounts) {
@@ -187,20 +202,30 @@ private:
     io::Timer deadline_;
 };
 
-// Tells the service manager that the event loop runs. A router that hangs is restarted.
+// Tells the service manager that the event loop runs. A router that hangs is restarted. One that
+// is stopping gets the whole of `shutdown_grace`, which can be longer than the manager's timeout.
 class Heartbeat {
 public:
     explicit Heartbeat(io::Loop& loop) : loop_(loop), timer_(loop, [this] { beat(); }) { beat(); }
 
+    void begin_stop() {
+        is_stopping_ = true;
+        beat();
+    }
+
 private:
     void beat() {
         if (const std::optional<base::Duration> patience = io::watchdog_patience()) {
-            io::notify_manager("WATCHDOG=1");
+            const std::string microseconds =
+                std::to_string(*patience / std::chrono::microseconds(1));
+            io::notify_manager(is_stopping_ ? "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=" + microseconds
+                                            : "WATCHDOG=1");
             timer_.set(loop_.now() + *patience / 3);
         }
     }
 
     io::Loop& loop_;
+    bool is_stopping_ = false;
     io::Timer timer_;
 };
 
@@ -235,6 +260,7 @@ int run(const RunOptions& options) {
     wanted.log_lines_dropped = [&log] { return log.dropped(); };
     std::unique_ptr<Server> server;
     std::unique_ptr<PendingReload> reload;
+    std::optional<Heartbeat> heartbeat;
     // Handles signals before a socket is open. So a program that sees the socket can stop us
     // cleanly.
     const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP}, [&](int number) {
@@ -246,6 +272,9 @@ int run(const RunOptions& options) {
         } else {
             reload = nullptr;
             io::notify_manager("STOPPING=1");
+            if (heartbeat) {
+                heartbeat->begin_stop();
+            }
             server->report({Level::info, "shutting down", {{"signal", std::to_string(number)}}});
             server->shut_down([&loop] { loop.stop(); });
         }
@@ -262,6 +291,7 @@ int run(const RunOptions& options) {
                    : 1;
     }
     server = std::move(*started);
+    log_sandbox_warnings(*server, *loaded);
     if (server->router().options().insecure) {
         server->report({Level::warning,
                         "insecure",
@@ -270,7 +300,7 @@ int run(const RunOptions& options) {
     server->report(
         {Level::info, "router started", {{"machine", machine}, {"version", JETWAY_VERSION}}});
     io::notify_manager("READY=1");
-    const Heartbeat heartbeat(loop);
+    heartbeat.emplace(loop);
     loop.run();
     log.write({Level::info, "router ended", {}}, loop.now());
     return 0;

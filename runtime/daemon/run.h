@@ -8,12 +8,13 @@
 namespace jetway::daemon {
 
 struct RunOptions {
-    std::string file;                 // deployment.yml
-    std::string machine;              // empty for the host name
-    std::string socket;               // path of the Unix socket; empty: the one in the file
-    std::string socket_directory;     // for <machine>.sock, if the file names no socket either
-    bool insecure = false;            // allows listeners beyond loopback without TLS
-    unsigned map_loopback = 0;        // uses addresses in 127.N.0.0/16, as `jetway up` does; 0: no
+    std::string file;              // deployment.yml
+    std::string machine;           // empty for the host name
+    std::string socket;            // path of the Unix socket; empty: the one in the file
+    std::string socket_directory;  // for <machine>.sock, if the file names no socket either
+    std::string default_socket;  // if it isn't empty, it takes the place of the one in that folder
+    bool insecure = false;       // allows listeners beyond loopback without TLS
+    unsigned map_loopback = 0;   // uses addresses in 127.N.0.0/16, as `jetway up` does; 0: no
     std::string log_format = "auto";  // text, json, or auto: text on a terminal, otherwise JSON
     std::string log_level = "info";
     pid_t parent = 0;  // if it isn't 0, the router ends with this process, which has started it

@@ -2,6 +2,9 @@
 
 #include <uv.h>
 
+#include <cerrno>
+#include <cstdlib>
+
 #include "base/ensure.h"
 
 namespace jetway::io {
@@ -56,7 +59,13 @@ base::Error uv_error(int uv_status, const std::string& doing) {
 }
 
 base::Error system_error(int error_number, const std::string& doing) {
-    return uv_error(uv_translate_sys_error(error_number), doing);
+    base::Error error = uv_error(uv_translate_sys_error(error_number), doing);
+    if (error_number == EROFS && std::getenv("INVOCATION_ID") != nullptr) {  // systemd sets it
+        error.detail +=
+            "; use /var/lib/jetway or /run/jetway, or give the unit `ReadWritePaths=FOLDER` with "
+            "`systemctl edit`";
+    }
+    return error;
 }
 
 }  // namespace jetway::io
