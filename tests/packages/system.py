@@ -1,13 +1,17 @@
 """Makes Jetway's packages, and Debian systems that can install them. A system is a folder in which systemd-nspawn
 starts processes of their own, without a network. Needs root on Debian."""
 
+import atexit
+import functools
 import os
 import pathlib
 import platform
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
+import unittest
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 
@@ -37,10 +41,26 @@ def check_tools():
         raise Unusable(f"missing: scripts/setup has not installed {', '.join(missing)}")
 
 
-def jetway_packages(folder):
-    """Makes Jetway's packages from the build that is tested. Returns their paths."""
-    run(["env", f"JETWAY_BUILD={BINARY.parents[1]}", ROOT / "scripts/package", folder], timeout=900)
+@functools.cache
+def jetway_packages(sources=ROOT, build=BINARY.parents[1]):
+    """Makes Jetway's packages from a finished build, by default the one that is tested. Returns their paths."""
+    try:
+        check_tools()
+    except Unusable as reason:
+        raise unittest.SkipTest(str(reason)) from None
+    folder = pathlib.Path(tempfile.mkdtemp(prefix=PREFIX))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    run(["env", f"JETWAY_BUILD={build}", sources / "scripts/package", folder], timeout=900)
     return sorted(folder.glob("*.deb"))
+
+
+def router_package(packages):
+    package, = (path for path in packages if path.name.startswith("jetway_"))
+    return package
+
+
+def libraries_of(package):
+    return re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", package, "Depends"]).stdout)
 
 
 class System:
@@ -101,6 +121,17 @@ class System:
 
     def run(self, *command, **how):
         return run([*self.inside, *command], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}, **how)
+
+    def shell(self, commands, **how):
+        """Runs the commands until one fails. Returns their output."""
+        return self.run("sh", "-ec", commands, **how).stdout.strip()
+
+    def succeeds(self, commands):
+        return self.run("sh", "-ec", commands, check=False).returncode == 0
+
+    def write(self, path, text):
+        (self.root / path.lstrip("/")).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path.lstrip("/")).write_text(text)
 
     def copy(self, *files):
         """Puts files into the folder /root. Returns their new paths."""

@@ -10,7 +10,7 @@ import time
 import unittest
 
 from internet import Internet
-from system import PREFIX, ROOT, System, Unusable, check_tools, jetway_packages, run, until
+from system import PREFIX, ROOT, System, jetway_packages, libraries_of, router_package, run, until
 
 HERE = pathlib.Path(__file__).parent
 OF_APT = ("var/lib/dpkg", "var/lib/apt", "var/cache", "var/log", "run", "tmp", "proc", "sys", "dev", "root")
@@ -36,15 +36,9 @@ def from_readme(words):
 class Packages(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        try:
-            check_tools()
-        except Unusable as reason:
-            raise unittest.SkipTest(str(reason)) from None
-        folder = tempfile.TemporaryDirectory(prefix=PREFIX)
-        cls.addClassCleanup(folder.cleanup)
-        cls.packages = jetway_packages(pathlib.Path(folder.name))
-        cls.router_package, = (path for path in cls.packages if path.name.startswith("jetway_"))
-        cls.libraries = re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", cls.router_package, "Depends"]).stdout)
+        cls.packages = jetway_packages()
+        cls.router_package = router_package(cls.packages)
+        cls.libraries = libraries_of(cls.router_package)
 
     def system(self, *packages, **how):
         system = System(*packages, *self.libraries, **how)
