@@ -25,6 +25,8 @@ bool Pong::add(const envelope::Json& report) {
     const std::string reason = text_at(report, "reason");
     if (reason == "delivered") {
         machine = text_at(report, "machineId");
+        // A relay's report comes later than this one if the relay must first open a tunnel.
+        hops = std::max(hops, most_hops_left - left);
         return true;
     }
     hops += reason == "forwarded" ? 1U : 0U;

@@ -14,6 +14,8 @@ namespace {
 
 // After the last router has reported, we wait this long for missing reports.
 constexpr base::Duration stragglers = std::chrono::milliseconds(250);
+// A relay may first have to open a tunnel for its report, which takes further round trips.
+constexpr int straggler_round_trips = 4;
 constexpr std::size_t most_hops = 256;  // a frame counts its hops in a byte
 
 std::uint64_t since(base::Instant then, base::Instant now) {
@@ -105,7 +107,8 @@ void Trace::on_answer(std::uint64_t id, std::string_view source, const Json& dat
             add_report(data, now);
             if (leg.hops.back().reason == "delivered" && step_ == Step::way) {
                 leg.microseconds = leg.hops.back().after;
-                wait(Step::missing, stragglers, now);
+                const base::Duration for_tunnel = (now - leg.started) * straggler_round_trips;
+                wait(Step::missing, stragglers + std::min(for_tunnel, options_.timeout), now);
             }
         } else {
             leg.answered = since(leg.started, now);

@@ -99,6 +99,22 @@ TEST_SUITE("console.trace") {
         CHECK(hops[3]["machineId"] == "d");
     }
 
+    TEST_CASE("a distant relay has time to open a tunnel for its report") {
+        const milliseconds round_trip(200);
+        Trace trace(options("gpu"), start);
+        const std::uint64_t there = only(trace, "router@a");
+        trace.on_answer(there, "router@a", report("a", "router", "to-b", 32, "forwarded"), start);
+        trace.on_answer(there, "router@c", report("c", "to-b", "client-9", 30, "delivered"),
+                        start + round_trip);
+        const base::Instant tunnel_open = start + 4 * round_trip;
+        trace.on_deadline(tunnel_open);
+        trace.on_answer(there, "router@b", report("b", "to-a", "to-c", 31, "forwarded"),
+                        tunnel_open);
+        const Json hops = trace.json()["legs"][0]["hops"];
+        REQUIRE(hops.size() == 3);
+        CHECK(hops[1]["reported"] == true);
+    }
+
     TEST_CASE("silence ends the trace after the last router that reported") {
         Trace trace(options("gpu"), start);
         const std::uint64_t there = only(trace, "router@a");

@@ -89,6 +89,13 @@ TEST_SUITE("console.ping") {
         CHECK(pong.hops == 2);
     }
 
+    TEST_CASE("a relay counts as a hop although its report is late") {
+        Pong pong;
+        pong.add(json(R"({"machineId":"a","to":"to-b","hopsLeft":32,"reason":"forwarded"})"));
+        CHECK(pong.add(json(R"({"machineId":"d","to":"x","hopsLeft":29,"reason":"delivered"})")));
+        CHECK(pong.hops == 3);
+    }
+
     TEST_CASE("the summary has min, avg and max of what was answered") {
         std::vector<Pong> pongs(2);
         pongs[0].round_trip = std::chrono::microseconds(200);
