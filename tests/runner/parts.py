@@ -32,6 +32,7 @@ LONG_JOBS = {
     "tests/programs/test_http_rules.py": 25,
     "tests/programs/test_sites.py": 25,
     "tests/attacks/test_names.py": 25,
+    "tests/compat/test_surface.py": 25,
     "clients/python/tests/test_clients.py": 40,
 }
 ALONE = {"tests/attacks/test_all_at_once.py"}
@@ -172,7 +173,7 @@ DEFAULT = {
     "sim": Part(lambda: [simulation(3000 if IN_CI else 1000, "--first", "1")]),
     "e2e": Part(lambda: python_files("tests/e2e"), ("release", "js")),
     "ninep": Part(lambda: python_files("tests/ninep")),
-    "compat": Part(lambda: python_files("tests/compat")),
+    "compat": Part(lambda: python_files("tests/compat"), ("release", "js")),
     "attacks": Part(lambda: python_files("tests/attacks")),
     "faults": Part(lambda: python_files("tests/faults")),
     "programs": Part(lambda: python_files("tests/programs")),
