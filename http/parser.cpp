@@ -147,6 +147,11 @@ std::size_t Parser::feed_head_line(std::string_view bytes) {
     std::string rest(line.substr(std::exchange(line_fed_, 0)));
     if (has_start_line_) {
         rest = usual_field_line(rest, is_response);
+        if (is_response) {
+            line_.clear();
+            execute(tolerated_response_lines(rest));
+            return end + 1;
+        }
     } else if (!line.empty()) {
         has_start_line_ = true;
         is_other_protocol_ = is_response ? !line.starts_with("HTTP/")
@@ -158,6 +163,29 @@ std::size_t Parser::feed_head_line(std::string_view bytes) {
     line_.clear();
     execute(rest + "\r\n");
     return end + 1;
+}
+
+// What llhttp gets for one line of a response's head. It refuses three mistakes that curl and Go's
+// client accept: a blank in a field's name, the same Content-Length twice, and Content-Length beside
+// Transfer-Encoding, which wins (RFC 9112, section 6.3). No connection carries a second response.
+std::string Parser::tolerated_response_lines(const std::string& line) {
+    if (line.empty()) {
+        const std::string length = std::exchange(held_length_, {});
+        const bool has_length = !length.empty() && head.count("transfer-encoding") == 0;
+        return has_length ? "Content-Length: " + length + "\r\n\r\n" : "\r\n";
+    }
+    const std::size_t colon = line.find(':');
+    if (colon == std::string::npos || line.front() == ' ' || line.front() == '\t') {
+        return line + "\r\n";
+    }
+    const std::string_view name = std::string_view(line).substr(0, colon);
+    const std::string_view value = trimmed(std::string_view(line).substr(colon + 1));
+    if (equal_ignoring_case(name, "content-length") && !value.empty() &&
+        (held_length_.empty() || held_length_ == value)) {
+        held_length_ = value;
+        return {};
+    }
+    return name.find(' ') == std::string_view::npos ? line + "\r\n" : std::string();
 }
 
 // Leaves out what follows a chunk's size in its line. Some servers write blanks there, which llhttp

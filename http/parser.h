@@ -51,6 +51,7 @@ private:
     static llhttp_settings_t callbacks();
     std::size_t execute(std::string_view bytes);
     std::size_t feed_head_line(std::string_view bytes);
+    std::string tolerated_response_lines(const std::string& line);
     std::size_t feed_chunked(std::string_view bytes);
     void add_name(std::string_view piece);
     bool end_head();
@@ -59,6 +60,7 @@ private:
     bool in_name_ = false;
     std::string line_;  // of the head, unfinished; the callers limit its length
     std::size_t line_fed_ = 0;
+    std::string held_length_;  // the Content-Length of a response, until its head ends
     bool has_start_line_ = false;
     bool is_other_protocol_ = false;  // llhttp also reads RTSP
     enum class InChunk { size, extensions, data } in_chunk_ = InChunk::size;

@@ -71,6 +71,16 @@ TEST_SUITE("http.client") {
         }
     }
 
+    TEST_CASE("mistakes in a head that other clients accept are accepted") {
+        const std::string length = "Content-Length: 5\r\n";
+        const std::string chunked = "Transfer-Encoding: chunked\r\n";
+        const std::string chunks = "\r\n2\r\nhi\r\n0\r\n\r\n";
+        CHECK(read_response(status_ok + length + length + "\r\nhello") == "200 hello");
+        CHECK(read_response(status_ok + "Two Words: a\r\n" + length + "\r\nhello") == "200 hello");
+        CHECK(read_response(status_ok + length + chunked + chunks) == "200 hi");
+        CHECK(read_response(status_ok + chunked + length + chunks) == "200 hi");
+    }
+
     TEST_CASE("wrong framing is an error") {
         for (const std::string& text :
              {std::string("SSH-2.0\r\n"), chunked_head + "x\r\n",
