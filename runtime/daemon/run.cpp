@@ -155,7 +155,8 @@ void log_sandbox_warnings(Server& server, const config::MachineConfig& machine) 
     }
 }
 
-// One reload. The router goes on while users and groups are looked up. The destructor cancels it.
+// One reload. The router goes on while users, groups and host names are looked up. The destructor
+// cancels it.
 class PendingReload {
 public:
     PendingReload(io::Loop& loop, Server& server, base::Result<config::MachineConfig> fresh)
@@ -164,14 +165,23 @@ public:
           }) {
         constexpr base::Duration lookup_timeout = std::chrono::seconds(30);
         const Accounts named = fresh_ ? named_accounts(*fresh_) : Accounts();
+        const auto hosts = fresh_ ? server.new_listen_names(*fresh_) : std::vector<io::Endpoint>();
         if (!fresh_) {
             finish(fresh_.error());
-        } else if (named.users.empty() && named.groups.empty()) {
+        } else if (named.users.empty() && named.groups.empty() && hosts.empty()) {
             finish(named);
         } else {
             deadline_.set(loop.now() + lookup_timeout);
             lookup_.emplace(
-                loop, [named] { return look_up_accounts(named); },
+                loop,
+                [named, hosts] {
+                    for (const io::Endpoint& host : hosts) {
+                        if (!io::look_up_now(host, std::chrono::seconds(10))) {
+                            break;  // the reload reports it
+                        }
+                    }
+                    return look_up_accounts(named);
+                },
                 [this](const base::Result<Accounts>& accounts) { finish(accounts); });
         }
     }

@@ -65,6 +65,11 @@ public:
     // The same without waiting for users and groups: the caller has looked them up.
     base::Result<void> reload(config::MachineConfig fresh, const Accounts& accounts);
 
+    // The host names that a reload to `fresh` must look up: see Listeners::new_names().
+    std::vector<io::Endpoint> new_listen_names(const config::MachineConfig& fresh) const {
+        return listeners_.new_names(wanted_listeners(fresh, options_.socket, options_.admin));
+    }
+
     // Drains all services, retracts all routes, empties the queues, sends GOODBYE, and then calls
     // `done` once. All of this takes about `shutdown_grace` at most, and draining at most half of
     // it.
@@ -126,7 +131,7 @@ private:
     io::Timer shutdown_timer_;
     io::Timer services_timer_;
     std::optional<io::StateFile> expected_file_;  // only with a Unix socket
-    std::uint64_t kept_version_ = 0;  // of the services, in their file
+    std::uint64_t kept_version_ = 0;              // of the services, in their file
     HeapTrimmer trimmer_;
     base::Instant answers_over_ = base::never;  // until then, answers can pass
     base::Instant drain_over_ = base::never;    // never if it isn't draining
