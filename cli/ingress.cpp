@@ -2,7 +2,6 @@
 // routing file.
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <csignal>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -16,7 +15,7 @@
 #include "cli/verbs.h"
 #include "faces/console/text.h"
 #include "ingress/quoting.h"
-#include "runtime/haproxy/command.h"
+#include "runtime/haproxy/stop.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
@@ -114,22 +113,12 @@ int run_ingress(const IngressOptions& options) {
 
 // Ends the HAProxy that `jetway ingress` has started.
 int stop_haproxy(const IngressOptions& options) {
-    io::Loop loop;
-    int exit_code = exit_yes;
-    const haproxy::Command command(
-        loop, options.folder + "/master.sock", "show proc\n", [&](const auto& processes) {
-            const std::size_t line = processes ? processes->find('\n') : std::string::npos;
-            if (line == std::string::npos) {
-                complain("no HAProxy runs with the folder " + options.folder);
-                exit_code = exit_negative;
-            } else if (::kill(std::stoi(processes->substr(line + 1)), SIGTERM) != 0) {
-                complain("this user may not stop HAProxy");
-                exit_code = exit_not_permitted;
-            }
-            loop.stop();
-        });
-    loop.run();
-    return exit_code;
+    const base::Result<void> stopped = haproxy::stop({options.folder});
+    if (stopped) {
+        return exit_yes;
+    }
+    complain(stopped.error().detail);
+    return stopped.error().code == "EPERM" ? exit_not_permitted : exit_negative;
 }
 
 }  // namespace
