@@ -92,7 +92,7 @@ class Units(unittest.TestCase):
         self.start_with("""state: /srv/jetway
 machines:
   box:
-    terminals: [{name: apps, type: local, address: "unix:///tmp/apps.sock"}]
+    forwards: [{listen: "unix:///tmp/apps.sock", to: web}]
     services: [{name: web, address: "unix:///home/ada/web.sock"}]
 """)
         self.shell("jetway register db tcp://127.0.0.1:1; jetway policy db random")
