@@ -225,6 +225,7 @@ struct ServeOptions {
     int jobs = 1;
     bool json = false;
     bool raw = false;
+    bool always_finishes = false;
 };
 
 base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOptions& options) {
@@ -319,7 +320,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
             client.answer(job, error, headers);
         }};
     add_header_variables(view.headers, command);
-    if (view.timeout_at != 0 && !is_answer && !is_streamed) {
+    if (view.timeout_at != 0 && !is_answer && !is_streamed && !options.always_finishes) {
         command.deadline =
             client.runtime().loop().now() + std::chrono::milliseconds(view.timeout_ms);
     }
@@ -352,8 +353,11 @@ int run_serve(const ServeOptions& options) {
     ExecPool pool(service.loop(), options.exec);
     service.on_cancelled([&](std::uint64_t job) {
         const auto stream = streams.find(job);
-        stream != streams.end() ? stream->second.cancel()
-                                : pool.cancel(job, {"cancelled", "the caller has cancelled"});
+        if (stream != streams.end()) {
+            stream->second.cancel();
+        } else if (!options.always_finishes) {
+            pool.cancel(job, {"cancelled", "the caller has cancelled"});
+        }
     });
     const auto start_stream = [&](const envelope::EnvelopeView& view, std::uint64_t job) {
         client::Client& client = service.client();
@@ -396,7 +400,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "the sender gets the error failed. The command also runs for an answer that comes by\n"
         "--reply-to; its output is then discarded.\n\n"
         "The header x-frame is in JETWAY_HEADER_X_FRAME. A streamed call is piped through the\n"
-        "command. When the caller cancels or times out, the command gets SIGTERM.\n\n"
+        "command. When the caller cancels or times out, the command gets SIGTERM, unless you\n"
+        "give --always-finish.\n\n"
         "The service waits for its router, and reconnects when the router restarts.\n"
         "After SIGTERM or Ctrl-C, it first answers the pending requests.\n\n"
         "Examples:\n"
@@ -418,6 +423,8 @@ void add_serve(CLI::App& verb, Context& context) {
         ->check(CLI::Range(1, 1'000));
     const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
                                             "how long a command may run; streams have no default");
+    verb.add_flag("--always-finish", options->always_finishes,
+                  "let a command finish after its caller's timeout or cancel; --limit still holds");
     verb.add_option("--version", options->entry.version, "the version, for split and rollout")
         ->type_name("VERSION");
     verb.add_option("--capabilities", options->entry.capabilities,

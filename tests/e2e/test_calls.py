@@ -234,6 +234,17 @@ class Cancellation(Calls):
         self.assertEqual(self.ask("slow", "x", "--timeout", f"{int(SLOW)}s").returncode, 5)
         self.assert_ends(started())
 
+    def test_with_always_finish_the_command_outlives_the_deadline(self):
+        gate, done = self.folder / "gate", self.folder / "done"
+        os.mkfifo(gate)
+        self.serve("job", f'[ "$(cat)" = quick ] || cat {gate} >{done}', "--always-finish", "--limit", "1h", "--jobs", "2")
+        call = self.request("job", "slow", "--timeout", f"{int(SLOW)}s")
+        with open(until(lambda: os.open(gate, os.O_WRONLY | os.O_NONBLOCK), what="the command's start"), "w") as pipe:
+            self.assertEqual(call.wait(10 * SLOW), 5)
+            self.assertEqual(self.ask("job", "quick").returncode, 0)  # so the cancellation has arrived
+            pipe.write("finished")
+        until(lambda: done.read_text() == "finished", what="the command's result")
+
 
 class Options(Calls):
     def test_headers_version_and_capabilities(self):
