@@ -7,6 +7,7 @@
 #include "cli/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/daemon/certificates.h"
+#include "runtime/daemon/state_folders.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
@@ -45,11 +46,12 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.plane = ingress.control_plane;
     options.tracing = machine->router.tracing;
     if (!machine->state.empty()) {
-        options.kept_rules = in_folder(machine->state) + "/" + machine->name + ".ingress";
+        const daemon::StateFolders state = daemon::state_folders(machine->state, folder);
+        options.kept_rules = state.path(machine->name + ".ingress");
         if (options.is_own_machine && io::is_missing(options.kept_rules)) {
             std::error_code ignored;  // before 0.2.0, the unit took the host name
-            std::filesystem::rename(in_folder(machine->state) + "/" + io::host_name() + ".ingress",
-                                    options.kept_rules, ignored);
+            std::filesystem::rename(state.path(io::host_name() + ".ingress"), options.kept_rules,
+                                    ignored);
         }
     }
     // The packaged router's socket has the name of the host. Without a path, we search as all do.

@@ -9,6 +9,7 @@
 #include "config/access.h"
 #include "config/machine.h"
 #include "config/settings.h"
+#include "config/start_warnings.h"
 #include "config/warnings.h"
 #include "config/yaml_text.h"
 #include "envelope/address.h"
@@ -59,6 +60,7 @@ public:
         infer_listeners();
         const auto lists = service_lists();
         const auto deployed = deployed_mesh();
+        const auto domains = listed_domains();
         for (MachineDraft& machine : machines_) {
             MachineConfig& config = machine.config;
             for (const LinkConfig& link : config.links) {
@@ -69,6 +71,7 @@ public:
             config.router.strict_services = config.strict_services ? lists : nullptr;
             config.router.neighbours = neighbours_of(config.name);
             config.router.deployed = deployed;
+            config.listed_domains = domains;
             if (config.refuse_unknown_neighbours) {
                 config.router.known_neighbours = config.router.neighbours;
             }
@@ -206,6 +209,18 @@ private:
             }
         }
         return lists;
+    }
+
+    decltype(MachineConfig::listed_domains) listed_domains() const {
+        auto domains = std::make_shared<std::vector<std::pair<std::string, std::string>>>();
+        for (const MachineDraft& machine : machines_) {
+            for (const router::ConfiguredService& service : machine.config.router.services) {
+                if (service.policy && !service.policy->domain.empty()) {
+                    domains->emplace_back(service.policy->domain, service.name);
+                }
+            }
+        }
+        return domains;
     }
 
     std::shared_ptr<const router::DeployedMesh> deployed_mesh() const {
@@ -406,6 +421,7 @@ Checked parse_deployment(std::string_view text) {
                          "machine: " + in_quotes(own_machine) + " is not under `machines`");
         }
         check_issuers(deployment, problems);
+        add_start_warnings(*section.find("machines"), deployment, problems);
         deployment.warnings = problems.take_warnings();
         deployment.expectations = std::move(expectations);
         checked.deployment = std::move(deployment);

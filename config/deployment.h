@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -79,6 +80,8 @@ struct Listener {
 
     friend bool operator==(const Listener&, const Listener&) = default;
 };
+
+using NinepListener = Listener;  // for programs that embed a router
 
 // `admin`: where the router answers metrics and control requests over HTTP.
 struct Admin {
@@ -204,6 +207,8 @@ struct MachineConfig {
     std::vector<Listener> ninep;  // where /svc is served, besides its default socket
     std::string proxy;            // a URL, or `none`; empty: that of the environment
     std::vector<std::string> no_proxy;
+    // Each `domain` of the file with its service, of all machines. May be null.
+    std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
 };
 
 struct Deployment {

@@ -243,6 +243,18 @@ void append_with_key(base::Bytes& to, base::ByteView body, const EnvelopeView& v
     Packer(to).map(std::size_t{view.entries} + 1).raw(entry).raw(body.subspan(view.first_entry));
 }
 
+void append_with_destination(base::Bytes& to, base::ByteView body, std::string_view destination) {
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    std::string_view key;
+    for (cursor.read_map(keys); keys > 0 && cursor.read_text(key) && key != "destination"; --keys) {
+        cursor.skip();
+    }
+    base::append(to, body.first(cursor.offset()));
+    cursor.skip();
+    Packer(to).text(destination).raw(cursor.rest());
+}
+
 std::string_view find_header(base::ByteView headers, std::string_view name) {
     Cursor cursor(headers);
     std::uint32_t keys = 0;

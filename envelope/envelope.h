@@ -83,6 +83,9 @@ void append_envelope(base::Bytes& to, const EnvelopeFields& fields);
 void append_with_key(base::Bytes& to, base::ByteView body, const EnvelopeView& view,
                      base::ByteView entry);
 
+// Appends `body` with another `destination`. read_envelope() must have accepted `body`.
+void append_with_destination(base::Bytes& to, base::ByteView body, std::string_view destination);
+
 // Reads an `error` map. Fields that are missing or have another type stay empty.
 ErrorFields read_error(base::ByteView raw);
 

@@ -20,6 +20,7 @@ public:
 
     // The address of a name. A new name gets one. Nothing if the book is full.
     std::optional<std::uint32_t> address_of(std::string_view name);
+    bool has(std::string_view name) const { return addresses_.contains(name); }
     // The name that has this address, or nullptr.
     const std::string* name_at(std::uint32_t address) const;
     std::size_t size() const { return names_.size(); }

@@ -34,18 +34,28 @@ Directive read_directive(const std::string& line) {
 
 }  // namespace
 
-std::string resolver_settings(const ResolverSetup& before, const std::string& domain) {
-    Directive search{.keyword = "search", .values = {}};
-    if (const std::size_t dot = before.host_name.find('.'); dot != std::string_view::npos) {
-        search.values.emplace_back(before.host_name.substr(dot + 1));
+std::vector<std::string> search_domains(const ResolverSetup& setup) {
+    std::vector<std::string> domains;
+    if (const std::size_t dot = setup.host_name.find('.'); dot != std::string_view::npos) {
+        domains.emplace_back(setup.host_name.substr(dot + 1));
     }
+    std::istringstream lines{std::string(setup.resolv_conf)};
+    for (std::string line; std::getline(lines, line);) {
+        Directive directive = read_directive(line);
+        if (directive.keyword == "search" || directive.keyword == "domain") {
+            domains = std::move(directive.values);  // the last of these lines counts
+        }
+    }
+    return domains;
+}
+
+std::string resolver_settings(const ResolverSetup& before, const std::string& domain) {
+    Directive search{.keyword = "search", .values = search_domains(before)};
     std::string others;
     std::istringstream lines{std::string(before.resolv_conf)};
     for (std::string line; std::getline(lines, line);) {
         Directive directive = read_directive(line);
-        if (directive.keyword == "search" || directive.keyword == "domain") {
-            search.values = directive.values;  // the last of these lines counts
-        } else if (directive.keyword == "options" || directive.keyword == "sortlist") {
+        if (directive.keyword == "options" || directive.keyword == "sortlist") {
             std::erase(directive.values, "rotate");
             others += directive.line();
         }

@@ -3,6 +3,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace jetway::names {
 
@@ -10,6 +11,9 @@ struct ResolverSetup {
     std::string_view resolv_conf;  // the text of the file
     std::string_view host_name;    // its domain is the search list if the file has none
 };
+
+// The domains that the resolver appends to names, as the file writes them.
+std::vector<std::string> search_domains(const ResolverSetup& setup);
 
 // The lines `search`, `options` and `sortlist`, with `domain` first in the search list. The option
 // `rotate` is left out, because only the first server knows `domain`.

@@ -27,7 +27,7 @@ void remove_duplicates(std::vector<Record>& records) {
 }  // namespace
 
 bool Responder::owns(std::string_view name) const {
-    return in_our_domain(name) || !directory_->service_of(name).empty();
+    return in_our_domain(name) || !protected_.service_of_domain(name).empty();
 }
 
 bool Responder::in_our_domain(std::string_view name) const {
@@ -59,19 +59,45 @@ std::vector<Record> Responder::of_domain(const Query& query) const {
 }
 
 std::optional<Responder::Subject> Responder::subject_of(std::string_view name) const {
-    const std::string service = directory_->service_of(name);
-    if (!service.empty()) {
-        return find(service);
+    if (const std::string service = protected_.service_of_domain(name); !service.empty()) {
+        return subject_for(service, {});
     }
-    return find(name.substr(0, name.size() - options_.domain.size() - 1));
+    if (!is_subdomain(name, options_.domain)) {
+        return std::nullopt;
+    }
+    std::optional<Subject> subject = find(name.substr(0, name.size() - options_.domain.size() - 1));
+    return subject && protected_.may_lead_to(name, subject->service) ? subject : std::nullopt;
+}
+
+std::string Responder::service_at(std::string_view name) const {
+    const std::optional<Subject> subject = subject_of(name);
+    return subject ? subject->service : std::string();
+}
+
+std::optional<Responder::Subject> Responder::subject_for(const std::string& service,
+                                                         const std::string& machine) const {
+    auto instances = directory_->find(service);
+    if (!instances) {
+        return std::nullopt;
+    }
+    std::erase_if(*instances,
+                  [&](const Instance& one) { return !machine.empty() && one.machine != machine; });
+    return Subject{.service = service,
+                   .machine = machine,
+                   .only_srv = false,
+                   .instances = std::move(*instances)};
 }
 
 // `name` is the part before the domain. Names of services and machines may have dots.
 std::optional<Responder::Subject> Responder::find(std::string_view name) const {
-    constexpr std::string_view over_tcp = "._tcp";
-    const bool only_srv = name.starts_with('_') && name.ends_with(over_tcp);
-    if (only_srv) {
-        name = name.substr(1, name.size() - 1 - over_tcp.size());
+    const bool only_srv = without_srv_labels(name) != name;
+    name = without_srv_labels(name);
+    if (const std::optional<ProtectedNames::Owner> owner = protected_.owner_of(name)) {
+        auto subject = owner->exists ? subject_for(owner->service, owner->machine) : std::nullopt;
+        if (subject) {
+            subject->only_srv = only_srv;
+        }
+        return subject;
     }
     if (auto subject = find_service(name)) {
         subject->only_srv = only_srv;
@@ -232,7 +258,7 @@ Answer Responder::ask(const Query& query) {
         }
     } else if (!directory_->is_complete()) {
         answer.code = Code::failed;
-    } else if (!has_names_below(query.name)) {
+    } else if (!in_our_domain(query.name) || !has_names_below(query.name)) {
         answer.code = Code::unknown_name;
     }
     remove_duplicates(answer.answers);

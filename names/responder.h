@@ -11,7 +11,8 @@
 // Options::endpoints it is the address of an instance itself.
 //
 // Promises: a service that exists is never called unknown, even if it has no healthy instance.
-// While the mesh is not known yet, nothing is called unknown.
+// While the mesh is not known yet, nothing is called unknown. A name of a protected service leads
+// to that service, or nowhere (protected_names.h).
 #pragma once
 
 #include <cstdint>
@@ -20,40 +21,11 @@
 #include <string_view>
 #include <vector>
 
+#include "names/directory.h"
 #include "names/message.h"
-#include "names/service_index.h"
+#include "names/protected_names.h"
 
 namespace jetway::names {
-
-// An instance of a service that takes byte streams.
-struct Instance {
-    std::string_view machine;
-    bool healthy = false;
-    std::uint32_t weight = 1;             // 1 to 65535
-    std::uint16_t port = 0;               // 0 if it has none
-    std::optional<std::uint32_t> ipv4{};  // where other machines reach it, if they can
-    std::optional<Ipv6> ipv6{};
-};
-
-// What the Responder asks about the mesh.
-class Directory {
-public:
-    virtual ~Directory() = default;
-    // False as long as there may be services that this router has not heard of.
-    virtual bool is_complete() const = 0;
-    // The service that has this domain of its own; empty if none has.
-    virtual std::string service_of(std::string_view domain) const = 0;
-    // Returns nothing if there is no such service. Programs that have attached are left out.
-    virtual std::optional<std::vector<Instance>> find(std::string_view service) const = 0;
-    // Of all services. It is valid until they change.
-    virtual const ServiceIndex& index() = 0;
-    // The address on this machine that leads to `service` or `service@machine`. Nothing if this
-    // machine has no doors.
-    virtual std::optional<std::uint32_t> door(const std::string& destination) = 0;
-    virtual std::optional<Ipv6> ipv6_door(const std::string& /*destination*/) {
-        return std::nullopt;
-    }
-};
 
 struct Options {
     std::string domain = "mesh.internal";
@@ -66,11 +38,16 @@ class Responder {
 public:
     // `directory` is borrowed.
     Responder(Options options, Directory& directory)
-        : options_(std::move(options)), directory_(&directory) {}
+        : options_(std::move(options)), directory_(&directory), protected_(directory) {}
+
+    void set_options(Options options) { options_ = std::move(options); }
+    ProtectedNames& protected_names() { return protected_; }
 
     // True if the name is the domain or in it, or a service has it. Only then ask().
     bool owns(std::string_view name) const;
     Answer ask(const Query& query);
+    // The service that the name leads to; empty if there is none.
+    std::string service_at(std::string_view name) const;
 
 private:
     // The service that a name belongs to, or its instance at one machine.
@@ -84,6 +61,8 @@ private:
     std::optional<Subject> subject_of(std::string_view name) const;
     std::optional<Subject> find(std::string_view name) const;
     std::optional<Subject> find_service(std::string_view name) const;
+    std::optional<Subject> subject_for(const std::string& service,
+                                       const std::string& machine) const;
     bool has_names_below(std::string_view name) const;
     std::vector<Record> addresses(const Subject& subject, const std::string& name, Type type);
     void add_srv(const Subject& subject, const Query& query, Answer& answer);
@@ -94,6 +73,7 @@ private:
 
     Options options_;
     Directory* directory_;
+    ProtectedNames protected_;
     std::size_t turn_ = 0;  // the first of several addresses is another one each time
 };
 

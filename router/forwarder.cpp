@@ -6,6 +6,7 @@
 
 #include "envelope/address.h"
 #include "envelope/packer.h"
+#include "router/handler_name.h"
 
 namespace jetway::router {
 
@@ -19,10 +20,12 @@ constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
 }  // namespace
 
 Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
-                     NeighbourTable& neighbours, const RouteTable& table, OnRequest on_request)
+                     NeighbourTable& neighbours, const RouteTable& table,
+                     const services::Attachments& attachments, OnRequest on_request)
     : options_(options),
       connections_(connections),
       neighbours_(neighbours),
+      attachments_(attachments),
       on_request_(std::move(on_request)),
       destinations_(table),
       transmitter_(options.terminal, connections),
@@ -294,7 +297,12 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
     }
     switch (decision.outcome) {
         case Decision::Outcome::delivered:
-            deliver(transit, *connections_.find(decision.terminal), to.service, now);
+            if (to.service != nullptr && (transit.redirected || to.wanted.capability != 0)) {
+                deliver_to_handler(transit, *connections_.find(decision.terminal), *to.service,
+                                   now);
+            } else {
+                deliver(transit, *connections_.find(decision.terminal), to.service, now);
+            }
             break;
         case Decision::Outcome::forwarded:
             forward(transit, decision.link, now);
@@ -476,6 +484,22 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
     }
     ++to.forwarding.envelopes_out;
     count_delivered(transit, to.terminal.name(), now);
+}
+
+// Only the client gets the new body. Holds and errors go on naming what the sender wrote.
+void Forwarder::deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+                                   base::Instant now) {
+    const base::ByteView body = transit.body;
+    const std::shared_ptr<base::Bytes>* owner = transit.owner;
+    const std::optional<base::Bytes> addressed =
+        addressed_to_handler(transit, attachments_, to.terminal.id(), service.name);
+    if (addressed) {
+        transit.body = *addressed;
+        transit.owner = nullptr;
+    }
+    deliver(transit, to, &service, now);
+    transit.body = body;
+    transit.owner = owner;
 }
 
 void Forwarder::deliver_to_router(Transit& transit, base::Instant now) {

@@ -65,7 +65,8 @@ public:
 
     // All of these must outlive this object.
     Forwarder(const Options& options, ConnectionTable& connections, NeighbourTable& neighbours,
-              const RouteTable& table, OnRequest on_request);
+              const RouteTable& table, const services::Attachments& attachments,
+              OnRequest on_request);
 
     // Handles an ENVELOPE frame from a terminal that is up.
     void on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now);
@@ -229,6 +230,8 @@ private:
                       base::Instant now);
     void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
     void forward(Transit& transit, LinkId to, base::Instant now);
+    void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+                            base::Instant now);
     bool keep_if_held(Transit& transit, base::Instant now);
     void deliver_here(Transit& transit, base::Instant now);
     void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::Instant now);
@@ -331,6 +334,7 @@ private:
     const Options& options_;
     ConnectionTable& connections_;
     NeighbourTable& neighbours_;
+    const services::Attachments& attachments_;
     OnRequest on_request_;
     OnHttp on_http_;
     Counters counters_;

@@ -44,6 +44,8 @@ struct ProcessFigures {
     std::function<std::map<std::string, Issued>()> issued{};
     // Which HTTP rules have no effect here, and why; empty if all have.
     std::function<std::string()> http_rules_problem{};
+    // Faults that last until somebody mends them, each as a sentence with its remedy.
+    std::function<std::vector<std::string>()> warnings{};
     // Connections at listeners, before they carry frames.
     struct Handshakes {
         std::uint64_t accepted = 0;

@@ -124,9 +124,10 @@ const ServiceEntry* RouteTable::service(std::string_view name, Takes what) const
     return found == services_.end() ? nullptr : &found->second;
 }
 
-const ServiceEntry* RouteTable::service_of_domain(std::string_view domain) const {
+std::vector<std::string> RouteTable::claimants_of(std::string_view domain) const {
     const auto found = domains_.find(domain);
-    return found == domains_.end() ? nullptr : service(*found->second.begin());
+    return found == domains_.end() ? std::vector<std::string>()
+                                   : std::vector(found->second.begin(), found->second.end());
 }
 
 void RouteTable::set_domain(const ServiceEntry& service, const std::string& before) {
@@ -134,6 +135,7 @@ void RouteTable::set_domain(const ServiceEntry& service, const std::string& befo
     if (now == before) {
         return;
     }
+    ++domains_version_;
     if (const auto old = domains_.find(before); old != domains_.end()) {
         old->second.erase(service.name);
         if (old->second.empty()) {
@@ -185,7 +187,7 @@ std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip
     }
     const auto& attached = services.attachments().instances();
     for (const std::string& service : services.take_changed_entries()) {
-        set_commanded(service, services.policies().record(service));
+        set_commanded(service, services.permitted_policy(service));
         const auto found = attached.find(service);
         set_own_service(
             service, services.entries(service),

@@ -193,8 +193,27 @@ public:
         return std::find(forgotten_.begin(), forgotten_.end(), Hash()(service)) != forgotten_.end();
     }
     std::size_t service_count() const { return services_.size(); }
-    // The service with this domain (services::Policy), or nullptr.
-    const ServiceEntry* service_of_domain(std::string_view domain) const;
+    // The services whose policy has this domain, sorted by name.
+    std::vector<std::string> claimants_of(std::string_view domain) const;
+    // Calls visit(domain, service, machine that has set it) for each policy with a domain. A policy
+    // that was set by command counts also while no machine lists its service.
+    template <typename Visit>
+    void for_each_domain(const Visit& visit) const {
+        for (const auto& [domain, claimants] : domains_) {
+            for (const std::string& name : claimants) {
+                visit(domain, name, service(name)->policy_machine);
+            }
+        }
+        for (const auto& [name, commanded] : commanded_) {
+            if (!commanded.policy->domain.empty() && !services_.contains(name)) {
+                visit(commanded.policy->domain, name, commanded.set_at);
+            }
+        }
+    }
+    std::uint64_t domains_version() const { return domains_version_; }
+    bool has_commanded_policy(std::string_view service) const {
+        return commanded_.contains(service);
+    }
     // How often a service was computed since the start. It shows what the changes have cost.
     std::uint64_t computed() const { return computed_; }
     // Grows whenever a service with a 9P server has changed.
@@ -262,6 +281,7 @@ private:
     std::unordered_map<std::uint64_t, std::set<Nearer::Way, Nearer>> capabilities_;
     std::uint64_t computed_ = 0;
     std::uint64_t ninep_version_ = 0;
+    std::uint64_t domains_version_ = 0;
     std::set<std::string> changed_;     // machines that update() must look at
     std::uint64_t gossip_version_ = 0;  // the versions that the table has
     std::uint64_t services_version_ = 0;

@@ -45,7 +45,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
           [this](Neighbour tunnel) { on_tunnel_down(std::move(tunnel)); }),
       records_(connections_, peering_.neighbours(), revocations_, services_.policies()),
       table_(options_.machine),
-      forwarder_(options_, connections_, peering_.neighbours(), table_,
+      forwarder_(options_, connections_, peering_.neighbours(), table_, services_.attachments(),
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
                      has_news_ = true;
                      return requests_.on_envelope(request, transit, now_);
@@ -498,7 +498,11 @@ void Router::refresh() {
     }
     has_news_ = true;
     forwarder_.returning().note_changes(table_, gossip_, now_);
+    const std::uint64_t domains = table_.domains_version();
     table_.update(gossip_, services_);
+    if (domains != table_.domains_version() && watchers_.on_domain) {
+        watchers_.on_domain();
+    }
     forwarder_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
         forwarder_.reroute(*peering_.neighbours().find(link), now_);

@@ -271,6 +271,7 @@ public:
     struct StateWatchers {
         std::function<void()> on_decision{};  // services().decisions() may have changed
         std::function<void(const envelope::Revocation&)> on_revocation{};
+        std::function<void()> on_domain{};  // a service has another `domain`
     };
     void watch_state(StateWatchers watchers) { watchers_ = std::move(watchers); }
 

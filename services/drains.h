@@ -30,6 +30,7 @@ public:
         base::Duration quiet{};
         bool ending = false;  // the router stops afterwards: drained services stay attached
         bool done = false;
+        bool is_restored = false;  // it began before this router started
     };
 
     void begin(const std::string& service, base::Duration quiet, base::Instant now) {

@@ -122,7 +122,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
             const envelope::Health health = draining           ? envelope::Health::draining
                                             : instance.healthy ? envelope::Health::up
                                                                : envelope::Health::unhealthy;
-            to.push_back({instance.service, instance.number, health});
+            to.push_back({with_listed_values(instance.service), instance.number, health});
             to.back().service.concurrency = 1;
         }
     } else if (listed != nullptr && listed->addresses.empty()) {
@@ -135,7 +135,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
     if (const auto registered = registrations_.services().find(service);
         registered != registrations_.services().end()) {
         for (const Registration& one : registered->second) {
-            to.push_back({.service = one.service,
+            to.push_back({.service = with_listed_values(one.service),
                           .instance = one.number,
                           .health = one.health(drains_),
                           .address = one.address,
@@ -158,6 +158,27 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
 
 const ConfiguredService* LocalServices::configured(std::string_view service) const {
     return find_configured(deployment_, service);
+}
+
+// The values of a service with addresses describe the servers there, and no other instance.
+const ConfiguredService* LocalServices::listed_without_address(std::string_view service) const {
+    const ConfiguredService* listed = configured(service);
+    return listed != nullptr && listed->addresses.empty() ? listed : nullptr;
+}
+
+envelope::ServiceEntry LocalServices::with_listed_values(envelope::ServiceEntry instance) const {
+    if (const ConfiguredService* listed = listed_without_address(instance.name)) {
+        if (instance.version.empty()) {
+            instance.version = listed->version;
+        }
+        if (instance.weight == 1) {
+            instance.weight = listed->weight;
+        }
+        if (instance.capabilities.empty()) {
+            instance.capabilities = listed->capabilities;
+        }
+    }
+    return instance;
 }
 
 std::optional<ServiceState> LocalServices::state_of(std::string_view service) const {
@@ -243,13 +264,14 @@ void LocalServices::deploy(
             leases_.set({one.service.name, one.address}, one.until, base::never);
         }
     }
+    update_requested_checks();
     policies_.set_machine(deployment_.machine);
     policies_.deploy(deployment_.services, revision_of);
     if (before.access != deployment_.access) {
         for (const std::string& name : names()) {
             entries_changed(name);
         }
-        for (const auto& [name, setting] : policies_.requested()) {
+        for (const auto& [name, record] : policies_.records()) {
             entries_changed(name);
         }
     }
@@ -335,6 +357,12 @@ void LocalServices::end_probe(ClientId client, ProbeOutcome outcome, base::Insta
 }
 
 // --- Policies
+
+const envelope::PolicyRecord* LocalServices::permitted_policy(std::string_view service) const {
+    const envelope::PolicyRecord* record = policies_.record(service);
+    return record != nullptr && deployment_.access.may_offer(service, record->set_at) ? record
+                                                                                      : nullptr;
+}
 
 std::optional<Error> LocalServices::why_not_set_policy(std::string_view service) const {
     if (deployment_.allowed && !deployment_.allowed->contains(service)) {

@@ -97,6 +97,9 @@ public:
                                   std::optional<PolicySettings::Setting> known);
     // Takes a record from another router. Returns true if it is news.
     bool merge_policy(const envelope::PolicyRecord& record);
+    // The record of a service; null if there is none, or if it is from a machine that may not offer
+    // the service. Such a record can be older than the access rule.
+    const envelope::PolicyRecord* permitted_policy(std::string_view service) const;
     const PolicySettings& policies() const { return policies_; }
     std::vector<std::string> take_changed_policies() { return policies_.take_changed(); }
 
@@ -146,6 +149,8 @@ public:
     std::vector<std::string> names() const;  // of services with an instance
     bool has(std::string_view service) const;
     const ConfiguredService* configured(std::string_view service) const;  // null if it isn't
+    // An instance gets the file's version, weight and capabilities where it names none itself.
+    envelope::ServiceEntry with_listed_values(envelope::ServiceEntry instance) const;
     const Attachments& attachments() const { return attachments_; }
     const Registrations& registrations() const { return registrations_; }
     const Drains& drains() const { return drains_; }
@@ -164,6 +169,9 @@ private:
     void append_entries(std::vector<envelope::CatalogService>& to, std::string_view service) const;
     std::optional<ServiceState> state_of(std::string_view service) const;
     std::optional<base::Error> why_not_set_policy(std::string_view service) const;
+    const ConfiguredService* listed_without_address(std::string_view service) const;
+    base::Result<Check> check_of(std::string_view service, std::string_view requested) const;
+    void update_requested_checks();
     void restore(const Decisions::Instance& stored);
     void entries_changed(std::string_view service);
     void changed(const std::string& service, Cause cause, ClientId client = 0);

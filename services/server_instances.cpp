@@ -46,6 +46,25 @@ Registration& LocalServices::put(const envelope::ServiceEntry& service,
     return one;
 }
 
+Result<Check> LocalServices::check_of(std::string_view service, std::string_view requested) const {
+    const ConfiguredService* listed = listed_without_address(service);
+    return parse_check(requested, listed != nullptr ? listed->check : deployment_.check);
+}
+
+// Instances that were registered by request follow the file's `check`, as after a restart.
+void LocalServices::update_requested_checks() {
+    for (const auto& [service, instances] : registrations_.services()) {
+        for (const Registration& one : instances) {
+            const Result<Check> check = check_of(service, one.requested_check);
+            if (check && *check != one.check && !is_deployed(service, one.where)) {
+                registrations_.find(service, one.address)->check = *check;
+                instance_prober_.add({service, one.address}, with_grace(*check), {},
+                                     Health::Begins::out);
+            }
+        }
+    }
+}
+
 void LocalServices::remove(std::string_view service, std::string_view address) {
     if (Registration* one = registrations_.find(service, address)) {
         leases_.set({one->service.name, one->address}, one->until, base::never);
@@ -76,7 +95,7 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
     if (instance.version.size() > max_version) {
         return malformed("`version` must be at most " + std::to_string(max_version) + " bytes");
     }
-    const Result<Check> check = parse_check(instance.check, deployment_.check);
+    const Result<Check> check = check_of(instance.service, instance.check);
     if (!check) {
         return malformed("`check`: " + check.error().detail);
     }

@@ -35,7 +35,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"services", {"base", "envelope"}},
     {"streams", {"base", "envelope"}},
     {"tracing", {"base", "envelope"}},
-    {"names", {"base"}},
+    {"names", {"base", "envelope"}},
     {"enrollment", {"base", "envelope"}},
     {"router", {"base", "envelope", "terminal", "gossip", "services", "streams", "tracing"}},
     {"discovery", mesh},

@@ -339,9 +339,17 @@ private:
 
     // Warnings that the other checks don't report.
     void events(const RouterAnswers& router) {
-        static const std::set<std::string> told_otherwise = {
-            "link down", "held",        "service doesn't answer", "instance out",
-            "insecure",  "certificate", "answers without end"};
+        static const std::set<std::string> told_otherwise = {"link down",
+                                                             "held",
+                                                             "service doesn't answer",
+                                                             "instance out",
+                                                             "insecure",
+                                                             "certificate",
+                                                             "answers without end",
+                                                             "router starts drained",
+                                                             "instance starts drained",
+                                                             "can't keep the state",
+                                                             "next start differs"};
         std::map<std::string, std::pair<std::uint64_t, const Json*>> kinds;
         for (const Json& event : list_at(router.events, "events")) {
             const std::string name = text_at(event, "event");
@@ -398,6 +406,22 @@ private:
         if (const std::string problem = text_at(router.status, "httpRulesProblem");
             !problem.empty()) {
             add(Severity::warning, router.machine, problem, at("policy", router.machine));
+        }
+        // Every router that answers DNS queries reports the same clash of names.
+        for (const Json& warning : list_at(router.status, "warnings")) {
+            if (warning.is_string() && warnings_.insert(warning.get<std::string>()).second) {
+                add(Severity::warning, router.machine, warning.get<std::string>(),
+                    at("status", router.machine));
+            }
+        }
+        if (flag_at(router.status, "drained")) {
+            const bool has_started_so = flag_at(router.status, "startedDrained");
+            add(has_started_so ? Severity::warning : Severity::note, router.machine,
+                std::string(has_started_so ? "its router has started drained"
+                                           : "its router is drained") +
+                    ", so its services get no new work and it relays nothing: run `jetway undrain "
+                    "all` there",
+                at("decisions", router.machine));
         }
         if (flag_at(router.status, "insecure")) {
             add(Severity::note, router.machine,
@@ -483,6 +507,7 @@ private:
     const std::vector<RouterAnswers>& routers_;
     std::vector<Finding> found_;
     std::set<std::pair<std::string, std::string>> seen_;  // links, by their ends
+    std::set<std::string> warnings_;                      // of `status`
 };
 
 }  // namespace

@@ -166,6 +166,13 @@ std::string status_text(const Json& answer, bool colour) {
          format_milliseconds(std::chrono::microseconds(number_at(answer, "cpuMicroseconds"))));
     line("memory", format_bytes(number_at(answer, "residentBytes")));
     line("incarnation", text_at(answer, "incarnation"));
+    if (flag_at(answer, "drained")) {
+        line("drained", std::string(flag_at(answer, "startedDrained") ? "since its start" : "yes") +
+                            ": `jetway undrain all` puts it back into use");
+    }
+    for (const Json& warning : list_at(answer, "warnings")) {
+        line("warning", warning.is_string() ? warning.get<std::string>() : std::string());
+    }
     return text;
 }
 

@@ -87,6 +87,7 @@ Result<void> set_policy(LocalServices& services, const ControlRequest& request,
 }
 
 Json registration_state(const Registration& one, bool registered, const ServicesNow& here) {
+    const envelope::ServiceEntry announced = here.services.with_listed_values(one.service);
     return {{"schema", "jetway.registration/1"},
             {"machineId", here.machine},
             {"service", one.service.name},
@@ -96,8 +97,8 @@ Json registration_state(const Registration& one, bool registered, const Services
             {"health", envelope::health_name(one.health(here.services.drains()))},
             {"reason", one.why_unhealthy(here.services.drains())},
             {"check", one.check.text()},
-            {"weight", one.service.weight},
-            {"version", one.service.version}};
+            {"weight", announced.weight},
+            {"version", announced.version}};
 }
 
 // The versions of the service's split, and how the requests that this router sent there ended.

@@ -326,6 +326,10 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["listening"] = std::move(listening);
     answer["cpuMicroseconds"] = figures.cpu_microseconds;
     answer["residentBytes"] = figures.resident_bytes;
+    const Drains::Drain* drain = router.drains.all();
+    answer["drained"] = drain != nullptr && !drain->ending;
+    answer["startedDrained"] = drain != nullptr && drain->is_restored;
+    answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
     return packed(answer);
 }
 

@@ -195,7 +195,7 @@ base::Result<streams::StreamId> ByteStreams::choose(const StreamTarget& target,
               .peer = routable_peer(caller.peer, instance->machine),
               .port = target.port,
               .traceparent = caller.traceparent},
-             socket, caller.is_authorized);
+             socket, caller.is_authorized, target.named);
     if (stream) {
         tried.push_back(instance->id);
         Program& program = programs_.at(*stream);
@@ -225,14 +225,16 @@ base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
 
 base::Result<streams::StreamId> ByteStreams::open(const std::string& machine,
                                                   const envelope::StreamRequest& instance,
-                                                  streams::Handler& handler, bool is_authorized) {
+                                                  streams::Handler& handler, bool is_authorized,
+                                                  const std::string& named) {
     const bool is_proxied = is_for_proxy(machine, instance);
     return open({.service = instance.service,
+                 .named = named,
                  .owner = instance.from,
                  .machine = machine,
                  .opened_here = true,
-                 .is_protected =
-                     is_proxied || carriers_.router().options().access.protects(instance.service),
+                 .is_protected = is_proxied || !named.empty() ||
+                                 carriers_.router().options().access.protects(instance.service),
                  .is_authorized = is_authorized,
                  .is_proxied = is_proxied},
                 instance, handler);

@@ -105,6 +105,7 @@ private:
         std::unique_ptr<StreamSocket> socket{};
         std::unique_ptr<io::Dialler> dialler{};
         std::string service;
+        std::string named{};    // see StreamTarget
         std::string owner;      // who uses the stream
         std::string machine{};  // of the other end
         bool opened_here = false;
@@ -163,7 +164,8 @@ private:
     base::Result<StreamId> choose(const StreamTarget& target, const Caller& caller,
                                   StreamSocket& socket, std::vector<std::uint64_t> tried = {});
     base::Result<StreamId> open(const std::string& machine, const envelope::StreamRequest& instance,
-                                streams::Handler& handler, bool is_authorized);
+                                streams::Handler& handler, bool is_authorized,
+                                const std::string& named = {});
     base::Result<StreamId> open(Program program, const envelope::StreamRequest& instance,
                                 streams::Handler& handler);
     streams::Streams& streams_for(bool is_protected) {

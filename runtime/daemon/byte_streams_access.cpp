@@ -17,6 +17,9 @@ router::Refused ByteStreams::why_forbidden(const Program& program) const {
     const bool is_caller = program.opened_here != program.is_call;
     const std::string& caller = is_caller ? options.machine : program.machine;
     const std::string& provider = is_caller ? program.machine : options.machine;
+    if (router::Refused why = options.access.why_not_offer(program.named, provider)) {
+        return why;
+    }
     const router::Refused why = program.is_authorized && caller == provider
                                     ? std::nullopt
                                     : options.access.why_not_call(program.service, caller);

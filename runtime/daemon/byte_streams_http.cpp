@@ -60,7 +60,11 @@ void ByteStreams::dial_proxy(StreamId stream, const envelope::StreamRequest& req
                                       .is_protected = true,
                                       .is_authorized = true,
                                       .is_proxied = true});
-    const Caller caller{request.from, request.peer, request.address == proxy_address_of_message};
+    Caller caller{request.from, request.peer, request.address == proxy_address_of_message};
+    const router::ServiceEntry* service = carriers_.router().table().service(request.service);
+    if (service != nullptr && carriers_.router().options().access.find(service->name) != nullptr) {
+        caller.named = service->name;
+    }
     proxy_.when_ready(request.service, [this, stream, caller](const auto& frontend) {
         const auto program = programs_.find(stream);
         if (program == programs_.end()) {
@@ -97,7 +101,9 @@ void ByteStreams::join_from_proxy(std::unique_ptr<io::Stream> haproxy, base::Byt
                                   const StreamTarget& target, const Caller& caller) {
     auto socket = std::make_unique<StreamSocket>(*this, streams_, std::move(haproxy));
     StreamSocket& joined = *socket;
-    if (join(std::move(socket), target, caller) && !first_bytes.empty()) {
+    StreamTarget named = target;
+    named.named = caller.named;
+    if (join(std::move(socket), named, caller) && !first_bytes.empty()) {
         joined.send_first(std::move(first_bytes));
     }
     wake();

@@ -38,6 +38,7 @@ public:
 
     // The address of `service` or `service@machine`, which must exist. Nothing without doors.
     std::optional<std::uint32_t> address_of(const std::string& destination);
+    bool has_address(const std::string& destination) const { return book_.has(destination); }
     // Nothing without IPv6, too.
     std::optional<io::Ipv6> ipv6_address_of(const std::string& destination);
 

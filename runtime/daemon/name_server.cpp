@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <set>
 #include <utility>
 
 #include "base/address.h"
@@ -44,9 +45,13 @@ Doors::Files door_files(const config::MachineConfig& machine, const std::string&
     if (machine.state.empty()) {
         return {};
     }
+    const StateFolders state = state_folders(machine.state, folder);
+    const std::vector<std::string> earlier = state.existing("doors");
     // Earlier releases started a relative path at / if the deployment was in the working directory.
-    return {.current = std::filesystem::path(folder) / machine.state / "doors",
-            .legacy = folder.empty() ? "/" + machine.state + "/doors" : ""};
+    return {.current = state.path("doors"),
+            .legacy = !earlier.empty() ? earlier.front()
+                      : folder.empty() ? "/" + machine.state + "/doors"
+                                       : ""};
 }
 
 base::Report listening_for_dns(const std::string& at) {
@@ -61,6 +66,7 @@ NameServer::NameServer(Carriers& carriers, ByteStreams& streams)
       started_(carriers.loop().now()),
       forwarder_(carriers.loop()),
       responder_({}, *this),
+      domains_(carriers, responder_.protected_names()),
       listen_timer_(carriers.loop(), [this] { open_missing(); }),
       check_timer_(carriers.loop(), [this] { check_setup(); }),
       clients_(carriers.loop(), client_limit) {}
@@ -100,7 +106,9 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     forwarder_.set_servers(*servers);
     discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
                  (machine.links.empty() && !machine.listen.empty());
-    responder_ = names::Responder(options_of(fresh), *this);
+    responder_.set_options(options_of(fresh));
+    domains_.configure(machine, state_folders(machine.state, folder));
+    clashes_computed_.reset();
     const bool listens = !fresh.listen.empty();
     if (!listens || fresh.endpoints) {
         doors_ = nullptr;
@@ -202,7 +210,9 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
         reply({});
         return;
     }
+    domains_.follow_table();
     const std::size_t room = over_tcp ? longest_answer : query->longest;
+    resolved_upstream_.update(config_, forwarder_, carriers_.loop().now());
     const bool recursive = forwarder_.has_servers();
     const auto answer = [=, query = *query](const names::Answer& what) {
         reply(names::write_answer(query, what, room, recursive));
@@ -259,12 +269,45 @@ bool NameServer::may_be_ours(std::string_view domain) const {
            std::any_of(config_.domains.begin(), config_.domains.end(), is_below);
 }
 
-std::string NameServer::service_of(std::string_view domain) const {
-    if (!may_be_ours(domain)) {
+std::vector<std::string> NameServer::claimants_of(std::string_view domain) const {
+    return may_be_ours(domain) ? carriers_.router().table().claimants_of(domain)
+                               : std::vector<std::string>();
+}
+
+std::vector<std::string> NameServer::clashes() {
+    constexpr std::size_t clashes_max = 20;
+    const router::RouteTable& table = carriers_.router().table();
+    if (config_.listen.empty()) {
         return {};
     }
-    const router::ServiceEntry* service = carriers_.router().table().service_of_domain(domain);
-    return service != nullptr ? service->name : std::string();
+    if (std::exchange(clashes_computed_, table.computed()) == table.computed()) {
+        return clashes_;
+    }
+    domains_.follow_table();
+    std::set<std::string> found;
+    const auto check = [&](const std::string& name, const std::string& service) {
+        const std::string reached = responder_.service_at(name);
+        if (reached != service) {
+            found.insert("the DNS name " + name + " doesn't lead to service " + service +
+                         ", because " +
+                         (reached.empty() ? "it is kept for a protected service"
+                                          : "service " + reached + " has it") +
+                         ": give one of them another name or domain");
+        }
+    };
+    const std::string suffix = "." + names::lower_case(config_.domain);
+    table.for_each_service([&](const router::ServiceEntry& service) {
+        const std::string& domain = service.policy->domain;
+        if (!domain.empty() && may_be_ours(domain)) {
+            check(domain, service.name);
+        }
+        if (service.streams) {  // no other has an address
+            check(names::lower_case(service.name) + suffix, service.name);
+        }
+    });
+    clashes_.assign(found.begin(), found.end());
+    clashes_.resize(std::min(clashes_.size(), clashes_max));
+    return clashes_;
 }
 
 std::optional<std::vector<names::Instance>> NameServer::find(std::string_view name) const {

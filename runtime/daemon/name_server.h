@@ -20,6 +20,7 @@
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/dns_connection.h"
 #include "runtime/daemon/dns_forwarder.h"
+#include "runtime/daemon/domain_keeper.h"
 #include "runtime/daemon/doors.h"
 #include "runtime/daemon/listen_retry.h"
 #include "runtime/daemon/resolved_upstream.h"
@@ -44,6 +45,9 @@ public:
                               ListenPhase phase);
 
     router::ProcessFigures::Clients clients() const { return clients_.counters(); }
+    void on_domains_changed() { domains_.follow_soon(); }
+    // Some of the names that don't lead to a service that has them, each as a sentence.
+    std::vector<std::string> clashes();
 
 private:
     struct Sockets {
@@ -62,7 +66,10 @@ private:
 
     bool is_complete() const override;
     bool may_be_ours(std::string_view domain) const;
-    std::string service_of(std::string_view domain) const override;
+    std::vector<std::string> claimants_of(std::string_view domain) const override;
+    bool has_had_door(const std::string& destination) const override {
+        return doors_ && doors_->has_address(destination);
+    }
     std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
     const names::ServiceIndex& index() override;
     std::optional<std::uint32_t> door(const std::string& destination) override;
@@ -82,6 +89,9 @@ private:
     std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table
     base::FailureLog failures_;
     names::Responder responder_;
+    DomainKeeper domains_;
+    std::vector<std::string> clashes_;
+    std::optional<std::uint64_t> clashes_computed_;  // of the route table
     io::Timer listen_timer_;
     io::Timer check_timer_;
     std::unique_ptr<io::Lookup> check_;

@@ -22,6 +22,21 @@ Accounts named_accounts(const config::MachineConfig& machine);
 // It blocks for as long as a directory service such as LDAP takes. Any thread may call it.
 Accounts look_up_accounts(Accounts accounts);
 
+// Calls visit(path) for each token file. The path is empty where there is none.
+template <typename Visit>
+void for_each_token_file(config::MachineConfig& machine, const Visit& visit) {
+    visit(machine.socket_rules.token_file);
+    for (config::LocalTerminalConfig& local : machine.locals) {
+        visit(local.rules.token_file);
+    }
+    for (config::LocalTerminalConfig& debug : machine.debugs) {
+        visit(debug.rules.token_file);
+    }
+    for (config::Listener& http : machine.admin.listen) {
+        visit(http.token_file);
+    }
+}
+
 // Sets `machine.router.locals` and `machine.router.control`. Root and the user of this process may
 // always connect. Error `config`: a user or group doesn't exist, or a token's file has more than
 // one line or can be read by others. Then nothing has changed.

@@ -29,21 +29,6 @@ using Level = base::Report::Level;
 constexpr std::size_t max_file = std::size_t{8} << 20U;
 constexpr int invalid_configuration = 3;
 
-// Calls visit(path) for each token file. The path is empty where there is none.
-template <typename Visit>
-void for_each_token_file(config::MachineConfig& machine, const Visit& visit) {
-    visit(machine.socket_rules.token_file);
-    for (config::LocalTerminalConfig& local : machine.locals) {
-        visit(local.rules.token_file);
-    }
-    for (config::LocalTerminalConfig& debug : machine.debugs) {
-        visit(debug.rules.token_file);
-    }
-    for (config::Listener& http : machine.admin.listen) {
-        visit(http.token_file);
-    }
-}
-
 // Makes relative paths start at the deployment's folder.
 void resolve_token_files(const std::string& file, config::MachineConfig& machine) {
     const std::filesystem::path folder = std::filesystem::path(file).parent_path();
@@ -54,9 +39,16 @@ void resolve_token_files(const std::string& file, config::MachineConfig& machine
     });
 }
 
-// Reads the machine's part of the deployment. An error lists all problems, one a line.
+// What the deployment file says besides the machine's part.
+struct Remarks {
+    std::vector<config::Problem> warnings;
+    std::string starts_as;  // the machine that a new router would be
+};
+
+// Reads the machine's part of the deployment. An error lists all problems, one a line. Without a
+// `name`, it is the machine that a new router would be.
 base::Result<config::MachineConfig> load(const RunOptions& options, const std::string& name,
-                                         std::vector<config::Problem>& warnings) {
+                                         Remarks& remarks) {
     base::Result<std::string> text = io::read_file(options.file, max_file);
     if (!text) {
         return base::Error{"config", text.error().detail};
@@ -73,10 +65,11 @@ base::Result<config::MachineConfig> load(const RunOptions& options, const std::s
         options.map_loopback != 0
             ? config::map_to_loopback(std::move(*checked.deployment), nullptr, options.map_loopback)
             : std::move(*checked.deployment);
-    warnings = std::move(deployment.warnings);
-    const std::string machine = !name.empty()                     ? name
-                                : !deployment.own_machine.empty() ? deployment.own_machine
-                                                                  : io::host_name();
+    remarks.warnings = std::move(deployment.warnings);
+    remarks.starts_as = !options.machine.empty()          ? options.machine
+                        : !deployment.own_machine.empty() ? deployment.own_machine
+                                                          : io::host_name();
+    const std::string machine = name.empty() ? remarks.starts_as : name;
     std::optional<config::MachineConfig> found = deployment.machine(machine);
     if (!found) {
         std::string names;
@@ -117,12 +110,11 @@ base::Result<std::string> socket_path(const RunOptions& options,
 
 // Like load(), but the router runs, so it can't wait for the writer of a pipe.
 base::Result<config::MachineConfig> load_again(const RunOptions& options,
-                                               const std::string& machine,
-                                               std::vector<config::Problem>& warnings) {
+                                               const std::string& machine, Remarks& remarks) {
     if (const base::Result<void> regular = io::refuse_special_file(options.file); !regular) {
         return regular.error();
     }
-    base::Result<config::MachineConfig> fresh = load(options, machine, warnings);
+    base::Result<config::MachineConfig> fresh = load(options, machine, remarks);
     if (!fresh) {
         return fresh;
     }
@@ -153,6 +145,16 @@ void log_sandbox_warnings(Server& server, const config::MachineConfig& machine) 
             server.report(warning);
         }
     }
+}
+
+// A running router keeps its name, so a file of another machine would show only at the next start.
+std::string next_start_warning(const std::string& file, const std::string& machine,
+                               const std::string& starts_as) {
+    if (starts_as == machine) {
+        return {};
+    }
+    return "this router is " + machine + ", but after a restart it would be " + starts_as +
+           ", or not start at all: write `machine: " + machine + "` into " + file;
 }
 
 // One reload. The router goes on while users, groups and host names are looked up. The destructor
@@ -242,8 +244,8 @@ private:
 }  // namespace
 
 int run(const RunOptions& options) {
-    std::vector<config::Problem> warnings;
-    base::Result<config::MachineConfig> loaded = load(options, options.machine, warnings);
+    Remarks remarks;
+    base::Result<config::MachineConfig> loaded = load(options, {}, remarks);
     if (!loaded) {
         std::fprintf(stderr, "%s\n", loaded.error().detail.c_str());
         return invalid_configuration;
@@ -259,7 +261,7 @@ int run(const RunOptions& options) {
     io::raise_most_open_files();
     io::Loop loop;
     Log log(loop, text ? Log::Format::text : Log::Format::json, options.log_level, machine);
-    log_warnings(log, std::exchange(warnings, {}), options.file, loop.now());
+    log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
     Server::Options wanted;
     wanted.machine = *loaded;
     wanted.socket = *socket;
@@ -277,8 +279,10 @@ int run(const RunOptions& options) {
         if (number == SIGHUP) {
             io::notify_manager("RELOADING=1");
             reload = std::make_unique<PendingReload>(loop, *server,
-                                                     load_again(options, machine, warnings));
-            log_warnings(log, std::exchange(warnings, {}), options.file, loop.now());
+                                                     load_again(options, machine, remarks));
+            server->warn_of_next_start(
+                next_start_warning(options.file, machine, remarks.starts_as));
+            log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
         } else {
             reload = nullptr;
             io::notify_manager("STOPPING=1");

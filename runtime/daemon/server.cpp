@@ -260,7 +260,7 @@ base::Result<void> Server::check_listeners(const config::MachineConfig& machine)
     return problem && !options_.insecure ? base::Error{"insecure", *problem} : base::Result<void>();
 }
 
-router::ProcessFigures Server::figures() const {
+router::ProcessFigures Server::figures() {
     router::ProcessFigures figures = process_figures();
     figures.started_unix_ms = started_unix_ms_;
     figures.log_lines_dropped = options_.log_lines_dropped ? options_.log_lines_dropped() : 0;
@@ -281,7 +281,23 @@ router::ProcessFigures Server::figures() const {
     figures.streams = streams_.figures();
     figures.http_rules_problem = [this] { return streams_.proxy().problem(); };
     figures.listening = listeners_.list();
+    figures.warnings = [this] {
+        std::vector<std::string> warnings = state_.warnings();
+        if (!next_start_warning_.empty()) {
+            warnings.push_back(next_start_warning_);
+        }
+        std::ranges::copy(names_.clashes(), std::back_inserter(warnings));
+        return warnings;
+    };
     return figures;
+}
+
+void Server::warn_of_next_start(std::string warning) {
+    next_start_warning_ = std::move(warning);
+    if (!next_start_warning_.empty()) {
+        report(
+            {base::Report::Level::warning, "next start differs", {{"why", next_start_warning_}}});
+    }
 }
 
 // For events that the router doesn't report itself.
@@ -424,6 +440,13 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
             link.before.has_address != link.after.has_address) {
             router_.redial(link.after.peer, loop_.now());
         }
+    }
+    if (fresh.listen.empty() && !options_.machine.listen.empty() && !fresh.seeds.empty()) {
+        report(
+            {base::Report::Level::warning,
+             "no listener for neighbours",
+             {{"why", "machines that dial this one can't reconnect, for example after a restart"},
+              {"do", "give " + fresh.name + " a `listen` again, unless that is intended"}}});
     }
     const bool has_new_access = fresh.router.access != options_.machine.router.access;
     options_.machine = std::move(fresh);

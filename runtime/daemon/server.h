@@ -77,6 +77,9 @@ public:
 
     // Counts a reload that failed because the deployment could not be read.
     void reload_refused();
+    // Says how the next start would differ from this router; empty if it wouldn't. `status` and
+    // `doctor` show it until the next call.
+    void warn_of_next_start(std::string warning);
     // Adds an event of the program around the server to the log and to the router's events.
     void report(const base::Report& what);
 
@@ -92,7 +95,7 @@ private:
     bool accepts_plain_links() const;
     void set_targets(const config::MachineConfig& machine);
     base::Result<void> apply(config::MachineConfig fresh, const Accounts& accounts);
-    router::ProcessFigures figures() const;
+    router::ProcessFigures figures();
     void use_certificates(std::shared_ptr<const io::TlsContext> tls);
     void configure_issuer();
     base::Result<void> reload_certificates();
@@ -137,6 +140,7 @@ private:
     base::Instant drain_over_ = base::never;    // never if it isn't draining
     base::Instant grace_over_ = base::never;
     bool said_goodbye_ = false;
+    std::string next_start_warning_;
     std::function<void()> on_shut_down_;
 };
 

@@ -50,7 +50,8 @@ void Server::watch_state() {
         streams_.cut_off(revocation.machine, {"forbidden", revocation.machine + " is revoked"});
         state_.on_change();
     };
-    router_.watch_state({[this] { state_.on_change(); }, on_revocation});
+    router_.watch_state(
+        {[this] { state_.on_change(); }, on_revocation, [this] { names_.on_domains_changed(); }});
 }
 
 }  // namespace jetway::daemon

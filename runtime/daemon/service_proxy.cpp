@@ -346,7 +346,8 @@ ServiceProxy::Admitted ServiceProxy::admit(StreamCaller caller) {
         peer->port = 1;
         caller.peer = peer->place();
     }
-    auto number = static_cast<std::uint32_t>(services::instance_id(caller.owner, caller.peer));
+    auto number =
+        static_cast<std::uint32_t>(services::instance_id(caller.owner + caller.named, caller.peer));
     std::shared_ptr<const StreamCaller> known;
     while ((known = callers_[number].lock()) != nullptr && *known != caller) {
         ++number;

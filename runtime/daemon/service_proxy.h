@@ -28,6 +28,7 @@ struct StreamCaller {
     std::string peer{};
     bool is_authorized = false;  // it serves an envelope, whose sender has passed the access rules
     std::string traceparent{};   // of that envelope
+    std::string named{};         // see StreamTarget
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
 };
@@ -39,6 +40,9 @@ struct StreamTarget {
     services::Wanted wanted{};  // which instances
     std::string first{};        // the instance to try before all others
     bool is_direct = false;     // not through HAProxy
+    // The protected service that the caller has named. Its rules can lead to another one, whose
+    // instance must be at a machine that may offer both.
+    std::string named{};
 };
 
 class ServiceProxy {

@@ -1,6 +1,9 @@
 #include "runtime/daemon/stored_state.h"
 
+#include <algorithm>
 #include <filesystem>
+#include <iterator>
+#include <set>
 
 #include "config/state_files.h"
 #include "runtime/daemon/certificates.h"
@@ -20,41 +23,39 @@ StoredState::StoredState(Carriers& carriers, IsTransient is_transient)
       is_transient_(std::move(is_transient)),
       timer_(carriers.loop(), [this] { save(); }) {}
 
+// Reads what belongs into `file` from `path`, which may be in another folder.
 template <typename T>
-std::optional<T> StoredState::load(File& file, base::Result<T> (*parse)(std::string_view)) {
-    if (file.path.empty() || io::is_missing(file.path)) {
-        return std::nullopt;
-    }
-    const base::Result<std::string> text = io::read_regular_file(file.path, state_file_bytes_max);
+std::optional<T> StoredState::load(File& file, const std::string& path,
+                                   base::Result<T> (*parse)(std::string_view)) {
+    const base::Result<std::string> text = io::read_regular_file(path, state_file_bytes_max);
     base::Result<T> content = text ? parse(*text) : text.error();
+    std::error_code failed;
+    const bool is_own = std::filesystem::equivalent(path, file.path, failed);
     if (content) {
-        file.text = *text;
+        file.text = is_own ? *text : file.text;
         return std::move(*content);
     }
-    const std::string aside = file.path + ".damaged-" + std::to_string(io::wall_clock_ms());
-    std::error_code failed;
-    std::filesystem::rename(file.path, aside, failed);
-    carriers_.report(
-        {base::Report::Level::error,
-         "state file damaged",
-         {{"file", file.path},
-          {"why", content.error().detail},
-          {"moved_to", failed ? "nowhere, so nothing is saved: " + failed.message() : aside}}});
-    if (failed) {
+    const std::string aside = path + ".damaged-" + std::to_string(io::wall_clock_ms());
+    std::filesystem::rename(path, aside, failed);
+    const std::string nowhere = is_own ? "nowhere, so nothing is saved: " : "nowhere: ";
+    carriers_.report({base::Report::Level::error,
+                      "state file damaged",
+                      {{"file", path},
+                       {"why", content.error().detail},
+                       {"moved_to", failed ? nowhere + failed.message() : aside}}});
+    if (failed && is_own) {
         file.path.clear();
     }
     return std::nullopt;
 }
 
 void StoredState::configure(const config::MachineConfig& machine, const std::string& folder) {
-    const std::string state =
-        machine.state.empty() ? "" : (std::filesystem::path(folder) / machine.state).string();
-    const std::string certificates =
+    const StateFolders state = state_folders(machine.state, folder);
+    const StateFolders certificates(
         config::needs_certificates(machine)
             ? io::folder_of(certificate_files(machine, folder).certificate)
-            : "";
-    const auto move = [&machine](File& file, const std::string& into, const char* ending) {
-        const std::string path = into.empty() ? "" : into + "/" + machine.name + ending;
+            : "");
+    const auto move = [](File& file, const std::string& path) {
         const bool is_new = path != file.path;
         if (is_new) {
             file = {.path = path};
@@ -62,20 +63,63 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         return is_new;
     };
     router::Router& router = carriers_.router();
-    if (move(revocations_, state.empty() ? certificates : state, ".revocations.json")) {
-        if (const auto stored = load(revocations_, config::parse_revocations)) {
-            router.restore(*stored);
+    const std::string revocations = machine.name + ".revocations.json";
+    if (move(revocations_, (machine.state.empty() ? certificates : state).path(revocations))) {
+        std::set<std::string> paths;
+        for (const StateFolders* folders : {&state, &certificates}) {
+            std::ranges::copy(folders->existing(revocations), std::inserter(paths, paths.end()));
+        }
+        for (const std::string& path : paths) {
+            if (const auto stored = load(revocations_, path, config::parse_revocations)) {
+                router.restore(*stored);
+            }
         }
         revocations_saved_ = 0;
     }
-    if (move(decisions_, state, ".decisions.json")) {
-        const auto stored = load(decisions_, config::parse_decisions);
+    const std::string decisions = machine.name + ".decisions.json";
+    const std::vector<std::string> earlier = state.existing(decisions);
+    if (move(decisions_, state.path(decisions)) && !earlier.empty()) {
+        const auto stored = load(decisions_, earlier.front(), config::parse_decisions);
         if (stored && !has_started_) {
             router.restore(*stored, carriers_.loop().now());
         }
+        // Even an empty file must be saved, or the next start would read the other folder's again.
+        decisions_.text = stored && decisions_.text.empty() ? " " : decisions_.text;
     }
+    check_folders(machine, state, certificates);
     has_started_ = true;
     on_change();
+}
+
+void StoredState::check_folders(const config::MachineConfig& machine, const StateFolders& state,
+                                const StateFolders& certificates) {
+    const std::string of_router = "the router of " + machine.name + " ";
+    const std::string remedy =
+        ". Let its user write there, or set `state` to a folder where it can";
+    warnings_.clear();
+    if (!state.why_not_wanted().empty()) {
+        warnings_.push_back(of_router + state.why_not_wanted() + ", so " +
+                            (state.can_save() ? "it keeps its state in " + state.chosen()
+                                              : "a restart forgets revocations and decisions") +
+                            remedy);
+    } else if (machine.state.empty() && !certificates.can_save()) {
+        warnings_.push_back(of_router + certificates.why_not_wanted() +
+                            ", so a revoked machine can be back after a restart" + remedy);
+    }
+    if (!machine.security.issuer.empty() && !certificates.why_not_wanted().empty()) {
+        warnings_.push_back(of_router + certificates.why_not_wanted() +
+                            ", so it can't renew certificates. Let its user write there");
+    }
+    for (const std::string& warning : warnings_) {
+        carriers_.report(
+            {base::Report::Level::warning, "can't keep the state", {{"why", warning}}});
+    }
+    if (machine.state.empty() && certificates.chosen() != certificates.wanted()) {
+        carriers_.report(
+            {base::Report::Level::info,
+             "revocations are kept elsewhere",
+             {{"folder", certificates.chosen()}, {"why", certificates.why_not_wanted()}}});
+    }
 }
 
 void StoredState::on_change() {

@@ -3,6 +3,9 @@
 //   STATE/MACHINE.decisions.json      only with `state`
 //   STATE/MACHINE.revocations.json    without `state`, it is beside the machine's certificate
 //
+// If that folder can't be written, a spare one takes its place (state_folders.h). Revocations are
+// read from all of these folders, so none is lost when `state` is added.
+//
 // A file is made when there is something to keep. One that can't be understood is renamed, never
 // overwritten.
 #pragma once
@@ -14,6 +17,7 @@
 
 #include "config/deployment.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/state_folders.h"
 #include "runtime/io/state_file.h"
 
 namespace jetway::daemon {
@@ -32,6 +36,8 @@ public:
     void on_change();
     // Saves, and from then on keeps the decisions as they are: a shutdown drains everything.
     void freeze_decisions();
+    // Says what this router can't keep where the deployment wants it, and what to do.
+    const std::vector<std::string>& warnings() const { return warnings_; }
 
 private:
     struct File {
@@ -41,12 +47,16 @@ private:
     };
 
     template <typename T>
-    std::optional<T> load(File& file, base::Result<T> (*parse)(std::string_view));
+    std::optional<T> load(File& file, const std::string& path,
+                          base::Result<T> (*parse)(std::string_view));
+    void check_folders(const config::MachineConfig& machine, const StateFolders& state,
+                       const StateFolders& certificates);
     void save();
     void save(File& file, std::string text, bool is_empty);
 
     Carriers& carriers_;
     IsTransient is_transient_;
+    std::vector<std::string> warnings_;
     File decisions_;
     File revocations_;
     std::size_t revocations_saved_ = 0;

@@ -24,6 +24,27 @@ std::string link(const std::string& address, const std::string& b) {
 }  // namespace
 
 TEST_SUITE("config.warnings") {
+    TEST_CASE("a machine with an entry of its own loses the keys of `*`") {
+        const std::string joined =
+            "machine: hub\nseeds: ['hub:9001']\nmachines:\n  '*': {listen: '0.0.0.0:9001'";
+        CHECK(
+            warning(joined + "}\n  hub: {services: [web]}\n") ==
+            "d.yml:5:3: `hub` has an entry of its own, so it doesn't get the `listen` of `\"*\"`, "
+            "and no machine can dial it: add `listen: \"0.0.0.0:9001\"` here, or `listen: []` "
+            "if it shall only dial others");
+        CHECK(warning(joined + "}\n  hub: {listen: []}\n").empty());
+        CHECK(warning(joined + ", hop_limit: 9}\n  hub: {listen: []}\n").find("get `hop_limit`") !=
+              std::string::npos);
+        CHECK(warning(joined + ", hop_limit: 9}\n  other: {listen: []}\n").empty());
+    }
+
+    TEST_CASE("two listeners of a machine have the same port") {
+        const std::string start = "machines:\n  '*': {listen: '0.0.0.0:9001', forwards: [{to: db, ";
+        CHECK(warning(start + "listen: 9001}]}\n").find("can't listen at both") !=
+              std::string::npos);
+        CHECK(warning(start + "listen: 9002}]}\n").empty());
+    }
+
     TEST_CASE("a link leads to a port where the neighbour doesn't listen") {
         CHECK(warning(link("10.0.0.2:9001", "listen: '0.0.0.0:9002'")) ==
               "d.yml:3:54: `a` connects to `b` at `10.0.0.2:9001`, but `b` listens only at "

@@ -162,12 +162,13 @@ class Process:
 
 
 class Router(Process):
-    def __init__(self, world, file, machine, net=None, arguments=(), env=None):
+    def __init__(self, world, file, machine, net=None, arguments=(), env=None, wrapper=(), names_machine=True):
         self.machine, self.file = machine, pathlib.Path(file)
         self.socket = world.folder / f"{machine}.sock"
         inside = net.inside(machine) if net else []
         self.before_reload = lambda: None
-        super().__init__(world, machine, [*inside, BINARY, "run", file, "--machine", machine,
+        super().__init__(world, machine, [*inside, *wrapper, BINARY, "run", file,
+                                          *(["--machine", machine] if names_machine else []),
                                           "--socket", self.socket, *arguments], env)
 
     def signal(self, number):

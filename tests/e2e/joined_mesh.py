@@ -1,5 +1,7 @@
 """A mesh that is made by `jetway init`, `invite` and `join`. Each machine has a folder of its own."""
 
+import signal
+
 from harness import TestCase, free_addresses, run_jetway, until
 
 
@@ -47,6 +49,12 @@ class JoinedMesh(TestCase):
             self.start(machine)
         self.is_whole()
         return [self.routers[machine] for machine in machines]
+
+    def reload(self, machine):
+        router = self.routers[machine]
+        before = router.ask("statistics")["configuration"]["loaded"]
+        router.signal(signal.SIGHUP)
+        until(lambda: router.ask("statistics")["configuration"]["loaded"] > before, what=f"a reload of {machine}")
 
     def stop(self, *machines):
         for machine in machines:

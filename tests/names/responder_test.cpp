@@ -36,8 +36,8 @@ struct Mesh : Directory {
         return all;
     }
     bool is_complete() const override { return complete; }
-    std::string service_of(std::string_view domain) const override {
-        return domain == "data.example" ? "db" : "";
+    std::vector<std::string> claimants_of(std::string_view domain) const override {
+        return std::vector<std::string>(domain == "data.example" ? 1 : 0, "db");
     }
     std::optional<std::vector<Instance>> find(std::string_view service) const override {
         const auto found = services.find(service);

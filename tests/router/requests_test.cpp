@@ -52,7 +52,8 @@ struct Desk {
     Registrations registrations;
     Drains drains;
     RouteTable table{"a"};
-    Forwarder forwarder{options, connections, neighbours, table, {}};
+    services::Attachments attachments;
+    Forwarder forwarder{options, connections, neighbours, table, attachments, {}};
     History history{100, first};
     Traffic traffic;
     EventFeed feed;

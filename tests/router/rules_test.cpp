@@ -27,6 +27,38 @@ void post(Peer& from, std::string_view to, std::string_view header, std::string_
 }  // namespace
 
 TEST_SUITE("router.rules") {
+    TEST_CASE("a program gets the name of the chosen service where it couldn't tell it") {
+        Mesh mesh;
+        line(mesh);
+        envelope::Hello hello;
+        hello.protocol = {envelope::protocol_version};
+        hello.services = {{.name = "blue", .capabilities = {"both"}, .version = {}},
+                          {.name = "web", .capabilities = {"both", "own"}, .version = {}}};
+        Peer& two_names = mesh.connect("c");
+        two_names.say_hello(hello);
+        Peer& one_name = attach(mesh, "c", "red", {});
+        Peer& asker = mesh.service("a");
+        ask(mesh, "c",
+            asking("policy",
+                   {{"service", "web"},
+                    {"policy", "rules=x-team=blue:service=blue,x-team=red:service=red"}}));
+        post(asker, "web", "x-team", "blue");
+        post(asker, "web", "x-team", "red");
+        post(asker, "web", "x-team", "none");
+        asker.send("?own");
+        asker.send("?both@c");
+        mesh.run();
+        const auto destinations = [](Peer& peer) {
+            std::string all;
+            for (const Got& one : peer.envelopes()) {
+                all += std::string(one.view().destination) + " ";
+            }
+            return all;
+        };
+        CHECK(destinations(two_names) == "blue web ?own blue@c ");
+        CHECK(destinations(one_name) == "web ");
+    }
+
     TEST_CASE("`?capability` reaches the nearest service that has it") {
         Mesh mesh;
         line(mesh);

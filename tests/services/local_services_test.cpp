@@ -55,6 +55,34 @@ struct Quiet {
 }  // namespace
 
 TEST_SUITE("services.local_services") {
+    TEST_CASE("an instance gets the file's values where it names none, also after a reload") {
+        ConfiguredService listed{
+            .name = "web", .capabilities = {"gpu"}, .version = "v2", .weight = 3};
+        listed.check.interval = 7s;
+        LocalServices services = deployed({.services = {listed}, .check = {}});
+        services.attach(1, {entry("web")}, begin);
+        services.attach(2, {{.name = "web", .capabilities = {"tpu"}, .version = "v3"}}, begin);
+        REQUIRE(services.register_instance({.service = "web", .address = web_1, .weight = 5}));
+        const auto described = [&services] {
+            std::string all;
+            for (const envelope::CatalogService& one : services.entries("web")) {
+                all += one.service.version + " " + std::to_string(one.service.weight) + " " +
+                       one.service.capabilities.at(0) + "; ";
+            }
+            return all;
+        };
+        CHECK(described() == "v2 3 gpu; v3 3 tpu; v2 5 gpu; ");
+        CHECK(services.registrations().find("web", web_1)->check.interval == 7s);
+
+        listed.version = "v4";
+        listed.check.interval = 9s;
+        services.take_changed_entries();
+        services.deploy({.services = {listed}, .check = {}}, [](std::string_view) { return 0U; });
+        CHECK(services.take_changed_entries().contains("web"));
+        CHECK(described() == "v4 3 gpu; v3 3 tpu; v4 5 gpu; ");
+        CHECK(services.registrations().find("web", web_1)->check.interval == 9s);
+    }
+
     TEST_CASE("attached services are announced, and each change is told once, with its cause") {
         LocalServices services = deployed();
         const std::uint64_t before = services.version();

@@ -1,0 +1,41 @@
+// DomainKeeper: tells names::ProtectedNames which domains the services have, and keeps its memory
+// of them in STATE/MACHINE.domains. So a domain stays with its protected service also if this
+// router restarts while the service is down.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "config/deployment.h"
+#include "names/protected_names.h"
+#include "runtime/daemon/carriers.h"
+#include "runtime/daemon/state_folders.h"
+#include "runtime/io/state_file.h"
+#include "runtime/io/timer.h"
+
+namespace jetway::daemon {
+
+class DomainKeeper {
+public:
+    // Both are borrowed.
+    DomainKeeper(Carriers& carriers, names::ProtectedNames& names);
+
+    void configure(const config::MachineConfig& machine, const StateFolders& state);
+    // Catches up with the route table. It also does so by itself, once a second.
+    void follow_table();
+    void follow_soon() { timer_.set(carriers_.loop().now()); }
+
+private:
+    bool has_given_up(const names::DomainClaim& holder) const;
+
+    Carriers& carriers_;
+    names::ProtectedNames& names_;
+    bool is_on_ = false;
+    std::optional<std::uint64_t> computed_;  // of the route table
+    std::string path_;
+    std::unique_ptr<io::StateFile> file_;  // null without `state`
+    io::Timer timer_;
+};
+
+}  // namespace jetway::daemon
