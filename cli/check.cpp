@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "cli/deployment_file.h"
+#include "cli/next_start.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
 #include "config/yaml.h"
@@ -42,6 +43,20 @@ std::optional<config::Deployment> read_deployment(const std::string& file, int& 
     print_problems(checked.problems, file, "");
     exit_code = exit_invalid;
     return std::nullopt;
+}
+
+std::optional<config::Deployment> read_listed_machines(const std::string& verb,
+                                                       const std::string& file, int& exit_code) {
+    std::optional<config::Deployment> deployment = read_deployment(file, exit_code);
+    if (deployment && deployment->machines.empty()) {
+        complain(verb + " needs a file that lists machines and their links, but " + file +
+                 " has only \"*\": its machines find each other when they run. `jetway check` "
+                 "checks this file, `jetway graph` shows the running mesh, and the web page shows "
+                 "what a failure would cut off");
+        exit_code = exit_usage;
+        return std::nullopt;
+    }
+    return deployment;
 }
 
 namespace {
@@ -92,8 +107,11 @@ std::vector<std::string> only_there(const config::MachineConfig& machine, bool c
 // Everything that `jetway run` would say on some machine, as far as it can be seen from here.
 class Check {
 public:
-    explicit Check(const CheckOptions& options)
-        : options_(options), folder_(std::filesystem::path(options.file).parent_path().string()) {}
+    // `own` is the machine where this runs, if that is known.
+    Check(const CheckOptions& options, std::string own)
+        : options_(options),
+          own_(std::move(own)),
+          folder_(std::filesystem::path(options.file).parent_path().string()) {}
 
     void look_at(const config::MachineConfig& machine) {
         const std::optional<std::string> insecure = config::insecure_problem(machine);
@@ -112,7 +130,7 @@ public:
         for (const std::string& one : only_there(machine, here, files)) {
             list += (list.empty() ? "" : ", ") + one;
         }
-        if (!list.empty()) {
+        if (!list.empty() && (own_.empty() || (machine.name != own_ && machine.name != "*"))) {
             unseen_ +=
                 console::printable("not checked, because it is on " + machine.name + ": " + list) +
                 "\n";
@@ -129,6 +147,7 @@ private:
     }
 
     const CheckOptions& options_;
+    std::string own_;
     std::string folder_;
     config::Problems problems_;
     std::string unseen_;
@@ -190,7 +209,8 @@ std::vector<config::Problem> with_haproxy_warning(const config::Deployment& depl
 }
 
 int check_deployment(const CheckOptions& options, const config::Deployment& deployment) {
-    Check check(options);
+    const std::optional<config::MachineConfig> own = machine_here(deployment, options.file);
+    Check check(options, own ? own->name : "");
     std::size_t services = 0;
     std::size_t links = 0;
     for (const config::MachineConfig& machine : deployment.machines) {
@@ -202,7 +222,10 @@ int check_deployment(const CheckOptions& options, const config::Deployment& depl
         check.look_at(*deployment.others);
     }
     const bool valid = check.valid();
-    const std::vector<config::Problem> warnings = with_haproxy_warning(deployment);
+    std::vector<config::Problem> warnings = with_haproxy_warning(deployment);
+    if (own) {
+        std::ranges::move(why_no_start_here(*own, options.file), std::back_inserter(warnings));
+    }
     if (!valid || !options.quiet) {
         print_problems(check.problems(), options.file, "");
         print_problems(warnings, options.file, "warning: ");
@@ -245,7 +268,8 @@ void add_check(CLI::App& verb, Context& context) {
         "Prints every problem with its line, also those for which `jetway run` wouldn't start. "
         "The\n"
         "exit code is 3 if there is one. A warning is about links that can't work as they are\n"
-        "written, or about keys and values that should be written in another way.\n\n"
+        "written, about what this machine lacks for its next start, or about keys and values that\n"
+        "should be written in another way.\n\n"
         "Examples:\n"
         "  jetway check deployment.yml\n"
         "  jetway check routing.yml\n"

@@ -12,4 +12,9 @@ namespace jetway::cli {
 // nothing.
 std::optional<config::Deployment> read_deployment(const std::string& file, int& exit_code);
 
+// The same for `verb`, which runs or simulates the machines that the file lists. A file that has
+// only `*` gives a message and the exit code 2.
+std::optional<config::Deployment> read_listed_machines(const std::string& verb,
+                                                       const std::string& file, int& exit_code);
+
 }  // namespace jetway::cli

@@ -291,7 +291,7 @@ base::Result<std::unique_ptr<io::Claim>> claim_range(unsigned& range) {
 
 int run_up(UpOptions options, const Context& context) {
     int exit_code = exit_yes;
-    const auto deployment = read_deployment(options.file, exit_code);
+    const auto deployment = read_listed_machines("up", options.file, exit_code);
     if (!deployment) {
         return exit_code;
     }

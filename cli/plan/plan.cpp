@@ -74,7 +74,7 @@ std::optional<Reach> reach_of_old(const PlanOptions& options, int& exit_code) {
     if (options.against == running) {
         return read_live_reach(options.router, exit_code);
     }
-    const auto deployment = read_deployment(options.against, exit_code);
+    const auto deployment = read_listed_machines("plan", options.against, exit_code);
     if (!deployment) {
         return std::nullopt;
     }
@@ -98,7 +98,7 @@ int run_plan(const PlanOptions& options, const Context& context) {
         return plan_routing(options.file, is_live ? default_ingress_folder() : options.against);
     }
     int exit_code = exit_yes;
-    const auto deployment = read_deployment(options.file, exit_code);
+    const auto deployment = read_listed_machines("plan", options.file, exit_code);
     if (!deployment) {
         return exit_code;
     }

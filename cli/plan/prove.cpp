@@ -130,7 +130,7 @@ void show(const sim::Proof& proof, const Found& found, const ProveOptions& optio
 
 int prove(const ProveOptions& options, bool replaying, const Context& context) {
     int exit_code = exit_yes;
-    const auto deployment = read_deployment(options.file, exit_code);
+    const auto deployment = read_listed_machines("prove", options.file, exit_code);
     if (!deployment) {
         return exit_code;
     }
