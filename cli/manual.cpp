@@ -212,9 +212,14 @@ namespace {
 
 // Some help texts name the folder for the sockets of this user. The manual has root's.
 std::string with_roots_folder(std::string text) {
-    const std::string own = default_directory();
-    for (std::size_t at = text.find(own); at != std::string::npos; at = text.find(own, at + 1)) {
-        text.replace(at, own.size(), "/run/jetway");
+    std::string escaped;  // as the manual pages have it
+    for (const char c : default_directory()) {
+        escaped += c == '-' ? "\\-" : std::string(1, c);
+    }
+    for (const std::string& own : {default_directory(), escaped}) {
+        for (auto at = text.find(own); at != std::string::npos; at = text.find(own, at + 1)) {
+            text.replace(at, own.size(), "/run/jetway");
+        }
     }
     return text;
 }

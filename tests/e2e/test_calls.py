@@ -237,7 +237,8 @@ class Cancellation(Calls):
     def test_with_always_finish_the_command_outlives_the_deadline(self):
         gate, done = self.folder / "gate", self.folder / "done"
         os.mkfifo(gate)
-        self.serve("job", f'[ "$(cat)" = quick ] || cat {gate} >{done}', "--always-finish", "--limit", "1h", "--jobs", "2")
+        command = f'[ "$(cat)" = quick ] || cat {gate} >{done}'
+        self.serve("job", command, "--always-finish", "--limit", "1h", "--jobs", "2")
         call = self.request("job", "slow", "--timeout", f"{int(SLOW)}s")
         with open(until(lambda: os.open(gate, os.O_WRONLY | os.O_NONBLOCK), what="the command's start"), "w") as pipe:
             self.assertEqual(call.wait(10 * SLOW), 5)
