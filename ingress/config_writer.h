@@ -14,8 +14,8 @@ namespace jetway::ingress {
 
 // HAProxy's files and sockets.
 struct Folder {
-    static constexpr std::string_view map_name = "routes.map";          // as HAProxy knows it
-    static constexpr std::string_view server_map_name = "servers.map";  // for server_choice.h
+    static constexpr std::string_view map_name = "routes.map";            // as HAProxy knows it
+    static constexpr std::string_view server_map_name = "servers.table";  // for server_choice.h
 
     std::string path;  // absolute
 

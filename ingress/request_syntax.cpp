@@ -22,12 +22,14 @@ constexpr std::string_view common_acls = R"(    .if version_atleast(3.1)
 constexpr std::string_view ingress_acls =
     R"(    acl malformed req.hdr_names(:) -m reg [^!\#-\x27*+.0-9:A-Z^-z|~-]
     acl malformed url,field(1,?) -m reg [^!-~]
-    http-request set-var(txn.authority) url,regsub('"^[^/?]*://"',),field(1,/),field(1,?),host_only,lower unless { url -m beg / } or { url -m str * }
+    http-request set-var(txn.authority) url,regsub('"^[^/?]*://"',),field(1,/),field(1,?),regsub(^.*@,),host_only,lower unless { url -m beg / } or { url -m str * }
     acl malformed req.fhdr(host),host_only,lower,strcmp(txn.authority),bool -m bool
 )";
 
+// HAProxy would read `HTTTP/1.1` as version 1.0.
 constexpr std::string_view refusal =
-    "    http-request deny deny_status 400 if malformed or !has_version or !has_readable_head\n";
+    "    http-request deny deny_status 400 if malformed or !has_version or !has_readable_head or "
+    "{ req.ver -m str 1.1 } ! { capture.req.ver -m str HTTP/1.1 }\n";
 
 // After an upgrade to HTTP/2, HAProxy would pass all further requests on without reading them.
 constexpr std::string_view no_h2c =

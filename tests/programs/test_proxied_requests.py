@@ -27,7 +27,8 @@ class Syntax(Proxied):
             self.assertEqual(self.send(way, b"GET / HTTP/1.0\r\n\r\n")[0], 200, way)
 
     def test_the_ingress_refuses_what_could_avoid_a_route(self):
-        for request in (self.head("/café"), self.head("http://other/"), self.head("/", "X-Size[0]: 1")):
+        for request in (self.head("/café"), self.head("http://other/"), self.head("http://web:80@other/"),
+                        self.head("/", "X-Size[0]: 1")):
             self.assertEqual((self.send("web", request)[0], self.send("ingress", request)[0]), (200, 400), request)
         self.assertEqual(self.get("web", "/odd-header")[0], 200)
 
@@ -35,7 +36,8 @@ class Syntax(Proxied):
         heads = [self.head("/", field, method="POST") for field in (
             "Transfer-Encoding : chunked", "Content-Length\t: 5", "Transfer-Encoding\v: chunked",
             "X\rContent-Length: 5", "X\0: 1", "X: a\0b")]
-        heads += [self.head("/a#b"), self.head("/a\x01"), b"GET / HTTP/1.10\r\nHost: web\r\n\r\n"]
+        heads += [self.head("/a#b"), self.head("/a\x01")]
+        heads += [self.head("/").replace(b"HTTP/1.1", version) for version in (b"HTTP/1.10", b"HTTTP/1.1")]
         for way in ("web", "ingress"):
             for head in heads:
                 connection = self.connect(way)
