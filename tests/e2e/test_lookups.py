@@ -3,6 +3,7 @@
 import collections
 import json
 import os
+import signal
 import socket
 import subprocess
 import threading
@@ -145,6 +146,14 @@ class Lookups(TestCase):
                                                      "seeds": [f"hub.corp.test:{self.port}"]}))
         hub, _ = (self.world.router(file, name, net=files).ready() for name in machines)
         until(lambda: hub.ask("lookup", service="db")["instances"], 30, "a healthy instance")
+
+    def test_a_reload_waits_for_the_name_of_a_new_listener(self):
+        files = self.files("a", Case("", [self.name_server(self.reply, 1)]))
+        file = self.world.write("d.yml", "{insecure: true, admin: {listen: []}, machines: {a: {listen: []}}}")
+        router = self.world.router(file, "a", net=files).ready()
+        file.write_text(file.read_text().replace("a: {listen: []}", f"a: {{listen: 'hub.corp.test:{self.port}'}}"))
+        router.signal(signal.SIGHUP)
+        until(lambda: socket.create_connection((self.host, self.port)).close() or True, 15, "the new listener")
 
 
 if __name__ == "__main__":
