@@ -19,7 +19,7 @@ std::map<std::string, std::string> mount_remedies(std::string_view mounts) {
         std::string target;
         fields >> skipped >> skipped >> skipped >> source >> target;
         const bool is_private = source.find("/systemd-private-") != std::string::npos;
-        const bool is_hidden = source.find("/systemd/inaccessible/") != std::string::npos;
+        const bool is_hidden = source.find("/inaccessible/dir") != std::string::npos;
         remedies[target + "/"] = is_private  ? "PrivateTmp=no"
                                  : is_hidden ? "ProtectHome=read-only"
                                              : "";
