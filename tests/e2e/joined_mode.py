@@ -65,8 +65,8 @@ class JoinedMode:
         return self.world.folder / "joined" / machine / "deployment.yml"
 
     def write_file(self, file, machine, net):
-        """Writes the file with which this machine runs, and returns it. It is beside `file`, for relative paths."""
-        own_file = file.with_name(f"{machine}.{file.name}")
+        """Writes the file with which this machine runs, and returns it. Relative paths start at the test's folder."""
+        own_file = self.world.folder / f"{machine}.{file.name}"
         try:
             wanted = read(file)
         except yaml.YAMLError:  # the test wants to see the router refuse it
