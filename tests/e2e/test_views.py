@@ -79,15 +79,19 @@ class Views(TestCase):
     def test_the_routes_of_an_earlier_time(self):
         before = self.a.ask("routes")["routes"]
         moment = time.monotonic()
-        until(lambda: time.monotonic() > moment + 0.2 * SLOW, 5, "that moment to be past")
+        until(lambda: time.monotonic() > moment + SLOW, 5, "that moment to be past")
         self.lose_c()
         lost = time.monotonic()
         until(lambda: time.monotonic() > lost + 0.2, 5, "the loss to be past")
-        age = f"{int((time.monotonic() - moment) * 1000 - 50)}ms"
-        earlier = ask_json("routes", "--at-time", age, socket=self.a.socket)
-        self.assertEqual(earlier["routes"], before)
+
+        def at_that_moment(*options):
+            """The age counts from when the router is asked. So a command that starts slowly sees a later time."""
+            began = time.monotonic()
+            printed = self.jetway("routes", "--at-time", f"{int((began - moment) * 1000 - 50)}ms", *options)
+            return time.monotonic() - began < 0.9 * SLOW and printed
+        self.assertEqual(json.loads(until(lambda: at_that_moment("--json"), 20, "a quick answer"))["routes"], before)
         self.assertNotEqual(self.a.ask("routes")["routes"], before)
-        self.assertIn("gpu-server", self.jetway("routes", "--at-time", age))
+        self.assertIn("gpu-server", until(at_that_moment, 20, "a quick answer"))
 
         def this_second():  # refused if this second began before the router started
             return run_jetway("routes", "--at-time", time.strftime("%H:%M:%S"), "--json", socket=self.a.socket).stdout
