@@ -95,10 +95,10 @@ machines:
     forwards: [{listen: "unix:///tmp/apps.sock", to: web}]
     services: [{name: web, address: "unix:///home/ada/web.sock"}]
 """)
-        self.shell("jetway register db tcp://127.0.0.1:1; jetway policy db random")
         for words in ("/tmp/apps.sock.*PrivateTmp=no", "/home/ada/web.sock.*ProtectHome=",
-                      "/srv/jetway.*ReadWritePaths="):
-            self.wait_for(f"jetway doctor | grep '{words}'")
+                      "can.t write to /srv/jetway"):
+            self.wait_for(f"journalctl --unit jetway | grep '{words}'")
+        self.wait_for("jetway doctor | grep 'the unit hides a path'")
 
     def test_a_restart_lets_a_request_through_haproxy_finish(self):
         # `shutdown_grace` counts, even if it is longer than systemd's timeout.
