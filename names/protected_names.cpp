@@ -1,6 +1,7 @@
 #include "names/protected_names.h"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <sstream>
 
@@ -176,13 +177,8 @@ bool ProtectedNames::is_kept_from(const std::optional<Owner>& owner,
 }
 
 bool ProtectedNames::is_domain_kept_from(std::string_view domain, std::string_view service) const {
-    const std::string holder = holder_of(domain);
-    const std::vector<std::string> owners =
-        holder.empty() ? directory_->claimants_of(domain) : std::vector{holder};
-    return std::ranges::any_of(owners, [&](const std::string& owner) {
-        const AccessRule* rule = settings_.access.find(owner);
-        return rule != nullptr && owner != service && !trusts(*rule, service) &&
-               takes_no_name(domain, owner);
+    return std::ranges::any_of(owners_of(domain), [&](const std::string& owner) {
+        return owner != service && !trusts(*settings_.access.find(owner), service);
     });
 }
 
@@ -230,73 +226,71 @@ bool ProtectedNames::may_have_domain(std::string_view domain, std::string_view s
             }));
 }
 
-std::string ProtectedNames::holder_of(std::string_view domain) const {
+// The protected services that have or had the domain, the oldest claim first. The file overrules
+// all that members announce.
+std::vector<std::string> ProtectedNames::owners_of(std::string_view domain) const {
+    std::vector<std::string> owners;
     if (const auto listed = listed_.find(domain); listed != listed_.end()) {
-        return listed->second;
+        owners.push_back(listed->second);
+    } else {
+        for (auto [held, end] = holders_.equal_range(domain); held != end; ++held) {
+            owners.push_back(held->second.service);
+        }
+        std::ranges::copy(directory_->claimants_of(domain), std::back_inserter(owners));
     }
-    const auto held = holders_.find(domain);
-    return held != holders_.end() ? held->second.service : std::string();
-}
-
-// Services with an `offer` list come first, then other protected ones. Among equals, the holder
-// keeps the domain. Without a holder, a service gets it only if all its rivals trust it.
-std::string ProtectedNames::choose(std::string_view domain,
-                                   std::vector<std::string> claimants) const {
-    const auto standing = [this](std::string_view service) {
-        return has_offer_list(service) ? 2 : settings_.access.find(service) != nullptr ? 1 : 0;
-    };
-    std::erase_if(claimants, [&](const std::string& one) { return !may_have_domain(domain, one); });
-    std::string holder = holder_of(domain);
-    if (!holder.empty() && !takes_no_name(domain, holder)) {
-        holder.clear();  // the other service has got its rule later
-    }
-    int highest = standing(holder);
-    for (const std::string& one : claimants) {
-        highest = std::max(highest, standing(one));
-    }
-    std::erase_if(claimants, [&](const std::string& one) { return standing(one) < highest; });
-    if (std::ranges::count(claimants, holder) > 0) {
-        return holder;
-    }
-    std::set<const AccessRule*> rivals{settings_.access.find(holder)};
-    for (const std::string& one : claimants) {
-        rivals.insert(settings_.access.find(one));
-    }
-    rivals.erase(nullptr);
-    const auto chosen = std::ranges::find_if(claimants, [&](const std::string& one) {
-        return std::ranges::all_of(rivals, [&](const auto* rule) { return trusts(*rule, one); });
+    std::erase_if(owners, [&](const std::string& one) {
+        return settings_.access.find(one) == nullptr || !takes_no_name(domain, one);
     });
-    return chosen != claimants.end() ? *chosen : std::string();
+    return owners;
 }
 
+// A service gets a domain only if all its owners trust it. So if services of different machines
+// want the same one, neither gets it: nothing tells which of them the callers mean.
 std::string ProtectedNames::service_of_domain(std::string_view domain) const {
-    std::vector<std::string> claimants = directory_->claimants_of(domain);
-    return claimants.empty() ? std::string() : choose(domain, std::move(claimants));
+    const std::vector<std::string> claimants = directory_->claimants_of(domain);
+    if (claimants.empty()) {
+        return {};
+    }
+    const std::vector<std::string> owners = owners_of(domain);
+    std::set<const AccessRule*> rules;
+    for (const std::string& owner : owners) {
+        rules.insert(settings_.access.find(owner));
+    }
+    for (const std::vector<std::string>* candidates : {&owners, &claimants}) {
+        for (const std::string& one : *candidates) {
+            if (std::ranges::binary_search(claimants, one) &&
+                std::ranges::all_of(rules, [&](const auto* rule) { return trusts(*rule, one); }) &&
+                may_have_domain(domain, one)) {
+                return one;
+            }
+        }
+    }
+    return {};
 }
 
 bool ProtectedNames::follow(const std::vector<DomainClaim>& claims,
                             const std::function<bool(const DomainClaim&)>& has_given_up) {
     const auto before = holders_;
-    std::erase_if(holders_, [&](const auto& holder) { return has_given_up(holder.second); });
-    std::map<const AccessRule*, std::size_t> held;
-    for (const auto& [domain, holder] : holders_) {
-        ++held[settings_.access.find(holder.service)];
-    }
-    std::map<std::string_view, std::map<std::string, const DomainClaim*>> by_domain;
+    std::map<std::pair<std::string, std::string>, const DomainClaim*> present;
     for (const DomainClaim& claim : claims) {
         if (settings_.access.find(claim.service) != nullptr) {
-            by_domain[claim.domain].emplace(claim.service, &claim);
+            present.emplace(std::pair(claim.domain, claim.service), &claim);
         }
     }
-    for (const auto& [domain, by_service] : by_domain) {
-        std::vector<std::string> claimants;
-        for (const auto& [service, claim] : by_service) {
-            claimants.push_back(service);
+    std::map<const AccessRule*, std::size_t> held;
+    for (auto holder = holders_.begin(); holder != holders_.end();) {
+        const auto same = present.extract({holder->first, holder->second.service});
+        if (!same && has_given_up(holder->second)) {
+            holder = holders_.erase(holder);
+            continue;
         }
-        const std::string chosen = choose(domain, std::move(claimants));
-        if (!chosen.empty() && (holders_.contains(domain) ||
-                                held[settings_.access.find(chosen)]++ < holders_per_rule_max)) {
-            holders_.insert_or_assign(std::string(domain), *by_service.at(chosen));
+        holder->second = same ? *same.mapped() : holder->second;
+        ++held[settings_.access.find(holder->second.service)];
+        ++holder;
+    }
+    for (const auto& [key, claim] : present) {
+        if (held[settings_.access.find(claim->service)]++ < holders_per_rule_max) {
+            holders_.emplace(claim->domain, *claim);
         }
     }
     return holders_ != before;
@@ -315,7 +309,9 @@ void ProtectedNames::read_holders(std::string_view text) {
     for (std::string line; std::getline(lines, line);) {
         DomainClaim claim;
         std::istringstream(line) >> claim.domain >> claim.service >> claim.set_at;
-        if (settings_.access.find(claim.service) != nullptr) {
+        const auto [first, end] = holders_.equal_range(claim.domain);
+        if (settings_.access.find(claim.service) != nullptr &&
+            std::none_of(first, end, [&](const auto& held) { return held.second == claim; })) {
             holders_.emplace(claim.domain, claim);
         }
     }

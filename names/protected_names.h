@@ -67,8 +67,8 @@ public:
     // False if programs ask for this name of the mesh when they mean another, protected service.
     bool may_lead_to(std::string_view name, std::string_view service) const;
 
-    // Remembers which protected service has which domain. It keeps the domain until `has_given_up`
-    // says that its policy has changed. Returns true if holders_text() is another one now.
+    // Remembers which protected services have which domain. A claim that has vanished counts until
+    // `has_given_up` says that its policy has changed. Returns true if holders_text() has changed.
     bool follow(const std::vector<DomainClaim>& claims,
                 const std::function<bool(const DomainClaim&)>& has_given_up);
     // One line for each: "books.internal db store".
@@ -85,13 +85,12 @@ private:
     bool is_domain_kept_from(std::string_view domain, std::string_view service) const;
     bool takes_no_name(std::string_view domain, std::string_view service) const;
     bool may_have_domain(std::string_view domain, std::string_view service) const;
-    std::string holder_of(std::string_view domain) const;
-    std::string choose(std::string_view domain, std::vector<std::string> claimants) const;
+    std::vector<std::string> owners_of(std::string_view domain) const;
 
     Directory* directory_;
     Settings settings_;
     std::map<std::string, std::string, std::less<>> listed_;   // protected services, by domain
-    std::map<std::string, DomainClaim, std::less<>> holders_;  // by domain
+    std::multimap<std::string, DomainClaim, std::less<>> holders_;  // by domain, the oldest first
 };
 
 }  // namespace jetway::names

@@ -87,12 +87,10 @@ void DomainKeeper::follow_table() {
 // A domain also vanishes while the machine whose file has it is down. That doesn't count.
 bool DomainKeeper::has_given_up(const names::DomainClaim& holder) const {
     const router::RouteTable& table = carriers_.router().table();
-    const router::ServiceEntry* service = table.service(holder.service);
     const router::MachineEntry* setter = table.machine(holder.set_at);
-    return service != nullptr && service->policy->domain != holder.domain &&
-           (table.has_commanded_policy(holder.service) ||
-            (setter != nullptr && setter->reachable() &&
-             (setter->self || setter->catalog != nullptr)));
+    return table.has_commanded_policy(holder.service) ||
+           (setter != nullptr && setter->reachable() &&
+            (setter->self || setter->catalog != nullptr));
 }
 
 }  // namespace jetway::daemon

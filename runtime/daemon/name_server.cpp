@@ -290,7 +290,7 @@ std::vector<std::string> NameServer::clashes() {
         if (reached != service) {
             found.insert("the DNS name " + name + " doesn't lead to service " + service +
                          ", because " +
-                         (reached.empty() ? "it is kept for a protected service"
+                         (reached.empty() ? "it is kept for another, protected service"
                                           : "service " + reached + " has it") +
                          ": give one of them another name or domain");
         }

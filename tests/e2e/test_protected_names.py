@@ -74,7 +74,7 @@ class ProtectedNames(JoinedMesh):
         self.protect()
         self.offer("store", "db", "domain=books.internal")
         self.offer("guest", "a-copy", "domain=db.mesh.internal")
-        self.offer("guest", "mine", "domain=books.internal")
+        self.offer("guest", "b-copy", "domain=books.internal")
         self.offer("guest", "store.db")
         self.offer("guest", "books.internal")
         for name in "db.mesh.internal", "store.db.mesh.internal", "books.internal":
@@ -82,8 +82,13 @@ class ProtectedNames(JoinedMesh):
         self.assertEqual(self.machines_of("books.internal.mesh.internal"), [])
         self.assertEqual(self.machines_of("a-copy.mesh.internal"), ["guest"])
         doctor = run_jetway("doctor", socket=self.routers["guest"].socket).stdout
-        for service in "a-copy", "mine", "store.db", "books.internal":
+        for service in "a-copy", "b-copy", "store.db", "books.internal":
             self.assertIn(f"doesn't lead to service {service},", doctor)
+
+        self.offer("guest", "mine", "domain=books.internal")  # nothing tells which of two protected ones is meant
+        self.assertEqual(self.machines_of("books.internal"), [])
+        self.command("guest", "decisions", "mine", "--clear")
+        until(lambda: self.machines_of("books.internal") == ["store"], what="the domain to be back")
 
     def test_a_domain_of_the_file_is_kept_while_its_machine_is_down_and_the_caller_restarts(self):
         self.protect()

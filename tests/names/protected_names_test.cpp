@@ -49,7 +49,7 @@ private:
             }
         }
         responder.protected_names().follow(claims, [this](const DomainClaim& holder) {
-            return domains_.contains(holder.service) && domains_[holder.service] != holder.domain;
+            return domains_.contains(holder.service);
         });
     }
     bool is_complete() const override { return true; }
@@ -118,7 +118,7 @@ TEST_SUITE("names.protected") {
                 for (const std::string& domain : *names) {
                     for (const char* thief : {"a-copy", "mine"}) {
                         INFO(rules.front().text(), ": ", thief, " with ", domain);
-                        GuardedMesh mesh(rules);
+                        GuardedMesh mesh(rules, {{"books.internal", "db"}});
                         mesh.offer("db", "store", "books.internal");
                         mesh.offer(thief, "guest", domain);
                         check_names_stay_with_db(mesh);
@@ -140,6 +140,27 @@ TEST_SUITE("names.protected") {
                 check_names_stay_with_db(mesh);
             }
         }
+    }
+
+    TEST_CASE("a protected service's domain beats that of a service that anybody may offer") {
+        for (const std::vector<AccessRule>& rules : {rule_sets[0], rule_sets[2], rule_sets[3]}) {
+            GuardedMesh mesh(rules);
+            mesh.offer("a-copy", "guest", "books.internal");
+            mesh.offer("db", "store", "books.internal");
+            check_names_stay_with_db(mesh);
+        }
+    }
+
+    TEST_CASE("if protected services of different machines want a domain, neither gets it") {
+        GuardedMesh mesh({db_at_store, mine_at_guest});
+        mesh.offer("mine", "guest", "books.internal");
+        mesh.offer("db", "store", "books.internal");
+        CHECK(mesh.at("books.internal").empty());
+        mesh.lose("db");
+        CHECK(mesh.at("books.internal").empty());
+        mesh.offer("db", "store", "books.internal");
+        mesh.offer("mine", "guest");
+        CHECK(mesh.at("books.internal") == "db");
     }
 
     TEST_CASE("a protected service with capitals keeps its name") {
@@ -215,9 +236,9 @@ TEST_SUITE("names.protected") {
         for (GuardedMesh* mesh : {&restarted, &listed}) {
             mesh->offer("mine", "guest", "books.internal");
             CHECK(mesh->at("books.internal").empty());
-            mesh->offer("db", "store", "books.internal");
-            CHECK(mesh->at("books.internal") == "db");
         }
+        listed.offer("db", "store", "books.internal");
+        CHECK(listed.at("books.internal") == "db");
     }
 }
 
