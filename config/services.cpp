@@ -56,9 +56,6 @@ void read_addresses(const Section& section, router::ConfiguredService& service) 
         problems.warn(section.place_of("9p"),
                       "`9p` is deprecated: write `address` with `9p://` or `9p+unix://` instead");
     }
-    if (section.find("check") != nullptr && service.addresses.empty()) {
-        problems.warn(section.place_of("check"), "`check` has no effect without `address`");
-    }
 }
 
 struct PolicyOption {

@@ -125,7 +125,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
             to.push_back({with_listed_values(instance.service), instance.number, health});
             to.back().service.concurrency = 1;
         }
-    } else if (listed != nullptr && listed->addresses.empty()) {
+    } else if (listed != nullptr && listed->addresses.empty() && !registrations_.has(service)) {
         to.push_back({envelope::ServiceEntry{.name = listed->name,
                                              .capabilities = listed->capabilities,
                                              .version = listed->version,

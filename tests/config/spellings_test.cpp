@@ -139,7 +139,6 @@ TEST_SUITE("config.spellings") {
         check_refused(service_with("rules: [{a: b}, 'a=b:version=v']"), "rules: expected a list");
         check_refused(service_with("split: ['v1:1', {v2: 1}]"), "split: expected a map");
         check_warned(service_with("timeout: [5s]"), "not a list; it is read as `5s`");
-        check_warned(service_with("check: {http: /up}"), "no effect without `address`");
         check_warned(machine_with("") + "expect: [~]", "checks nothing");
     }
 

@@ -52,7 +52,6 @@ struct Desk {
     Registrations registrations;
     Drains drains;
     RouteTable table{"a"};
-    services::Attachments attachments;
     Forwarder forwarder{options, connections, neighbours, table, attachments, {}};
     History history{100, first};
     Traffic traffic;

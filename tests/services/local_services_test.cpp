@@ -55,6 +55,15 @@ struct Quiet {
 }  // namespace
 
 TEST_SUITE("services.local_services") {
+    TEST_CASE("a listed service with a registered instance isn't announced as detached") {
+        LocalServices services = deployed(
+            {.services = {{.name = "web", .capabilities = {}, .version = {}}}, .check = {}});
+        REQUIRE(services.register_instance({.service = "web", .address = web_1}));
+        CHECK(healths(services, "web") == Healths{Announced::unhealthy});
+        REQUIRE(services.deregister("web", web_1));
+        CHECK(healths(services, "web") == Healths{Announced::detached});
+    }
+
     TEST_CASE("an instance gets the file's values where it names none, also after a reload") {
         ConfiguredService listed{
             .name = "web", .capabilities = {"gpu"}, .version = "v2", .weight = 3};
