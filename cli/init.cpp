@@ -84,7 +84,8 @@ int init_mesh(const InitOptions& options) {
     print("Wrote " + machine.file + ". " + name + " is the first machine, and has the CA.\n" +
           "Back up " + machine.certificates_folder() + ", and keep it secret.\n");
     const int exit_code = start_router(options.setup, name, false);
-    print(exit_code == exit_yes ? "To add a machine: jetway invite NAME\n" : "");
+    const std::string with_file = is_packaged(machine.file) ? "" : " --file " + machine.file;
+    print(exit_code == exit_yes ? "To add a machine: jetway invite NAME" + with_file + "\n" : "");
     return exit_code;
 }
 

@@ -343,14 +343,16 @@ int set_up(const NamesOptions& options) {
         complain(options.file + " has no machine `" + name + "`: expected --machine NAME");
         return exit_usage;
     }
-    if (machine->names.listen.empty()) {
-        complain("the router of " + name +
-                 " answers no DNS questions: write `names: {listen: [\"127.0.0.1:8600\"]}` into " +
-                 options.file);
-        return exit_invalid;
-    }
     const base::Result<std::string> original = original_resolv_conf(options.root);
     const Asker& found = asker_of(options.root, original ? *original : "");
+    if (machine->names.listen.empty()) {
+        const std::string keys = &found == &programs_asker
+                                     ? R"(listen: ["127.0.0.1:53"], upstream: ["ADDRESS:53"])"
+                                     : R"(listen: ["127.0.0.1:8600"])";
+        complain("the router of " + name + " answers no DNS questions: write `names: {" + keys +
+                 "}` into " + options.file);
+        return exit_invalid;
+    }
     const names::ResolvedConf resolved = daemon::read_resolved_conf(machine->names, options.root);
     const Asker& asker = &found == &resolved_asker && !resolved.servers.empty()
                              ? resolved_with_servers_asker

@@ -13,32 +13,10 @@ namespace jetway::cli {
 
 namespace {
 
-// The machine whose certificate and key are in the folder of `key`; empty if there is none.
-std::string machine_with_key_beside(const std::string& key) {
-    std::error_code ignored;
-    for (const auto& entry : std::filesystem::directory_iterator(io::folder_of(key), ignored)) {
-        std::filesystem::path path = entry.path();
-        if (path.extension() == ".key" && path.stem() != "ca" &&
-            !io::is_missing(path.replace_extension(".pem"))) {
-            return path.stem();
-        }
-    }
-    return {};
-}
-
 std::string why_no_certificate(const config::MachineConfig& machine, const std::string& folder) {
     const io::TlsFiles files = daemon::certificate_files(machine, folder);
     for (const std::string& path : {files.key, files.certificate, files.ca}) {
-        if (io::is_missing(path)) {
-            const std::string other = machine_with_key_beside(files.key);
-            return path + " is missing" +
-                   (other.empty() || other == machine.name
-                        ? ""
-                        : ". This machine has the key of " + other +
-                              ": if the file is a copy from another machine, write `machine: " +
-                              other + "`");
-        }
-        if (::access(path.c_str(), R_OK) != 0) {
+        if (!io::is_missing(path) && ::access(path.c_str(), R_OK) != 0) {
             return {};
         }
     }

@@ -401,7 +401,7 @@ void add_serve(CLI::App& verb, Context& context) {
         "--reply-to; its output is then discarded.\n\n"
         "The header x-frame is in JETWAY_HEADER_X_FRAME. A streamed call is piped through the\n"
         "command. When the caller cancels or times out, the command gets SIGTERM, unless you\n"
-        "give --always-finish.\n\n"
+        "give --always-finish. A stream that breaks always ends its command.\n\n"
         "The service waits for its router, and reconnects when the router restarts.\n"
         "After SIGTERM or Ctrl-C, it first answers the pending requests.\n\n"
         "Examples:\n"

@@ -90,6 +90,9 @@ std::string verdict(const Json& answer) {
         return to + "connections go to " + text_at(answer, "address") + " at " + bound +
                (terminal.empty() ? "" : ", by " + terminal);
     }
+    if (outcome == "asked") {
+        return to + "becomes an HTTP request";
+    }
     if (outcome == "waits") {
         return to + "waits for a feasible route to " + bound;
     }

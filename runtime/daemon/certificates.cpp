@@ -2,6 +2,8 @@
 
 #include <filesystem>
 
+#include "runtime/io/file.h"
+
 namespace jetway::daemon {
 namespace {
 
@@ -15,6 +17,37 @@ std::string why_not_for(const io::Certificate& certificate, const std::string& m
     }
     return " is the certificate of " + certificate.subject() + ", not of " + machine +
            " (it lacks " + needs + ")";
+}
+
+// The machine whose certificate and key are in the folder of `key`; empty if there is none.
+std::string machine_with_key_beside(const std::string& key) {
+    std::error_code ignored;
+    for (const auto& entry : std::filesystem::directory_iterator(io::folder_of(key), ignored)) {
+        std::filesystem::path path = entry.path();
+        if (path.extension() == ".key" && path.stem() != "ca" &&
+            !io::is_missing(path.replace_extension(".pem"))) {
+            return path.stem();
+        }
+    }
+    return {};
+}
+
+// `jetway certs` can't help a joined machine, and isn't needed if the file is another machine's.
+std::optional<base::Error> why_no_own_key(const config::MachineConfig& machine,
+                                          const io::TlsFiles& files) {
+    if (machine.security.issuer.empty() || machine.name == "*" ||
+        !(io::is_missing(files.key) || io::is_missing(files.certificate))) {
+        return std::nullopt;
+    }
+    const std::string other = machine_with_key_beside(files.key);
+    return base::Error{
+        "certificate",
+        (io::is_missing(files.key) ? files.key : files.certificate) + " is missing. " +
+            (other.empty()
+                 ? "Invite this machine at " + machine.security.issuer + ", and run `jetway join`"
+                 : "This machine has the key of " + other +
+                       ": if the file is a copy from another machine, write `machine: " + other +
+                       "`")};
 }
 
 }  // namespace
@@ -39,6 +72,9 @@ base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
         return std::shared_ptr<const io::TlsContext>();
     }
     const io::TlsFiles files = certificate_files(machine, folder);
+    if (const std::optional<base::Error> missing = why_no_own_key(machine, files)) {
+        return *missing;
+    }
     auto context = io::TlsContext::load(files);
     if (context && !(*context)->own()->names_dns(machine.name)) {
         return base::Error{"certificate", files.certificate +

@@ -94,8 +94,9 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
 void StoredState::check_folders(const config::MachineConfig& machine, const StateFolders& state,
                                 const StateFolders& certificates) {
     const std::string of_router = "the router of " + machine.name + " ";
-    const std::string remedy =
-        ". Let its user write there, or set `state` to a folder where it can";
+    const std::string allow =
+        ". Let its user write there; under systemd, add the folder to the unit's ReadWritePaths=";
+    const std::string remedy = allow + ". Or set `state` to a folder where it can write";
     warnings_.clear();
     if (!state.why_not_wanted().empty()) {
         warnings_.push_back(of_router + state.why_not_wanted() + ", so " +
@@ -108,7 +109,7 @@ void StoredState::check_folders(const config::MachineConfig& machine, const Stat
     }
     if (!machine.security.issuer.empty() && !certificates.why_not_wanted().empty()) {
         warnings_.push_back(of_router + certificates.why_not_wanted() +
-                            ", so it can't renew certificates. Let its user write there");
+                            ", so it can't renew certificates" + allow);
     }
     for (const std::string& warning : warnings_) {
         carriers_.report(
