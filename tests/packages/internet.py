@@ -26,7 +26,7 @@ class Internet:
         return name
 
     def connect(self, pid, number, *, behind_nat):
-        """Connects the namespace of a process, and returns its public address. All NATs use the same private one."""
+        """Connects the namespace of a process, and returns its public address. Each NAT has a range of its own."""
         machine, public = self._namespace(f"machine{number}", pid), f"198.51.100.{number}"
         edge = self._namespace(f"nat{number}") if behind_nat else machine
         ip("-n", self._core, "link", "add", f"port{number}", "up", "master", "core", "type", "veth",
@@ -34,9 +34,9 @@ class Internet:
         self._up(edge, "wan", f"{public}/24")
         if behind_nat:
             ip("-n", edge, "link", "add", "lan", "type", "veth", "peer", "name", "eth0", "netns", machine)
-            self._up(edge, "lan", "192.168.1.1/24")
-            self._up(machine, "eth0", "192.168.1.2/24")
-            ip("-n", machine, "route", "add", "default", "via", "192.168.1.1")
+            self._up(edge, "lan", f"192.168.{number}.1/24")
+            self._up(machine, "eth0", f"192.168.{number}.2/24")
+            ip("-n", machine, "route", "add", "default", "via", f"192.168.{number}.1")
             ip("netns", "exec", edge, "sysctl", "--quiet", "net.ipv4.ip_forward=1")
             subprocess.run(["ip", "netns", "exec", edge, "nft", "--file", "-"], input=NAT, text=True, check=True)
         return public
