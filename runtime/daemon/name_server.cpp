@@ -47,8 +47,11 @@ Doors::Files door_files(const config::MachineConfig& machine, const std::string&
     }
     const StateFolders state = state_folders(machine.state, folder);
     const std::vector<std::string> earlier = state.existing("doors");
+    // Doors tries again until a file that is in the folder's way has gone.
+    const base::Result<void> writable = check_writable(state.wanted());
+    const bool is_blocked = !writable && writable.error().code == "ENOTDIR";
     // Earlier releases started a relative path at / if the deployment was in the working directory.
-    return {.current = state.path("doors"),
+    return {.current = is_blocked ? state.wanted() + "/doors" : state.path("doors"),
             .legacy = !earlier.empty() ? earlier.front()
                       : folder.empty() ? "/" + machine.state + "/doors"
                                        : ""};

@@ -223,6 +223,8 @@ TEST_SUITE("names.protected") {
         mesh.offer("db2", "store", "books.internal");
         CHECK(mesh.at("books.internal") == "db2");
         mesh.offer("db2", "store");
+        CHECK(mesh.at("books.internal").empty());
+        mesh.offer("db", "store");
         CHECK(mesh.at("books.internal") == "a-copy");
     }
 
