@@ -89,7 +89,7 @@ private:
 
     Directory* directory_;
     Settings settings_;
-    std::map<std::string, std::string, std::less<>> listed_;   // protected services, by domain
+    std::map<std::string, std::string, std::less<>> listed_;        // protected services, by domain
     std::multimap<std::string, DomainClaim, std::less<>> holders_;  // by domain, the oldest first
 };
 

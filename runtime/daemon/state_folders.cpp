@@ -45,8 +45,9 @@ base::Result<void> check_writable(const std::string& folder) {
     }
     // With the slash, a file gives ENOTDIR.
     if (::faccessat(AT_FDCWD, (nearest / "").c_str(), W_OK | X_OK, AT_EACCESS) != 0) {
-        return base::Error{errno == ENOTDIR ? "ENOTDIR" : "unwritable", "can't write to " + folder + ": " +
-                                             std::generic_category().message(errno)};
+        return base::Error{
+            errno == ENOTDIR ? "ENOTDIR" : "unwritable",
+            "can't write to " + folder + ": " + std::generic_category().message(errno)};
     }
     return {};
 }
