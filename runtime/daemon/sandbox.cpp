@@ -61,9 +61,10 @@ std::vector<base::Report> sandbox_warnings(const config::MachineConfig& machine,
     const std::map<std::string, std::string> remedies = mount_remedies(mounts);
     std::vector<base::Report> warnings;
     for (const std::string& path : shared_paths(machine)) {
+        const std::string as_folder = path + "/";
         std::string remedy;
         for (const auto& [folder, setting] : remedies) {  // the innermost mount comes last
-            remedy = (path + "/").starts_with(folder) ? setting : remedy;
+            remedy = as_folder.starts_with(folder) ? setting : remedy;
         }
         if (!remedy.empty()) {
             warnings.push_back(
