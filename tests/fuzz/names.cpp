@@ -15,8 +15,8 @@ struct Mesh : names::Directory {
     Mesh() { all.add("a.b"); }
     const names::ServiceIndex& index() override { return all; }
     bool is_complete() const override { return true; }
-    std::string service_of(std::string_view domain) const override {
-        return domain == "a.example" ? "db" : "";
+    std::vector<std::string> claimants_of(std::string_view domain) const override {
+        return std::vector<std::string>(domain == "a.example" ? 1 : 0, "db");
     }
     std::optional<std::vector<names::Instance>> find(std::string_view service) const override {
         if (service != "db" && service != "a.b") {
@@ -44,6 +44,13 @@ void names(base::ByteView bytes) {
     }
     Mesh mesh;
     names::Responder responder({.domain = "m"}, mesh);
+    if (query->id % 2 == 1) {
+        const std::vector<std::string> offer{"c"};
+        responder.protected_names().configure(
+            {.access = {.rules = {{.service = "db", .offer = offer}, {.service = "A*"}}},
+             .domain = "m",
+             .search = {"example"}});
+    }
     names::Answer answer{.code = query->problem};
     if (query->problem == names::Code::ok && responder.owns(query->name)) {
         answer = responder.ask(*query);
