@@ -1,4 +1,4 @@
-// What the set-up commands do with systemd. Blocking.
+// The set-up commands use these functions to work with systemd. They block.
 #pragma once
 
 #include <string>

@@ -28,8 +28,8 @@ defaults usual
     .endif
 )";
 
-// Nothing if HAProxy's own `leastconn` does it. That ignores weights while servers are idle, and
-// prefers a failing server for a retry, since that one has the fewest requests.
+// Returns nothing if HAProxy's own `leastconn` is enough. `leastconn` ignores weights while servers
+// are idle, and prefers a failing server for a retry, since that one has the fewest requests.
 std::optional<ChoiceRules> choice_of(const services::Policy& policy) {
     using Kind = services::Policy::Kind;
     using Key = services::Policy::Key;

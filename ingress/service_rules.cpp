@@ -183,7 +183,7 @@ std::string retry_settings(const services::Retry& retry, base::Duration timeout)
     return text + budget_settings(retry.budget);
 }
 
-// What is neither answered at the first try nor under way has used up the budget.
+// A request counts against the budget unless it is in flight, or was answered at its first try.
 std::string budget_settings(std::uint32_t percent) {
     return "    http-request track-sc1 be_id table retries\n"
            "    http-request sc-inc-gpc0(1)\n"

@@ -32,7 +32,7 @@ public:
     virtual std::vector<std::string> claimants_of(std::string_view domain) const = 0;
     // Returns nothing if there is no such service. Programs that have attached are left out.
     virtual std::optional<std::vector<Instance>> find(std::string_view service) const = 0;
-    // Of all services. It is valid until they change.
+    // Returns the index of all services. It is valid until they change.
     virtual const ServiceIndex& index() = 0;
     // The address on this machine that leads to `service` or `service@machine`. Nothing if this
     // machine has no doors.

@@ -20,7 +20,7 @@
 
 namespace jetway::http {
 
-// What the client of the router asks of a scrape.
+// The options of a scrape, as the router's client has sent them.
 struct ScrapeOptions {
     static constexpr base::Duration timeout_max = std::chrono::minutes(10);
 

@@ -39,7 +39,7 @@ void resolve_token_files(const std::string& file, config::MachineConfig& machine
     });
 }
 
-// What the deployment file says besides the machine's part.
+// The results of reading the deployment file, besides the machine's configuration.
 struct Remarks {
     std::vector<config::Problem> warnings;
     std::string starts_as;  // the machine that a new router would be

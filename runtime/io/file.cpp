@@ -109,7 +109,8 @@ base::Result<void> make_one_folder(const std::string& folder, mode_t mode) {
         return errno == EEXIST ? base::Result<void>()
                                : system_error(errno, "can't make the folder " + folder);
     }
-    // By its descriptor, so that no link can take its place. Some file systems have no modes.
+    // Changes the mode by descriptor, so that no link can take the folder's place. A failure is
+    // ignored, because some file systems have no modes.
     const Descriptor made(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
     struct stat found {};
     if (::fstat(made.get(), &found) == 0 && (found.st_mode & mode) != mode) {

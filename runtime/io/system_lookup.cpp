@@ -39,7 +39,7 @@ struct SystemLookup::Call {
     std::optional<base::Result<Addresses>> result;
 };
 
-// What the process knows of each name. `mutex` guards all of it, and every Call.
+// The lookups and answers of this process, by name. `mutex` guards the table and every Call.
 struct SystemLookup::Table {
     using Clock = std::chrono::steady_clock;
 

@@ -11,7 +11,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [*ROOT.glob("README.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("clients/**/README.md")]
 
-# What the examples that aren't whole programs take for granted.
+# Examples that aren't whole programs rely on these definitions.
 CONTEXT = """\
 import ssl
 from typing import Any, Callable
