@@ -29,6 +29,7 @@ class Fault:
     def __init__(self, mesh, name):
         self.mesh, self.name = mesh, name
         self.events = []      # times when something was done
+        self.repairs = []     # times when a step of the repair began
         self.over = None      # when the repair began: continued, connected again, or started again
         self.lasts = False    # True if anything can go wrong until the repair
         self.away = {}        # the affected machines and services -> (since, until); None: see `over`
@@ -70,6 +71,7 @@ class Fault:
 
     def healed(self, when):
         self.over = self.over or when[0]
+        self.repairs.append(when[0])
 
     def excuse(self, request, refused_answers):
         """The reason why a request may have no answer, according to the README's promises.
@@ -88,7 +90,8 @@ class Fault:
 
     def recovery(self):
         """The longest times to recover, in seconds, as (around, rest). `around`: for requests with a way around the
-        fault, counted from the last thing that was done. `rest`: for all others, counted from the repair."""
+        fault, counted from the last thing that was done, or from a repair before the request. `rest`: for all
+        others, counted from the repair."""
         around, rest = 0.0, 0.0
         for request in self.requests:
             last = request.disturbed_until()
@@ -104,7 +107,9 @@ class Fault:
             elif ails:
                 rest = max(rest, last - max(ails))
             else:
-                around = max(around, last - max((event for event in self.events if event <= last), default=last))
+                causes = [event for event in self.events if event <= last] + \
+                         [repair for repair in self.repairs if repair <= request.due]
+                around = max(around, last - max(causes, default=last))
         return around, rest
 
 
@@ -204,7 +209,7 @@ class Reliability(TestCase):
             pause_for(2)
             fault.healed(self.mesh.connect("cd", "machine-d"))
             pause_for(1)
-            self.mesh.connect("de", "machine-d")
+            fault.healed(self.mesh.connect("de", "machine-d"))
         self.judge(fault)
 
     def test_07_packets_are_lost(self):

@@ -259,7 +259,10 @@ class World:
 
     def routers(self, file, machines, **how):
         """Starts routers for these machines and waits until all are ready."""
-        return [router.ready() for router in [self.router(file, machine, **how) for machine in machines]]
+        routers = [router.ready() for router in [self.router(file, machine, **how) for machine in machines]]
+        if self.joined and not self.keeps_links and "net" not in how:
+            self.joined.await_links(routers)
+        return routers
 
     def process(self, name, *command, env=None):
         return Process(self, name, command, env)

@@ -6,10 +6,13 @@ test that is marked with @needs_topology keeps the links of its file, with TLS.
 """
 
 import collections
+import contextlib
 import re
 
 import yaml
-from harness import Router, free_addresses, run_jetway
+from harness import SLOW, Client, Router, free_addresses, run_jetway, until
+
+FULL_MESH_MAX = 5  # with the default of 4 `neighbours`
 
 
 class Reader(yaml.SafeLoader):
@@ -105,6 +108,18 @@ class JoinedMode:
             jetway(machine, "join", token, "--machine", machine, "--listen", address)
         if fault := issuer.end():
             raise AssertionError(fault)
+
+    def await_links(self, routers):
+        """At first a router has one link, to whichever machine it meets. Distances are final when all are linked."""
+        machines = {router.machine for router in routers}
+        if self.hub not in machines or len(machines) > FULL_MESH_MAX:
+            return
+
+        def is_linked(router):
+            with contextlib.closing(Client(router.socket, timeout=5 * SLOW)) as client:
+                rows = client.request(f"router@{router.machine}", {"request": "neighbours"}).data["neighbours"]
+            return machines - {router.machine} <= {row["machineId"] for row in rows if row["state"] == "up"}
+        until(lambda: all(map(is_linked, routers)), 20, "links between all machines", every=0.05)
 
     @staticmethod
     def plain_listeners(router):
