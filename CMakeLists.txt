@@ -20,15 +20,15 @@ set(JETWAY_SANITIZE "" CACHE STRING "sanitizers to build with, as -fsanitize= ha
 
 enable_testing()
 
-include(cmake/flags.cmake)
-include(cmake/build_time.cmake)
-include(cmake/libraries.cmake)
+include(scripts/cmake/flags.cmake)
+include(scripts/cmake/build_time.cmake)
+include(scripts/cmake/libraries.cmake)
 
 # Makes a module: the static library jetway_NAME from the folder PATH, which ends in NAME. PROFILE is one of
-# cmake/build_time.cmake. The other arguments are the modules and libraries that it may use.
+# scripts/cmake/build_time.cmake. The other arguments are the modules and libraries that it may use.
 function(jetway_room path profile)
   get_filename_component(name ${path} NAME)
-  if(TARGET jetway_${name})  # faces/http after http, runtime/ingress after ingress
+  if(TARGET jetway_${name})  # faces/http after protocols/http, runtime/ingress after faces/ingress
     string(REPLACE "/" "_" name ${path})
   endif()
   file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${path}/*.cpp)
@@ -41,28 +41,28 @@ jetway_room(base hot)
 jetway_room(envelope hot jetway_base library::libcrypto nlohmann_json::nlohmann_json)
 jetway_room(terminal hot jetway_envelope)
 jetway_room(gossip hot jetway_envelope)
-jetway_room(services hot jetway_envelope)
-jetway_room(streams hot jetway_envelope)
-jetway_room(names hot jetway_envelope)
-jetway_room(tracing hot jetway_envelope)
+jetway_room(router/services hot jetway_envelope)
+jetway_room(router/streams hot jetway_envelope)
+jetway_room(protocols/names hot jetway_envelope)
+jetway_room(protocols/tracing hot jetway_envelope)
 jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_services jetway_streams jetway_control)
 jetway_room(router/control cold jetway_router)
 jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
-jetway_room(ninep hot jetway_envelope)
+jetway_room(protocols/ninep hot jetway_envelope)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # g++ warns by mistake about the error of a Result that holds a value (GCC bug 105562).
   target_compile_options(jetway_ninep PUBLIC -Wno-maybe-uninitialized)
 endif()
-jetway_room(mounts hot jetway_ninep jetway_services)
-jetway_room(http hot jetway_terminal library::libllhttp)
+jetway_room(faces/mounts hot jetway_ninep jetway_services)
+jetway_room(protocols/http hot jetway_terminal library::libllhttp)
 jetway_room(faces/svc cold jetway_mounts jetway_router)
 jetway_room(faces/console cold jetway_router)
 jetway_room(faces/http cold jetway_http jetway_router)
-include(cmake/page.cmake)
-jetway_room(discovery cold jetway_router)
-jetway_room(enrollment cold jetway_envelope)
+include(scripts/cmake/page.cmake)
+jetway_room(router/discovery cold jetway_router)
+jetway_room(protocols/enrollment cold jetway_envelope)
 jetway_room(sim hot jetway_discovery jetway_streams)
-jetway_room(ingress cold jetway_config)
+jetway_room(faces/ingress cold jetway_config)
 jetway_room(runtime/io hot jetway_base library::libssl library::libcrypto library::libuv library::libcares Threads::Threads)
 set_source_files_properties(runtime/io/tcp_info.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(runtime/transport hot jetway_http jetway_io)
@@ -77,7 +77,7 @@ jetway_room(runtime/client cold jetway_transport jetway::client)
 jetway_room(runtime/daemon cold jetway_config jetway_discovery jetway_enrollment jetway_svc jetway_console jetway_faces_http jetway_names
   jetway_streams jetway_transport jetway_haproxy library::spdlog)
 jetway_room(runtime/ingress cold jetway_ingress jetway_client jetway_daemon)
-include(cmake/embedding.cmake)
+include(scripts/cmake/embedding.cmake)
 add_subdirectory(cli)
 if(NOT JETWAY_SANITIZE)
   # Every envelope goes through this code. So these files are compiled one by one: in a group, g++
@@ -88,13 +88,13 @@ if(NOT JETWAY_SANITIZE)
     router/decision.cpp router/flow_control.cpp router/forwarder.cpp router/peering.cpp router/route_table.cpp
     router/router.cpp router/transmitter.cpp
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
-    http/websocket.cpp http/websocket_message.cpp
+    protocols/http/websocket.cpp protocols/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   # -O3 would vectorize its loops, which run two or three times.
   set_source_files_properties(router/forwarder_shortcut.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   set_source_files_properties(runtime/daemon/carriers.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
   add_subdirectory(clients/embedded)
-  add_subdirectory(install)
+  add_subdirectory(deploy/install)
 endif()
 
 if(JETWAY_TESTS)

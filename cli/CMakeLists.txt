@@ -15,7 +15,7 @@ jetway_use_profile(jetway_cli cold)
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/generated/jetway_commit.h)
 add_custom_target(jetway_commit BYPRODUCTS ${commit_header}
   COMMAND ${CMAKE_COMMAND} -DSOURCES=${PROJECT_SOURCE_DIR} -DOUTPUT=${commit_header}
-          -P ${PROJECT_SOURCE_DIR}/cmake/write_commit.cmake)
+          -P ${PROJECT_SOURCE_DIR}/scripts/cmake/write_commit.cmake)
 
 add_executable(jetway main.cpp)
 add_dependencies(jetway jetway_commit)

@@ -8,7 +8,7 @@
 #include "cli/verbs.h"
 #include "config/yaml.h"
 #include "faces/console/text.h"
-#include "ingress/routing.h"
+#include "faces/ingress/routing.h"
 #include "runtime/daemon/certificates.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/io/file.h"

@@ -14,7 +14,7 @@
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
-#include "ingress/quoting.h"
+#include "faces/ingress/quoting.h"
 #include "runtime/haproxy/stop.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"

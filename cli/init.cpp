@@ -4,7 +4,7 @@
 #include "base/units.h"
 #include "cli/machine_setup.h"
 #include "cli/verbs.h"
-#include "enrollment/validity.h"
+#include "protocols/enrollment/validity.h"
 #include "runtime/daemon/ca_folder.h"
 #include "runtime/io/process.h"
 

@@ -12,9 +12,9 @@
 #include "cli/machine_setup.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
-#include "enrollment/token.h"
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
+#include "protocols/enrollment/token.h"
 #include "runtime/daemon/ca_folder.h"
 
 namespace jetway::cli {

@@ -4,7 +4,7 @@
 
 #include "base/units.h"
 #include "cli/systemd.h"
-#include "enrollment/validity.h"
+#include "protocols/enrollment/validity.h"
 #include "runtime/client/runtime.h"
 #include "runtime/daemon/ca_folder.h"
 #include "runtime/daemon/enroll_channel.h"

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "enrollment/message.h"
-#include "enrollment/token.h"
+#include "protocols/enrollment/message.h"
+#include "protocols/enrollment/token.h"
 #include "runtime/transport/proxy.h"
 
 namespace jetway::cli {

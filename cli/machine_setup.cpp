@@ -13,9 +13,9 @@
 #include "cli/find_router.h"
 #include "cli/output.h"
 #include "cli/systemd.h"
-#include "enrollment/token.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "protocols/enrollment/token.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/certificates.h"
 #include "runtime/io/file.h"
@@ -28,7 +28,7 @@ namespace {
 
 constexpr const char* packaged_state = "/var/lib/jetway";
 
-// The SHA-256 of each install/deployment.yml that was ever packaged.
+// The SHA-256 of each deploy/install/deployment.yml that was ever packaged.
 constexpr std::array packaged_deployment_hashes = {
     "952910b6fe439d6d19093e304c7e69b553ca2432bfcb959ac1707c3384d0611a",
     "a661d2f75a8123e8633d13b71b1f24a34400572cbd7282b58568f062c7060653",

@@ -12,7 +12,7 @@
 #include "cli/output.h"
 #include "cli/systemd.h"
 #include "cli/verbs.h"
-#include "names/resolv_conf.h"
+#include "protocols/names/resolv_conf.h"
 #include "runtime/daemon/resolved_upstream.h"
 #include "runtime/io/file.h"
 #include "runtime/io/interface_hosts.h"

@@ -15,8 +15,8 @@
 #include "cli/verbs.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
-#include "mounts/connection.h"
-#include "ninep/translate.h"
+#include "faces/mounts/connection.h"
+#include "protocols/ninep/translate.h"
 
 namespace jetway::cli {
 

@@ -1,4 +1,4 @@
-// NinepClient: a blocking client of a 9P server, for `jetway 9p`. mounts/client.h speaks the
+// NinepClient: a blocking client of a 9P server, for `jetway 9p`. faces/mounts/client.h speaks the
 // protocol.
 //
 // A call returns when the answer comes or the connection ends. SIGINT and SIGTERM flush the request
@@ -10,7 +10,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "mounts/client.h"
+#include "faces/mounts/client.h"
 #include "runtime/client/runtime.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/signals.h"

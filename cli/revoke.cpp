@@ -8,9 +8,9 @@
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
 #include "cli/verbs.h"
-#include "enrollment/validity.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "protocols/enrollment/validity.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/ca_folder.h"
 

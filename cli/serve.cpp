@@ -17,9 +17,9 @@
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "faces/console/text.h"
+#include "protocols/tracing/context.h"
 #include "runtime/client/client.h"
 #include "runtime/io/signals.h"
-#include "tracing/context.h"
 
 namespace jetway::cli {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "config/section.h"
-#include "services/check.h"
+#include "router/services/check.h"
 
 namespace jetway::config {
 

@@ -17,7 +17,7 @@
 #include "config/machine.h"
 #include "config/settings.h"
 #include "envelope/address.h"
-#include "http/proxy.h"
+#include "protocols/http/proxy.h"
 
 namespace jetway::config {
 

@@ -8,7 +8,7 @@
 
 #include "base/result.h"
 #include "envelope/records.h"
-#include "services/decisions.h"
+#include "router/services/decisions.h"
 
 namespace jetway::config {
 

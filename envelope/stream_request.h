@@ -1,4 +1,4 @@
-// StreamRequest: which service a byte stream is for. It is the `request` of streams/streams.h, and
+// StreamRequest: which service a byte stream is for. It is the `request` of router/streams/streams.h, and
 // goes to the machine that has the instance (docs/protocol.md, "Messages of a stream").
 #pragma once
 

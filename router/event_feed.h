@@ -20,7 +20,7 @@
 #include "base/time.h"
 #include "router/control/control_requests.h"
 #include "router/event_log.h"
-#include "services/attachments.h"
+#include "router/services/attachments.h"
 
 namespace jetway::router {
 

@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "streams/budget.h"
+#include "router/streams/budget.h"
 #include "terminal/terminal.h"
 
 namespace jetway::router {

@@ -5,8 +5,8 @@
 
 #include <optional>
 
+#include "router/services/attachments.h"
 #include "router/transit.h"
-#include "services/attachments.h"
 
 namespace jetway::router {
 

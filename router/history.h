@@ -29,7 +29,7 @@
 #include "base/time.h"
 #include "envelope/announce.h"
 #include "router/names.h"
-#include "services/service_changes.h"
+#include "router/services/service_changes.h"
 
 namespace jetway::router {
 

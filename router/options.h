@@ -10,14 +10,14 @@
 
 #include "gossip/options.h"
 #include "gossip/rules.h"
+#include "protocols/tracing/options.h"
 #include "router/deployed_mesh.h"
 #include "router/permissions.h"
-#include "services/attachments.h"
-#include "services/deployment.h"
-#include "services/drains.h"
-#include "services/registrations.h"
+#include "router/services/attachments.h"
+#include "router/services/deployment.h"
+#include "router/services/drains.h"
+#include "router/services/registrations.h"
 #include "terminal/options.h"
-#include "tracing/options.h"
 
 namespace jetway::router {
 

@@ -15,7 +15,7 @@
 #include "router/connection.h"
 #include "router/neighbour.h"
 #include "router/revocations.h"
-#include "services/policy_settings.h"
+#include "router/services/policy_settings.h"
 
 namespace jetway::router {
 

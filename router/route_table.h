@@ -29,8 +29,8 @@
 #include "router/connection.h"
 #include "router/options.h"
 #include "router/service_balance.h"
-#include "services/local_services.h"
-#include "services/policy.h"
+#include "router/services/local_services.h"
+#include "router/services/policy.h"
 
 namespace jetway::router {
 
@@ -338,7 +338,7 @@ public:
     // Returns the same as find(), but doesn't remember it.
     Destination look_up(std::string_view text, Takes what = Takes::envelopes) const;
 
-    // Applies the rules of the service (services/rules.h) to an envelope with these headers. Returns
+    // Applies the rules of the service (router/services/rules.h) to an envelope with these headers. Returns
     // true if it goes to another service.
     bool apply_rules(Destination& to, base::ByteView headers) const;
     bool apply_rule(Destination& to, const services::Rule& rule) const;

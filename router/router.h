@@ -33,10 +33,10 @@
 #include "router/options.h"
 #include "router/peering.h"
 #include "router/record_exchange.h"
+#include "router/services/local_services.h"
 #include "router/stream_forwarder.h"
 #include "router/traffic.h"
 #include "router/tunnels.h"
-#include "services/local_services.h"
 
 namespace jetway::router {
 

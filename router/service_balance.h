@@ -1,4 +1,4 @@
-// The state that policies (services/policy.h) need between two choices. The policy `nearest` needs
+// The state that policies (router/services/policy.h) need between two choices. The policy `nearest` needs
 // none of it.
 //
 //   ServiceBalance  the choosers of one service, and how busy its instances are. The route table
@@ -22,9 +22,9 @@
 #include "base/report.h"
 #include "base/time.h"
 #include "envelope/envelope.h"
-#include "services/breaker.h"
-#include "services/chooser.h"
-#include "services/response_time.h"
+#include "router/services/breaker.h"
+#include "router/services/chooser.h"
+#include "router/services/response_time.h"
 #include "terminal/terminal.h"
 
 namespace jetway::router {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "streams/message.h"
+#include "router/streams/message.h"
 
 namespace jetway::router {
 

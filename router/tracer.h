@@ -9,9 +9,9 @@
 #include <unordered_map>
 
 #include "base/random.h"
+#include "protocols/tracing/options.h"
+#include "protocols/tracing/span.h"
 #include "router/connection.h"
-#include "tracing/options.h"
-#include "tracing/span.h"
 
 namespace jetway::router {
 

@@ -11,8 +11,8 @@
 #include "base/time.h"
 #include "envelope/envelope.h"
 #include "envelope/frame.h"
+#include "protocols/tracing/span.h"
 #include "terminal/terminal.h"
-#include "tracing/span.h"
 
 namespace jetway::router {
 

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "router/router.h"
+#include "router/streams/streams.h"
 #include "sim/stream_programs.h"
-#include "streams/streams.h"
 
 namespace jetway::sim {
 

@@ -16,7 +16,7 @@
 
 #include "base/random.h"
 #include "base/time.h"
-#include "streams/streams.h"
+#include "router/streams/streams.h"
 
 namespace jetway::sim {
 

@@ -10,7 +10,7 @@
 #include "base/random.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "services/policy.h"
+#include "router/services/policy.h"
 
 namespace jetway::sim {
 

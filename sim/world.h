@@ -23,7 +23,7 @@
 
 #include "base/random.h"
 #include "base/time.h"
-#include "discovery/membership.h"
+#include "router/discovery/membership.h"
 #include "router/router.h"
 #include "sim/stream_ends.h"
 #include "sim/topology.h"

@@ -92,6 +92,6 @@ endfunction()
 
 jetway_broken_test(gossip feasibility JETWAY_WITHOUT_FEASIBILITY)
 jetway_broken_test(gossip retractions JETWAY_WITHOUT_RETRACTIONS)
-jetway_broken_test(streams stream_timeouts JETWAY_WITHOUT_STREAM_TIMEOUTS)
-jetway_broken_test(discovery rejoining JETWAY_WITHOUT_REJOINING)
+jetway_broken_test(router/streams stream_timeouts JETWAY_WITHOUT_STREAM_TIMEOUTS)
+jetway_broken_test(router/discovery rejoining JETWAY_WITHOUT_REJOINING)
 add_subdirectory(scenarios)

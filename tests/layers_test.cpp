@@ -19,8 +19,8 @@ namespace fs = std::filesystem;
 
 const fs::path root = source_root;
 
-const std::set<std::string> mesh = {"base",     "envelope", "terminal", "gossip",
-                                    "services", "router",   "tracing"};
+const std::set<std::string> mesh = {
+    "base", "envelope", "terminal", "gossip", "router/services", "router", "protocols/tracing"};
 
 std::set<std::string> mesh_and(std::set<std::string> more) {
     more.insert(mesh.begin(), mesh.end());
@@ -32,42 +32,62 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"envelope", {"base"}},
     {"terminal", {"base", "envelope"}},
     {"gossip", {"base", "envelope"}},
-    {"services", {"base", "envelope"}},
-    {"streams", {"base", "envelope"}},
-    {"tracing", {"base", "envelope"}},
-    {"names", {"base", "envelope"}},
-    {"enrollment", {"base", "envelope"}},
-    {"router", {"base", "envelope", "terminal", "gossip", "services", "streams", "tracing"}},
-    {"discovery", mesh},
-    {"config", mesh_and({"http"})},
-    {"ingress", mesh_and({"config", "http"})},
-    {"ninep", {"base", "envelope"}},
-    {"mounts", {"base", "envelope", "services", "ninep"}},
-    {"faces/svc", mesh_and({"ninep", "mounts"})},
+    {"router/services", {"base", "envelope"}},
+    {"router/streams", {"base", "envelope"}},
+    {"protocols/tracing", {"base", "envelope"}},
+    {"protocols/names", {"base", "envelope"}},
+    {"protocols/enrollment", {"base", "envelope"}},
+    {"router",
+     {"base", "envelope", "terminal", "gossip", "router/services", "router/streams",
+      "protocols/tracing"}},
+    {"router/discovery", mesh},
+    {"config", mesh_and({"protocols/http"})},
+    {"faces/ingress", mesh_and({"config", "protocols/http"})},
+    {"protocols/ninep", {"base", "envelope"}},
+    {"faces/mounts", {"base", "envelope", "router/services", "protocols/ninep"}},
+    {"faces/svc", mesh_and({"protocols/ninep", "faces/mounts"})},
     {"faces/console", mesh},
-    {"http", {"base", "envelope", "terminal"}},
-    {"faces/http", mesh_and({"http"})},
-    {"sim", mesh_and({"discovery", "streams"})},
+    {"protocols/http", {"base", "envelope", "terminal"}},
+    {"faces/http", mesh_and({"protocols/http"})},
+    {"sim", mesh_and({"router/discovery", "router/streams"})},
     {"runtime/io", {"base"}},
-    {"runtime/transport", {"base", "envelope", "terminal", "http", "runtime/io"}},
-    {"runtime/haproxy", {"base", "services", "ingress", "runtime/io"}},
+    {"runtime/transport", {"base", "envelope", "terminal", "protocols/http", "runtime/io"}},
+    {"runtime/haproxy", {"base", "router/services", "faces/ingress", "runtime/io"}},
     {"runtime/ingress",
-     {"base", "envelope", "services", "config", "ingress", "faces/console", "faces/http", "tracing",
-      "runtime/io", "runtime/transport", "runtime/client", "runtime/daemon", "runtime/haproxy"}},
+     {"base", "envelope", "router/services", "config", "faces/ingress", "faces/console",
+      "faces/http", "protocols/tracing", "runtime/io", "runtime/transport", "runtime/client",
+      "runtime/daemon", "runtime/haproxy"}},
     {"runtime/client", {"base", "envelope", "terminal", "runtime/io", "runtime/transport"}},
-    {"runtime/daemon", mesh_and({"config", "names", "streams", "ninep", "mounts", "faces/svc",
-                                 "faces/console", "faces/http", "http", "discovery", "enrollment",
-                                 "ingress", "runtime/haproxy", "runtime/io", "runtime/transport"})},
-    {"cli",
-     mesh_and({"config", "ingress", "ninep", "mounts", "faces/svc", "faces/console", "faces/http",
-               "sim", "runtime/io", "runtime/transport", "runtime/client", "runtime/ingress",
-               "runtime/daemon", "names", "http", "enrollment", "runtime/haproxy"})},
+    {"runtime/daemon",
+     mesh_and({"config", "protocols/names", "router/streams", "protocols/ninep", "faces/mounts",
+               "faces/svc", "faces/console", "faces/http", "protocols/http", "router/discovery",
+               "protocols/enrollment", "faces/ingress", "runtime/haproxy", "runtime/io",
+               "runtime/transport"})},
+    {"cli", mesh_and({"config", "faces/ingress", "protocols/ninep", "faces/mounts", "faces/svc",
+                      "faces/console", "faces/http", "sim", "runtime/io", "runtime/transport",
+                      "runtime/client", "runtime/ingress", "runtime/daemon", "protocols/names",
+                      "protocols/http", "protocols/enrollment", "runtime/haproxy"})},
 };
 
-const std::set<std::string> pure = {
-    "base",          "envelope", "terminal",  "gossip", "services", "streams",   "names",
-    "router",        "config",   "ingress",   "ninep",  "mounts",   "faces/svc", "faces/http",
-    "faces/console", "sim",      "discovery", "http",   "tracing"};
+const std::set<std::string> pure = {"base",
+                                    "envelope",
+                                    "terminal",
+                                    "gossip",
+                                    "router/services",
+                                    "router/streams",
+                                    "protocols/names",
+                                    "router",
+                                    "config",
+                                    "faces/ingress",
+                                    "protocols/ninep",
+                                    "faces/mounts",
+                                    "faces/svc",
+                                    "faces/http",
+                                    "faces/console",
+                                    "sim",
+                                    "router/discovery",
+                                    "protocols/http",
+                                    "protocols/tracing"};
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {
@@ -77,19 +97,23 @@ const std::vector<std::regex> impure = {
     std::regex(R"(\b(getenv|time|rand)\()"),
 };
 
+// A folder such as router/control belongs to the room around it.
+std::string room_of(const std::string& folder) {
+    const std::size_t last = folder.rfind('/');
+    return may_include.contains(folder) || last == std::string::npos
+               ? folder
+               : room_of(folder.substr(0, last));
+}
+
 std::vector<fs::path> sources(const std::string& room) {
     std::vector<fs::path> files;
     for (const auto& entry : fs::recursive_directory_iterator(root / room)) {
-        if (entry.path().extension() == ".h" || entry.path().extension() == ".cpp") {
+        if ((entry.path().extension() == ".h" || entry.path().extension() == ".cpp") &&
+            room_of(entry.path().parent_path().lexically_relative(root)) == room) {
             files.push_back(entry.path());
         }
     }
     return files;
-}
-
-// A folder such as router/control belongs to the room around it.
-std::string room_of(const std::string& folder) {
-    return may_include.contains(folder) ? folder : folder.substr(0, folder.find('/'));
 }
 
 std::vector<std::string> lines(const fs::path& path) {

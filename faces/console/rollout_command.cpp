@@ -13,8 +13,8 @@
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
-#include "services/policy.h"
-#include "services/words.h"
+#include "router/services/policy.h"
+#include "router/services/words.h"
 
 namespace jetway::console {
 

@@ -11,7 +11,7 @@
 #include "faces/console/text.h"
 #include "faces/console/verbs.h"
 #include "faces/console/views.h"
-#include "services/policy.h"
+#include "router/services/policy.h"
 
 namespace jetway::console {
 

@@ -10,9 +10,9 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "http/content.h"
-#include "http/headers.h"
-#include "http/query.h"
+#include "protocols/http/content.h"
+#include "protocols/http/headers.h"
+#include "protocols/http/query.h"
 
 namespace jetway::http {
 

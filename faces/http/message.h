@@ -19,8 +19,8 @@
 
 #include "base/time.h"
 #include "envelope/envelope.h"
-#include "http/client.h"
-#include "http/http.h"
+#include "protocols/http/client.h"
+#include "protocols/http/http.h"
 
 namespace jetway::http {
 

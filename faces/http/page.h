@@ -4,7 +4,7 @@
 #include <optional>
 #include <string_view>
 
-#include "http/http.h"
+#include "protocols/http/http.h"
 
 namespace jetway::http {
 

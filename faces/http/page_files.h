@@ -1,4 +1,4 @@
-// The files of the web page. cmake/page.cmake writes the definition.
+// The files of the web page. scripts/cmake/page.cmake writes the definition.
 #pragma once
 
 #include <string_view>

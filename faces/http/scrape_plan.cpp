@@ -7,8 +7,8 @@
 
 #include "base/address.h"
 #include "base/in_quotes.h"
-#include "http/content.h"
-#include "http/query.h"
+#include "protocols/http/content.h"
+#include "protocols/http/query.h"
 
 namespace jetway::http {
 

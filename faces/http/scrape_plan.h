@@ -15,8 +15,8 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "envelope/instance_address.h"
-#include "http/client.h"
-#include "http/http.h"
+#include "protocols/http/client.h"
+#include "protocols/http/http.h"
 
 namespace jetway::http {
 

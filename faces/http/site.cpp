@@ -9,7 +9,7 @@
 #include "envelope/digest.h"
 #include "faces/http/metrics.h"
 #include "faces/http/page.h"
-#include "http/query.h"
+#include "protocols/http/query.h"
 
 namespace jetway::http {
 

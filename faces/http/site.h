@@ -22,7 +22,7 @@
 #include "base/result.h"
 #include "envelope/json.h"
 #include "faces/http/scrape_plan.h"
-#include "http/http.h"
+#include "protocols/http/http.h"
 #include "router/control/control_requests.h"
 
 namespace jetway::http {

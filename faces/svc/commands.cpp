@@ -5,7 +5,7 @@
 #include <string>
 
 #include "faces/svc/lines.h"
-#include "ninep/errors.h"
+#include "protocols/ninep/errors.h"
 
 namespace jetway::svc {
 

@@ -6,7 +6,7 @@
 #include "base/units.h"
 #include "envelope/address.h"
 #include "faces/svc/lines.h"
-#include "ninep/errors.h"
+#include "protocols/ninep/errors.h"
 
 namespace jetway::svc {
 

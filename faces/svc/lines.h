@@ -7,7 +7,7 @@
 
 #include "base/in_quotes.h"
 #include "base/result.h"
-#include "ninep/errors.h"
+#include "protocols/ninep/errors.h"
 
 namespace jetway::svc {
 

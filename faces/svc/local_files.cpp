@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "ninep/translate.h"
+#include "protocols/ninep/translate.h"
 
 namespace jetway::svc {
 

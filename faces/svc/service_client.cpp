@@ -5,7 +5,7 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "ninep/errors.h"
+#include "protocols/ninep/errors.h"
 
 namespace jetway::svc {
 

@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "mounts/mount.h"
+#include "faces/mounts/mount.h"
 #include "router/router.h"
 
 namespace jetway::svc {

@@ -4,12 +4,12 @@
 #include <map>
 
 #include "envelope/digest.h"
+#include "faces/mounts/mount.h"
 #include "faces/svc/commands.h"
 #include "faces/svc/lines.h"
 #include "faces/svc/listings.h"
 #include "faces/svc/route_files.h"
 #include "faces/svc/service_files.h"
-#include "mounts/mount.h"
 
 namespace jetway::svc {
 

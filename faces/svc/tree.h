@@ -3,10 +3,10 @@
 //     /route/…     the router: its control requests as files (route_files.h)
 //     /<name>/…    a service that speaks envelopes: request, health, …, clone and <n>/
 //                  (service_files.h)
-//     /<name>/…    a 9P service: the tree of an instance (mounts/mount.h)
+//     /<name>/…    a 9P service: the tree of an instance (faces/mounts/mount.h)
 //
 // Each walk looks the path up again, so files of a service that is gone are not found. Others
-// handle the connections (ninep/session.h) and the instances of 9P services (mounts/). Changes to
+// handle the connections (protocols/ninep/session.h) and the instances of 9P services (mounts/). Changes to
 // the router are control requests.
 #pragma once
 
@@ -23,8 +23,8 @@
 #include "faces/svc/service_client.h"
 #include "faces/svc/services.h"
 #include "faces/svc/watchers.h"
-#include "ninep/file.h"
-#include "ninep/session.h"
+#include "protocols/ninep/file.h"
+#include "protocols/ninep/session.h"
 #include "router/arrival.h"
 #include "router/control/control_requests.h"
 #include "router/event_log.h"

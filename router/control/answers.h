@@ -18,8 +18,8 @@
 #include "router/options.h"
 #include "router/process_figures.h"
 #include "router/revocations.h"
+#include "router/services/local_services.h"
 #include "router/stream_list.h"
-#include "services/local_services.h"
 
 namespace jetway::router {
 

@@ -8,7 +8,7 @@
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/control/answers.h"
-#include "services/words.h"
+#include "router/services/words.h"
 
 namespace jetway::router {
 

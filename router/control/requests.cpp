@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
-#include "services/registrations.h"
+#include "router/services/registrations.h"
 
 namespace jetway::router {
 

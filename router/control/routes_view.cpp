@@ -6,7 +6,7 @@
 
 #include "envelope/address.h"
 #include "router/control/answers.h"
-#include "services/words.h"
+#include "router/services/words.h"
 
 namespace jetway::router {
 

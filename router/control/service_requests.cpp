@@ -6,7 +6,7 @@
 #include "base/in_quotes.h"
 #include "base/units.h"
 #include "router/control/rows.h"
-#include "services/words.h"
+#include "router/services/words.h"
 
 namespace jetway::router {
 

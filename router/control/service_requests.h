@@ -10,7 +10,7 @@
 #include "base/result.h"
 #include "router/control/control_requests.h"
 #include "router/route_table.h"
-#include "services/local_services.h"
+#include "router/services/local_services.h"
 
 namespace jetway::router {
 

@@ -7,7 +7,7 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "http/http.h"
+#include "protocols/http/http.h"
 #include "router/permissions.h"
 #include "runtime/daemon/http_connection.h"
 #include "runtime/io/file.h"

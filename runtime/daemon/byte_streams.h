@@ -23,6 +23,7 @@
 #include "base/failure_log.h"
 #include "envelope/call.h"
 #include "envelope/stream_request.h"
+#include "router/services/http_watch.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/mesh_sockets.h"
 #include "runtime/daemon/service_proxy.h"
@@ -31,7 +32,6 @@
 #include "runtime/io/dialler.h"
 #include "runtime/io/local_peers.h"
 #include "runtime/transport/data_stream.h"
-#include "services/http_watch.h"
 
 namespace jetway::daemon {
 

@@ -1,6 +1,6 @@
 // The part of ByteStreams that applies the access rules, and sends protected streams through tunnels.
+#include "router/streams/message.h"
 #include "runtime/daemon/byte_streams.h"
-#include "streams/message.h"
 
 namespace jetway::daemon {
 

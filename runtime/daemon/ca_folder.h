@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "enrollment/invitation.h"
 #include "envelope/records.h"
+#include "protocols/enrollment/invitation.h"
 #include "runtime/io/issuer.h"
 
 namespace jetway::daemon {

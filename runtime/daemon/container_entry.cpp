@@ -4,7 +4,7 @@
 #include <set>
 
 #include "faces/console/fields.h"
-#include "services/check.h"
+#include "router/services/check.h"
 
 namespace jetway::daemon {
 

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "config/deployment.h"
-#include "discovery/membership.h"
-#include "discovery/own_address.h"
+#include "router/discovery/membership.h"
+#include "router/discovery/own_address.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/etcd.h"
 #include "runtime/daemon/introduction.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "names/tcp_framing.h"
+#include "protocols/names/tcp_framing.h"
 
 namespace jetway::daemon {
 

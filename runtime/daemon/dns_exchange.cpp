@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/ensure.h"
-#include "names/tcp_framing.h"
+#include "protocols/names/tcp_framing.h"
 
 namespace jetway::daemon {
 

@@ -11,7 +11,7 @@
 #include <functional>
 #include <memory>
 
-#include "names/message.h"
+#include "protocols/names/message.h"
 #include "runtime/io/datagrams.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/timer.h"

@@ -1,11 +1,11 @@
-// DnsForwarder: asks the upstream DNS servers in turn (names/failover.h), until one has an answer.
+// DnsForwarder: asks the upstream DNS servers in turn (protocols/names/failover.h), until one has an answer.
 #pragma once
 
 #include <map>
 #include <memory>
 #include <vector>
 
-#include "names/failover.h"
+#include "protocols/names/failover.h"
 #include "runtime/daemon/dns_exchange.h"
 
 namespace jetway::daemon {

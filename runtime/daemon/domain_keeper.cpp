@@ -1,6 +1,6 @@
 #include "runtime/daemon/domain_keeper.h"
 
-#include "names/resolv_conf.h"
+#include "protocols/names/resolv_conf.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 

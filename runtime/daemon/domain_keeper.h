@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "config/deployment.h"
-#include "names/protected_names.h"
+#include "protocols/names/protected_names.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/io/state_file.h"

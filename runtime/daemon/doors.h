@@ -13,7 +13,7 @@
 #include <string>
 
 #include "config/deployment.h"
-#include "names/address_book.h"
+#include "protocols/names/address_book.h"
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/io/listener.h"

@@ -5,8 +5,8 @@
 #include <functional>
 #include <memory>
 
-#include "enrollment/message.h"
 #include "envelope/frame.h"
+#include "protocols/enrollment/message.h"
 #include "runtime/io/stream.h"
 #include "runtime/io/timer.h"
 

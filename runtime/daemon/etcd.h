@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/address.h"
-#include "discovery/ring.h"
+#include "router/discovery/ring.h"
 #include "runtime/daemon/etcd_session.h"
 #include "runtime/daemon/http_call.h"
 

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "http/client.h"
+#include "protocols/http/client.h"
 #include "runtime/io/dialler.h"
 #include "runtime/io/timer.h"
 #include "runtime/io/tls_context.h"

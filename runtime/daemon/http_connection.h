@@ -9,7 +9,7 @@
 #include <functional>
 #include <memory>
 
-#include "http/http.h"
+#include "protocols/http/http.h"
 #include "runtime/daemon/clients.h"
 #include "runtime/io/timer.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "envelope/address.h"
-#include "http/headers.h"
+#include "protocols/http/headers.h"
 #include "runtime/io/stream_pair.h"
 
 namespace jetway::daemon {

@@ -1,11 +1,11 @@
-// InstanceProbes: runs the checks of the servers that are registered here (services/check.h), and
+// InstanceProbes: runs the checks of the servers that are registered here (router/services/check.h), and
 // tells the router how they ended.
 #pragma once
 
 #include <map>
 #include <memory>
 
-#include "mounts/mount.h"
+#include "faces/mounts/mount.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/io/dialler.h"
 

@@ -9,9 +9,9 @@
 #include <memory>
 #include <string>
 
-#include "discovery/contacts.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
+#include "router/discovery/contacts.h"
 #include "runtime/transport/dialler.h"
 
 namespace jetway::daemon {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "enrollment/validity.h"
+#include "protocols/enrollment/validity.h"
 
 namespace jetway::daemon {
 

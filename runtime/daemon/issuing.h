@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "enrollment/throttle.h"
+#include "protocols/enrollment/throttle.h"
 #include "runtime/daemon/ca_folder.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/enroll_channel.h"

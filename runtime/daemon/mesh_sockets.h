@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "router/streams/streams.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/stream.h"
-#include "streams/streams.h"
 
 namespace jetway::daemon {
 

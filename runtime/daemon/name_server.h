@@ -1,4 +1,4 @@
-// NameServer: answers DNS questions over UDP and TCP. names/responder.h says what the names in the
+// NameServer: answers DNS questions over UDP and TCP. protocols/names/responder.h says what the names in the
 // mesh's domain stand for. All other names are asked of the servers in `names.upstream`.
 //
 // Every few minutes it looks up a name as the programs of this machine do. If that question doesn't
@@ -16,7 +16,7 @@
 
 #include "base/failure_log.h"
 #include "config/deployment.h"
-#include "names/responder.h"
+#include "protocols/names/responder.h"
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/dns_connection.h"
 #include "runtime/daemon/dns_forwarder.h"

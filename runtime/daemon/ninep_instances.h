@@ -16,7 +16,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "mounts/mount.h"
+#include "faces/mounts/mount.h"
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/instance_probes.h"

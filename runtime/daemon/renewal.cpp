@@ -1,6 +1,6 @@
 #include "runtime/daemon/renewal.h"
 
-#include "enrollment/validity.h"
+#include "protocols/enrollment/validity.h"
 #include "runtime/io/file.h"
 
 namespace jetway::daemon {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "config/deployment.h"
-#include "names/resolved_conf.h"
+#include "protocols/names/resolved_conf.h"
 #include "runtime/daemon/dns_forwarder.h"
 
 namespace jetway::daemon {

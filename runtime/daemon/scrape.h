@@ -11,7 +11,7 @@
 #include <string>
 
 #include "faces/http/scrape_plan.h"
-#include "http/client.h"
+#include "protocols/http/client.h"
 #include "runtime/daemon/byte_streams.h"
 #include "runtime/io/timer.h"
 

@@ -5,9 +5,9 @@
 #include <filesystem>
 
 #include "base/ipv4.h"
-#include "ingress/quoting.h"
+#include "faces/ingress/quoting.h"
+#include "router/services/words.h"
 #include "runtime/io/file.h"
-#include "services/words.h"
 
 namespace jetway::daemon {
 

@@ -15,7 +15,7 @@
 #include <string>
 
 #include "base/failure_log.h"
-#include "ingress/service_proxy.h"
+#include "faces/ingress/service_proxy.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/io/listener.h"

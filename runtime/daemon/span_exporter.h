@@ -1,6 +1,6 @@
 // SpanExporter: sends spans to an OTLP/HTTP collector, one request at a time.
 //
-// Promises: nothing waits for the collector. A failed export is retried (tracing/retry.h), and newer
+// Promises: nothing waits for the collector. A failed export is retried (protocols/tracing/retry.h), and newer
 // spans wait in their bounded queue meanwhile. Spans that are given up are counted.
 #pragma once
 
@@ -10,10 +10,10 @@
 #include <string>
 
 #include "base/failure_log.h"
+#include "protocols/tracing/options.h"
+#include "protocols/tracing/retry.h"
+#include "protocols/tracing/span.h"
 #include "runtime/daemon/http_call.h"
-#include "tracing/options.h"
-#include "tracing/retry.h"
-#include "tracing/span.h"
 
 namespace jetway::daemon {
 

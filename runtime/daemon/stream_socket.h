@@ -10,8 +10,8 @@
 #include <memory>
 #include <vector>
 
+#include "router/streams/streams.h"
 #include "runtime/io/stream.h"
-#include "streams/streams.h"
 
 namespace jetway::daemon {
 

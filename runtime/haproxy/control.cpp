@@ -9,11 +9,11 @@
 #include <sstream>
 #include <utility>
 
+#include "router/services/words.h"
 #include "runtime/haproxy/server_sync.h"
 #include "runtime/haproxy/stop.h"
 #include "runtime/io/descriptor.h"
 #include "runtime/io/file.h"
-#include "services/words.h"
 
 namespace jetway::haproxy {
 

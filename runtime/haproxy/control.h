@@ -1,4 +1,4 @@
-// Control: keeps a HAProxy on this machine up to date with a configuration (ingress/config_writer.h).
+// Control: keeps a HAProxy on this machine up to date with a configuration (faces/ingress/config_writer.h).
 //
 //     apply ──► write the files ───► does HAProxy have this configuration?
 //                                      yes ──► swap the map, and change the servers
@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "ingress/config_writer.h"
+#include "faces/ingress/config_writer.h"
 #include "runtime/haproxy/command.h"
 #include "runtime/io/process.h"
 

@@ -3,8 +3,8 @@
 #include <map>
 #include <sstream>
 
-#include "ingress/quoting.h"
-#include "services/words.h"
+#include "faces/ingress/quoting.h"
+#include "router/services/words.h"
 
 namespace jetway::haproxy {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "ingress/config_writer.h"
+#include "faces/ingress/config_writer.h"
 
 namespace jetway::haproxy {
 

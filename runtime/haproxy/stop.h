@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/result.h"
-#include "ingress/config_writer.h"
+#include "faces/ingress/config_writer.h"
 
 namespace jetway::haproxy {
 

@@ -11,7 +11,7 @@
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
-#include "ingress/routing.h"
+#include "faces/ingress/routing.h"
 #include "runtime/ingress/file_watch.h"
 #include "runtime/ingress/plane_link.h"
 #include "runtime/io/lookup.h"

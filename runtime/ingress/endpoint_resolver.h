@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "ingress/haproxy.h"
+#include "faces/ingress/haproxy.h"
 #include "runtime/ingress/output.h"
 #include "runtime/io/background.h"
 #include "runtime/io/dialler.h"

@@ -13,7 +13,7 @@
 #include "config/yaml.h"
 #include "faces/console/moment.h"
 #include "faces/console/text.h"
-#include "ingress/placements.h"
+#include "faces/ingress/placements.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/ingress/endpoint_resolver.h"
 #include "runtime/ingress/file_watch.h"

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "ingress/haproxy.h"
+#include "faces/ingress/haproxy.h"
 #include "runtime/client/client.h"
 #include "runtime/ingress/output.h"
 

@@ -6,8 +6,8 @@
 
 #include "envelope/json.h"
 #include "faces/console/fields.h"
+#include "router/services/candidate.h"
 #include "runtime/client/subscribe.h"
-#include "services/candidate.h"
 
 namespace jetway::ingress {
 

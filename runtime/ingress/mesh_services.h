@@ -15,7 +15,7 @@
 #include <string>
 
 #include "envelope/json.h"
-#include "ingress/haproxy.h"
+#include "faces/ingress/haproxy.h"
 #include "runtime/client/forwards.h"
 #include "runtime/ingress/output.h"
 #include "runtime/io/listener.h"

@@ -1,6 +1,6 @@
 #include "runtime/ingress/span_relay.h"
 
-#include "ingress/spans.h"
+#include "faces/ingress/spans.h"
 
 namespace jetway::ingress {
 

@@ -1,11 +1,11 @@
-// SpanRelay: reads HAProxy's log lines of sampled requests, and exports them as spans (ingress/spans.h).
+// SpanRelay: reads HAProxy's log lines of sampled requests, and exports them as spans (faces/ingress/spans.h).
 #pragma once
 
 #include <list>
 #include <memory>
 #include <string>
 
-#include "ingress/haproxy.h"
+#include "faces/ingress/haproxy.h"
 #include "runtime/daemon/span_exporter.h"
 #include "runtime/ingress/output.h"
 #include "runtime/io/listener.h"

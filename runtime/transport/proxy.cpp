@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "http/client.h"
+#include "protocols/http/client.h"
 
 namespace jetway::transport {
 

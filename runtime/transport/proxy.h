@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "http/proxy.h"
+#include "protocols/http/proxy.h"
 #include "runtime/transport/layers.h"
 
 namespace jetway::transport {

@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "http/upgrade.h"
-#include "http/websocket_message.h"
+#include "protocols/http/upgrade.h"
+#include "protocols/http/websocket_message.h"
 #include "runtime/io/stream.h"
 #include "runtime/io/timer.h"
 

@@ -4,8 +4,8 @@
 #include <random>
 
 #include "base/ensure.h"
-#include "http/upgrade.h"
-#include "http/websocket.h"
+#include "protocols/http/upgrade.h"
+#include "protocols/http/websocket.h"
 #include "runtime/io/timer.h"
 
 namespace jetway::transport {

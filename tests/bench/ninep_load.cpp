@@ -27,7 +27,7 @@
 #include "envelope/frame.h"
 #include "envelope/hello.h"
 #include "envelope/packer.h"
-#include "ninep/message.h"
+#include "protocols/ninep/message.h"
 
 namespace {
 

@@ -14,9 +14,9 @@
 #include "faces/svc/tree.h"
 #include "gossip/gossip.h"
 #include "router/router.h"
+#include "router/services/catalog_shares.h"
+#include "router/streams/streams.h"
 #include "runtime/daemon/server.h"
-#include "services/catalog_shares.h"
-#include "streams/streams.h"
 #include "tests/root.h"
 
 namespace jetway::daemon {

@@ -1,4 +1,4 @@
-#include "discovery/contacts.h"
+#include "router/discovery/contacts.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "discovery/link_choice.h"
+#include "router/discovery/link_choice.h"
 
 #include <doctest/doctest.h>
 

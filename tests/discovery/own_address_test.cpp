@@ -1,4 +1,4 @@
-#include "discovery/own_address.h"
+#include "router/discovery/own_address.h"
 
 #include <doctest/doctest.h>
 

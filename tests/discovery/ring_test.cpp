@@ -1,4 +1,4 @@
-#include "discovery/ring.h"
+#include "router/discovery/ring.h"
 
 #include <doctest/doctest.h>
 

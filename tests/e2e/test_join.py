@@ -121,12 +121,12 @@ class Joining(JoinedMesh):
         self.init()
         token = self.invite("laptop")
         self.file("laptop").parent.mkdir()
-        own = (ROOT / "install/deployment.yml").read_text() + "# mine\n"
+        own = (ROOT / "deploy/install/deployment.yml").read_text() + "# mine\n"
         self.file("laptop").write_text(own)
         self.fails(self.join("laptop", token), 1, "stays as it is", "laptop/state")
         self.fails(run_jetway("init", "--address", "a.example:1", "--file", self.file("laptop")), 1, "stays as it is")
         self.assertEqual(self.file("laptop").read_text(), own)
-        shutil.copy(ROOT / "install/deployment.yml", self.file("laptop"))
+        shutil.copy(ROOT / "deploy/install/deployment.yml", self.file("laptop"))
         self.fails(
             run_jetway("join", token, "--file", self.file("laptop"), "--listen", self.hub_address), 1, "--listen"
         )

@@ -1,11 +1,11 @@
 #include <doctest/doctest.h>
 
-#include "enrollment/invitation.h"
-#include "enrollment/message.h"
-#include "enrollment/throttle.h"
-#include "enrollment/token.h"
-#include "enrollment/validity.h"
 #include "envelope/digest.h"
+#include "protocols/enrollment/invitation.h"
+#include "protocols/enrollment/message.h"
+#include "protocols/enrollment/throttle.h"
+#include "protocols/enrollment/token.h"
+#include "protocols/enrollment/validity.h"
 
 namespace jetway::enrollment {
 

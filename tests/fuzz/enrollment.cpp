@@ -1,8 +1,8 @@
 // Tokens, ENROLL and invitations: what was read, written and read again is the same.
-#include "enrollment/invitation.h"
-#include "enrollment/message.h"
-#include "enrollment/token.h"
 #include "envelope/digest.h"
+#include "protocols/enrollment/invitation.h"
+#include "protocols/enrollment/message.h"
+#include "protocols/enrollment/token.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 

@@ -1,6 +1,6 @@
 // The HTTP listener with a client that sends anything. Requests are handled one at a time, each
 // gets an answer, and all output is well-formed.
-#include "http/http.h"
+#include "protocols/http/http.h"
 
 #include <nlohmann/json.hpp>
 

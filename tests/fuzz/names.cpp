@@ -1,7 +1,7 @@
 // DNS questions about a small mesh. Every answer is bounded and belongs to its question.
 #include <map>
 
-#include "names/responder.h"
+#include "protocols/names/responder.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/ensure.h"
-#include "ninep/message.h"
+#include "protocols/ninep/message.h"
 #include "tests/fuzz/input.h"
 #include "tests/ninep/wire.h"
 

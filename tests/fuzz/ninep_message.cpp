@@ -1,9 +1,9 @@
 // 9P messages in both dialects: any bytes as one message, as a stream, and as directory
 // entries. A message that can be read is written with the same bytes, and translated
 // without loss where that is promised.
-#include "ninep/errors.h"
-#include "ninep/message.h"
-#include "ninep/translate.h"
+#include "protocols/ninep/errors.h"
+#include "protocols/ninep/message.h"
+#include "protocols/ninep/translate.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 

@@ -3,8 +3,8 @@
 // may stay open at a correct instance.
 #include <set>
 
-#include "mounts/mount.h"
-#include "ninep/session.h"
+#include "faces/mounts/mount.h"
+#include "protocols/ninep/session.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/ninep_asker.h"
 #include "tests/fuzz/targets.h"

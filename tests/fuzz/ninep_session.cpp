@@ -1,6 +1,6 @@
 // A Session with a small tree. It gets any bytes in pieces, or valid requests in any order. The
 // files answer at once, later or when they are flushed, and the client may stop reading.
-#include "ninep/session.h"
+#include "protocols/ninep/session.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/ninep_asker.h"
 #include "tests/fuzz/targets.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <sstream>
 
-#include "ingress/changes.h"
-#include "ingress/haproxy.h"
-#include "ingress/routing.h"
+#include "faces/ingress/changes.h"
+#include "faces/ingress/haproxy.h"
+#include "faces/ingress/routing.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 

@@ -1,6 +1,6 @@
 // Streams with another machine that sends anything. Whatever comes, the programs are told what
 // happens in the right order, memory and work stay bounded, and everything comes to an end.
-#include "streams/streams.h"
+#include "router/streams/streams.h"
 
 #include <map>
 #include <string>

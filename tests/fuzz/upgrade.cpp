@@ -1,6 +1,6 @@
 // Both ends of the HTTP upgrade. The result must not depend on where the header is cut,
 // and every refusal must have a reason.
-#include "http/upgrade.h"
+#include "protocols/http/upgrade.h"
 
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"

@@ -1,6 +1,6 @@
 // WebSocket in both roles. The result must not depend on where the stream is cut. Frames that one
 // end sends must arrive unchanged at the other.
-#include "http/websocket.h"
+#include "protocols/http/websocket.h"
 
 #include "envelope/frame.h"
 #include "tests/fuzz/input.h"

@@ -1,4 +1,4 @@
-#include "http/client.h"
+#include "protocols/http/client.h"
 
 #include <doctest/doctest.h>
 

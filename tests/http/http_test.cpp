@@ -1,5 +1,5 @@
 // HttpSession: the server's side of one HTTP/1.1 connection, on raw bytes.
-#include "http/http.h"
+#include "protocols/http/http.h"
 
 #include <doctest/doctest.h>
 

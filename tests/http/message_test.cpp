@@ -7,7 +7,7 @@
 
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "http/headers.h"
+#include "protocols/http/headers.h"
 
 namespace jetway::http {
 

@@ -1,9 +1,9 @@
 // What must be the same with every version of llhttp.
-#include "http/parser.h"
+#include "protocols/http/parser.h"
 
 #include <doctest/doctest.h>
 
-#include "http/client.h"
+#include "protocols/http/client.h"
 
 namespace jetway::http {
 

@@ -1,4 +1,4 @@
-#include "http/proxy.h"
+#include "protocols/http/proxy.h"
 
 #include <doctest/doctest.h>
 

@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "http/query.h"
+#include "protocols/http/query.h"
 
 namespace jetway::http {
 

@@ -1,5 +1,5 @@
 // The HTTP upgrade to WebSocket: both ends, all refusals, and messages that are cut anywhere.
-#include "http/upgrade.h"
+#include "protocols/http/upgrade.h"
 
 #include <doctest/doctest.h>
 

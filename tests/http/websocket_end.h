@@ -10,8 +10,8 @@
 #include "../envelope/hex.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
-#include "http/websocket.h"
-#include "http/websocket_message.h"
+#include "protocols/http/websocket.h"
+#include "protocols/http/websocket_message.h"
 
 namespace jetway::http {
 

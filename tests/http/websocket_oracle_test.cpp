@@ -8,7 +8,7 @@
 
 #include "../envelope/hex.h"
 #include "base/random.h"
-#include "http/websocket_message.h"
+#include "protocols/http/websocket_message.h"
 
 namespace jetway::http {
 

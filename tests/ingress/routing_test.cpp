@@ -1,11 +1,11 @@
-#include "ingress/routing.h"
+#include "faces/ingress/routing.h"
 
 #include <doctest/doctest.h>
 
 #include <algorithm>
 
-#include "ingress/changes.h"
-#include "ingress/haproxy.h"
+#include "faces/ingress/changes.h"
+#include "faces/ingress/haproxy.h"
 
 using namespace jetway;
 using ingress::parse_routing;

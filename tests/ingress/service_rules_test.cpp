@@ -1,12 +1,12 @@
-#include "ingress/service_rules.h"
+#include "faces/ingress/service_rules.h"
 
 #include <doctest/doctest.h>
 
 #include <sstream>
 
 #include "base/random.h"
-#include "ingress/quoting.h"
-#include "ingress/service_proxy.h"
+#include "faces/ingress/quoting.h"
+#include "faces/ingress/service_proxy.h"
 
 namespace jetway::ingress {
 

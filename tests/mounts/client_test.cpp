@@ -1,7 +1,7 @@
 // Calls to 9P servers of both dialects.
 #include <algorithm>
 
-#include "mounts/entries.h"
+#include "faces/mounts/entries.h"
 #include "tests/mounts/pair.h"
 
 using namespace jetway;

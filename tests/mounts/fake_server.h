@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "ninep/message.h"
-#include "ninep/translate.h"
+#include "protocols/ninep/message.h"
+#include "protocols/ninep/translate.h"
 
 namespace jetway::tests {
 

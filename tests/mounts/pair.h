@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "mounts/client.h"
+#include "faces/mounts/client.h"
 #include "tests/mounts/fake_server.h"
 #include "tests/mounts/start.h"
 

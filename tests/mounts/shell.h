@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "mounts/mount.h"
+#include "faces/mounts/mount.h"
 #include "tests/mounts/fake_server.h"
 #include "tests/mounts/start.h"
 

@@ -1,4 +1,4 @@
-#include "names/address_book.h"
+#include "protocols/names/address_book.h"
 
 #include <doctest/doctest.h>
 #include <malloc.h>

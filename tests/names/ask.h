@@ -4,7 +4,7 @@
 #include <optional>
 #include <string_view>
 
-#include "names/message.h"
+#include "protocols/names/message.h"
 
 namespace jetway::names::testing {
 

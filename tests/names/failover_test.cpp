@@ -1,4 +1,4 @@
-#include "names/failover.h"
+#include "protocols/names/failover.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "names/message.h"
+#include "protocols/names/message.h"
 
 #include <doctest/doctest.h>
 

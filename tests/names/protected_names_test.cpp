@@ -1,9 +1,9 @@
 // No service can take a DNS name of a protected one.
-#include "names/protected_names.h"
+#include "protocols/names/protected_names.h"
 
 #include <doctest/doctest.h>
 
-#include "names/responder.h"
+#include "protocols/names/responder.h"
 
 namespace jetway::names::testing {
 

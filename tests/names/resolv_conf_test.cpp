@@ -1,4 +1,4 @@
-#include "names/resolv_conf.h"
+#include "protocols/names/resolv_conf.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "names/resolved_conf.h"
+#include "protocols/names/resolved_conf.h"
 
 #include <doctest/doctest.h>
 

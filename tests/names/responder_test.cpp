@@ -1,4 +1,4 @@
-#include "names/responder.h"
+#include "protocols/names/responder.h"
 
 #include <doctest/doctest.h>
 

@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-#include "ninep/file.h"
+#include "protocols/ninep/file.h"
 
 namespace jetway::tests {
 

@@ -1,4 +1,4 @@
-#include "ninep/message.h"
+#include "protocols/ninep/message.h"
 
 #include <doctest/doctest.h>
 

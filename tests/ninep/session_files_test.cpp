@@ -1,6 +1,6 @@
 // Reading, writing and stat of files and directories.
-#include "ninep/message.h"
-#include "ninep/translate.h"
+#include "protocols/ninep/message.h"
+#include "protocols/ninep/translate.h"
 #include "tests/ninep/client.h"
 
 using namespace jetway;

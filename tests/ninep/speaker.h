@@ -9,7 +9,7 @@
 #include <memory>
 #include <optional>
 
-#include "ninep/session.h"
+#include "protocols/ninep/session.h"
 #include "tests/ninep/hex.h"
 #include "tests/ninep/wire.h"
 

@@ -1,4 +1,4 @@
-#include "ninep/translate.h"
+#include "protocols/ninep/translate.h"
 
 #include <doctest/doctest.h>
 

@@ -51,7 +51,7 @@ class Units(unittest.TestCase):
         self.shell(f"""systemctl stop 'test-*' {UNITS}; hostname box
                        rm -rf /etc/jetway/* /var/lib/jetway/* /run/jetway/* /root/mesh /run/systemd/system/jetway*
                        systemctl daemon-reload; systemctl reset-failed""")
-        self.system.write(FILE, (ROOT / "install/deployment.yml").read_text())
+        self.system.write(FILE, (ROOT / "deploy/install/deployment.yml").read_text())
 
     def wait_for(self, commands):
         try:

@@ -6,10 +6,10 @@
 #include <nlohmann/json.hpp>
 
 #include "envelope/json.h"
+#include "router/services/attachments.h"
+#include "router/services/drains.h"
+#include "router/services/registrations.h"
 #include "router/traffic.h"
-#include "services/attachments.h"
-#include "services/drains.h"
-#include "services/registrations.h"
 
 namespace jetway::router {
 

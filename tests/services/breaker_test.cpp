@@ -1,4 +1,4 @@
-#include "services/breaker.h"
+#include "router/services/breaker.h"
 
 #include <doctest/doctest.h>
 

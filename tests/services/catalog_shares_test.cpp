@@ -1,9 +1,9 @@
-#include "services/catalog_shares.h"
+#include "router/services/catalog_shares.h"
 
 #include <doctest/doctest.h>
 
 #include "envelope/announce.h"
-#include "services/local_services.h"
+#include "router/services/local_services.h"
 
 namespace jetway::services::testing {
 

@@ -1,4 +1,4 @@
-#include "services/check.h"
+#include "router/services/check.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "services/chooser.h"
+#include "router/services/chooser.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "services/health.h"
+#include "router/services/health.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "services/http_watch.h"
+#include "router/services/http_watch.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "services/local_services.h"
+#include "router/services/local_services.h"
 
 #include <doctest/doctest.h>
 

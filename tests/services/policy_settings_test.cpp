@@ -1,4 +1,4 @@
-#include "services/policy_settings.h"
+#include "router/services/policy_settings.h"
 
 #include <doctest/doctest.h>
 

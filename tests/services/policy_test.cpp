@@ -1,4 +1,4 @@
-#include "services/policy.h"
+#include "router/services/policy.h"
 
 #include <doctest/doctest.h>
 

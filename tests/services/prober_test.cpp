@@ -1,4 +1,4 @@
-#include "services/prober.h"
+#include "router/services/prober.h"
 
 #include <doctest/doctest.h>
 

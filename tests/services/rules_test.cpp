@@ -1,9 +1,9 @@
-#include "services/rules.h"
+#include "router/services/rules.h"
 
 #include <doctest/doctest.h>
 
 #include "envelope/packer.h"
-#include "services/policy.h"
+#include "router/services/policy.h"
 
 using namespace jetway;
 using services::parse_policy;

@@ -1,4 +1,4 @@
-#include "services/split.h"
+#include "router/services/split.h"
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
-#include "streams/budget.h"
+#include "router/streams/budget.h"
 
 #include <doctest/doctest.h>
 
-#include "streams/idle_budgets.h"
+#include "router/streams/idle_budgets.h"
 
 namespace jetway::streams::testing {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "streams/incoming.h"
+#include "router/streams/incoming.h"
 
 namespace jetway::streams::testing {
 

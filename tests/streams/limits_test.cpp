@@ -1,7 +1,7 @@
 // What streams may cost: memory, places, and work in one turn.
 #include <doctest/doctest.h>
 
-#include "streams/streams.h"
+#include "router/streams/streams.h"
 #include "tests/streams/pair.h"
 
 namespace jetway::streams::testing {

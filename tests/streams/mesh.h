@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "streams/streams.h"
+#include "router/streams/streams.h"
 
 namespace jetway::streams::testing {
 

@@ -1,4 +1,4 @@
-#include "streams/message.h"
+#include "router/streams/message.h"
 
 #include <doctest/doctest.h>
 

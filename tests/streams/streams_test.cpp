@@ -1,4 +1,4 @@
-#include "streams/streams.h"
+#include "router/streams/streams.h"
 
 #include <doctest/doctest.h>
 

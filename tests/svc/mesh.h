@@ -7,7 +7,7 @@
 
 #include "envelope/packer.h"
 #include "faces/svc/tree.h"
-#include "ninep/errors.h"
+#include "protocols/ninep/errors.h"
 
 namespace jetway::tests {
 

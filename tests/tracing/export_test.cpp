@@ -2,8 +2,8 @@
 
 #include <set>
 
-#include "tracing/retry.h"
-#include "tracing/span.h"
+#include "protocols/tracing/retry.h"
+#include "protocols/tracing/span.h"
 
 namespace jetway::tracing {
 

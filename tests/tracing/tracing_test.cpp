@@ -2,8 +2,8 @@
 
 #include "base/random.h"
 #include "envelope/envelope.h"
-#include "tracing/options.h"
-#include "tracing/span.h"
+#include "protocols/tracing/options.h"
+#include "protocols/tracing/span.h"
 
 namespace jetway::tracing {
 

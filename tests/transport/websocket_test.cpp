@@ -5,7 +5,7 @@
 #include "../io/fixtures.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
-#include "http/websocket_message.h"
+#include "protocols/http/websocket_message.h"
 #include "runtime/transport/dialler.h"
 #include "runtime/transport/listener.h"
 

@@ -1,0 +1,24 @@
+// The configuration of the HAProxy that a router runs for services with HTTP rules
+// (docs/http-rules.md). Both of its sides are Unix sockets of that router, and each connection
+// begins with a line of the PROXY protocol that stands for the caller.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "faces/ingress/service_rules.h"
+
+namespace jetway::ingress {
+
+// The destination port in the PROXY line of a message. Its response then names the instance.
+constexpr std::uint16_t port_of_messages = 1;
+constexpr std::uint16_t port_of_streams = 80;
+constexpr std::string_view instance_field = "x-jetway-instance";
+
+// Where HAProxy takes the connections for a service.
+std::string frontend_socket(const Folder& folder, std::string_view service);
+
+// `services` has those that the rules of others lead to, too.
+HaproxyConfig service_proxy_config(const Services& services, const Folder& folder);
+
+}  // namespace jetway::ingress

@@ -1,0 +1,74 @@
+#include "protocols/names/address_book.h"
+
+#include <algorithm>
+
+namespace jetway::names {
+
+namespace {
+
+// FNV-1a. The same name gets the same address on every machine, unless another name has it.
+std::uint32_t hash_of(std::string_view name) {
+    std::uint32_t hash = 0x811c9dc5U;
+    for (const char byte : name) {
+        hash = (hash ^ static_cast<std::uint8_t>(byte)) * 0x01000193U;
+    }
+    return hash;
+}
+
+}  // namespace
+
+std::optional<std::uint32_t> AddressBook::address_of(std::string_view name) {
+    if (const auto known = addresses_.find(name); known != addresses_.end()) {
+        return known->second;
+    }
+    if (names_.size() >= std::min<std::size_t>(most, range_.size() / 2)) {
+        return std::nullopt;
+    }
+    std::uint32_t place = hash_of(name);
+    while (!add(name, range_.first | (place & ~range_.mask()))) {
+        ++place;
+    }
+    return addresses_.at(name);
+}
+
+// Returns false if another name has the address, or if no name may have it.
+bool AddressBook::add(std::string_view name, std::uint32_t address) {
+    const std::uint32_t last = address & 0xffU;
+    if (!range_.has(address) || last == 0 || last == 255 || addresses_.contains(name)) {
+        return false;
+    }
+    const auto [entry, is_new] = names_.try_emplace(address, name);
+    if (is_new) {
+        addresses_.emplace(entry->second, address);
+    }
+    return is_new;
+}
+
+const std::string* AddressBook::name_at(std::uint32_t address) const {
+    const auto found = names_.find(address);
+    return found == names_.end() ? nullptr : &found->second;
+}
+
+std::string AddressBook::text() const {
+    std::string text;
+    for (const auto& [address, name] : names_) {
+        text += base::ipv4_text(address) + " " + name + "\n";
+    }
+    return text;
+}
+
+void AddressBook::read(std::string_view text) {
+    while (!text.empty() && names_.size() < most) {
+        const std::string_view line = text.substr(0, text.find('\n'));
+        text.remove_prefix(std::min(text.size(), line.size() + 1));
+        const std::size_t space = line.find(' ');
+        if (space == std::string_view::npos) {
+            continue;
+        }
+        if (const auto address = base::parse_ipv4(line.substr(0, space))) {
+            add(line.substr(space + 1), *address);
+        }
+    }
+}
+
+}  // namespace jetway::names

@@ -1,0 +1,69 @@
+#include "protocols/names/resolv_conf.h"
+
+#include <sstream>
+#include <vector>
+
+#include "protocols/names/message.h"
+
+namespace jetway::names {
+
+namespace {
+
+struct Directive {
+    std::string keyword;
+    std::vector<std::string> values;
+
+    std::string line() const {
+        std::string text = keyword;
+        for (const std::string& value : values) {
+            text += " " + value;
+        }
+        return values.empty() ? "" : text + "\n";
+    }
+};
+
+Directive read_directive(const std::string& line) {
+    std::istringstream words(line.substr(0, line.find_first_of("#;")));
+    Directive directive;
+    words >> directive.keyword;
+    for (std::string value; words >> value;) {
+        directive.values.push_back(value);
+    }
+    return directive;
+}
+
+}  // namespace
+
+std::vector<std::string> search_domains(const ResolverSetup& setup) {
+    std::vector<std::string> domains;
+    if (const std::size_t dot = setup.host_name.find('.'); dot != std::string_view::npos) {
+        domains.emplace_back(setup.host_name.substr(dot + 1));
+    }
+    std::istringstream lines{std::string(setup.resolv_conf)};
+    for (std::string line; std::getline(lines, line);) {
+        Directive directive = read_directive(line);
+        if (directive.keyword == "search" || directive.keyword == "domain") {
+            domains = std::move(directive.values);  // the last of these lines counts
+        }
+    }
+    return domains;
+}
+
+std::string resolver_settings(const ResolverSetup& before, const std::string& domain) {
+    Directive search{.keyword = "search", .values = search_domains(before)};
+    std::string others;
+    std::istringstream lines{std::string(before.resolv_conf)};
+    for (std::string line; std::getline(lines, line);) {
+        Directive directive = read_directive(line);
+        if (directive.keyword == "options" || directive.keyword == "sortlist") {
+            std::erase(directive.values, "rotate");
+            others += directive.line();
+        }
+    }
+    std::erase_if(search.values,
+                  [&](const std::string& one) { return one == "." || lower_case(one) == domain; });
+    search.values.insert(search.values.begin(), domain);
+    return search.line() + others;
+}
+
+}  // namespace jetway::names

@@ -1,0 +1,141 @@
+#include "router/discovery/link_choice.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace jetway::discovery {
+
+namespace {
+
+constexpr base::Duration anchor_delay = std::chrono::seconds(1);
+constexpr std::size_t anchors_max = 2;
+constexpr base::Duration bridge_timeout = std::chrono::seconds(5);
+// In this time the other machines bring up their chosen links and anchors, too.
+constexpr base::Duration spare_hold_time = std::chrono::seconds(5);
+// If a machine vanishes so soon after we dropped its link, that was the cause.
+constexpr base::Duration drop_watch_time = std::chrono::seconds(3);
+constexpr std::size_t indispensable_max = 8;
+constexpr base::Duration first_dial_time = std::chrono::seconds(15);
+constexpr base::Duration retry_dial_time = std::chrono::seconds(5);
+constexpr base::Duration retry_interval_max = std::chrono::minutes(4);
+
+// A link is dialled at first, and then for a moment after 30 s, 1, 2, 4, 8, 12, … minutes.
+bool is_between_retries(base::Duration down_for) {
+    base::Duration interval = 2 * first_dial_time;
+    while (interval < retry_interval_max && 2 * interval <= down_for) {
+        interval *= 2;
+    }
+    return down_for >= first_dial_time && down_for % interval >= retry_dial_time;
+}
+
+// True if the ring tells that machine to dial us. It may rely on our link, and be unable to dial.
+bool chooses_us(const std::string& machine, const MeshView& mesh, std::size_t neighbours) {
+    const KnownMachine us{.name = mesh.self, .address = {}};
+    std::vector<KnownMachine> others = mesh.members;
+    std::erase_if(others, [&](const KnownMachine& one) { return one.name == machine; });
+    others.push_back(us);
+    const std::vector<KnownMachine> chosen =
+        chosen_neighbours(machine, std::move(others), neighbours);
+    return std::find(chosen.begin(), chosen.end(), us) != chosen.end();
+}
+
+}  // namespace
+
+bool LinkChoice::add_bridge(const KnownMachine& machine, base::Instant now) {
+#ifdef JETWAY_WITHOUT_REJOINING  // a test build with this bug: the simulator must find it
+    if (!links_.empty() && now - incomplete_at_ >= spare_hold_time) {
+        return false;
+    }
+#endif
+    const Link link{
+        .address = machine.address, .up_at = now, .needed_at = now, .is_new_bridge = true};
+    return links_.try_emplace(machine.name, link).second;
+}
+
+LinkChoice::Link& LinkChoice::need(const KnownMachine& machine, const MeshView& mesh,
+                                   base::Instant now) {
+    Link& link = links_.try_emplace(machine.name, Link{.up_at = now}).first->second;
+    link.needed_at = now;
+    if (link.address.empty() || !mesh.neighbours.contains(machine.name)) {
+        link.up_at = link.is_paused && link.address != machine.address ? now : link.up_at;
+        link.address = machine.address;
+    }
+    link.is_paused = false;
+    return link;
+}
+
+void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
+                        std::size_t neighbours, base::Instant now) {
+    restore_dropped(mesh, now);
+    bool is_complete = !mesh.chosen.empty();
+    bool needs_anchors = mesh.chosen.empty();
+    for (const KnownMachine& machine : mesh.chosen) {
+        // A seed in a cloud may announce a private address. The one that has answered is better.
+        const auto seed = std::find_if(seeds.begin(), seeds.end(),
+                                       [&](const auto& one) { return one.name == machine.name; });
+        Link& link = need(seed != seeds.end() ? *seed : machine, mesh, now);
+        if (!mesh.neighbours.contains(machine.name)) {
+            is_complete = false;
+            needs_anchors = needs_anchors || now - link.up_at >= anchor_delay;
+            link.is_paused = is_between_retries(now - link.up_at);
+        }
+    }
+    if (!is_complete) {
+        incomplete_at_ = now;
+    }
+    for (std::size_t i = 0; needs_anchors && i < std::min(anchors_max, seeds.size()); ++i) {
+        need(seeds[i], mesh, now);
+    }
+    for (auto link = links_.begin(); link != links_.end();) {
+        link = stays(link->first, link->second, mesh, neighbours, now) ? std::next(link)
+                                                                       : links_.erase(link);
+    }
+}
+
+bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& mesh,
+                       std::size_t neighbours, base::Instant now) {
+    if (!mesh.neighbours.contains(machine)) {
+        return link.needed_at == now || (link.is_new_bridge && now - link.up_at < bridge_timeout);
+    }
+    link.up_at = now;
+    if (std::exchange(link.is_new_bridge, false)) {
+        link.needed_at = now;
+    }
+    const bool are_too_many = links_.size() > 2 * neighbours + anchors_max;
+    if (now - link.needed_at < spare_hold_time ||
+        (now - incomplete_at_ < spare_hold_time && !are_too_many)) {
+        return true;
+    }
+    if (std::find(indispensable_.begin(), indispensable_.end(), machine) != indispensable_.end() ||
+        chooses_us(machine, mesh, neighbours)) {
+        link.needed_at = now;
+        return true;
+    }
+    dropped_.push_back({{machine, link.address}, now});
+    return false;
+}
+
+void LinkChoice::restore_dropped(const MeshView& mesh, base::Instant now) {
+    std::erase_if(dropped_, [&](const Dropped& one) {
+        if (mesh.reachable.contains(one.machine.name)) {
+            return now - one.at >= drop_watch_time;
+        }
+        add_bridge(one.machine, now);
+        indispensable_.push_front(one.machine.name);
+        return true;
+    });
+    indispensable_.resize(std::min(indispensable_.size(), indispensable_max));
+}
+
+std::vector<KnownMachine> LinkChoice::links() const {
+    std::vector<KnownMachine> all;
+    all.reserve(links_.size());
+    for (const auto& [machine, link] : links_) {
+        if (!link.is_paused) {
+            all.push_back({machine, link.address});
+        }
+    }
+    return all;
+}
+
+}  // namespace jetway::discovery

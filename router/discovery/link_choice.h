@@ -1,0 +1,59 @@
+// LinkChoice: the machines that this router dials, besides those of its deployment.
+//
+//     chosen    the ring says so (ring.h)
+//     anchor    a seed, as long as a chosen link doesn't come up. Behind NAT the ring has gaps, and
+//               the seeds hold its pieces together
+//     bridge    a machine that has answered a probe, and that the mesh didn't reach
+//     spare     was one of these. It is dropped when all chosen links have been up for a while
+//
+// A chosen link that doesn't come up is dialled less and less often: the machine is probably behind
+// NAT, and the mesh reaches it anyway.
+//
+// Promise: if dropping a spare link cuts its machine off, the link comes back and stays.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/time.h"
+#include "router/discovery/mesh_view.h"
+
+namespace jetway::discovery {
+
+class LinkChoice {
+public:
+    // Returns false if that machine is being dialled already.
+    bool add_bridge(const KnownMachine& machine, base::Instant now);
+    // `seeds` are in the same order at every router. `neighbours` is the setting of that name.
+    void update(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
+                std::size_t neighbours, base::Instant now);
+    // Sorted by name.
+    std::vector<KnownMachine> links() const;
+
+private:
+    struct Link {
+        std::string address{};
+        base::Instant up_at{};      // when it was last up, or was added
+        base::Instant needed_at{};  // when it was last more than spare
+        bool is_new_bridge = false;
+        bool is_paused = false;
+    };
+    struct Dropped {
+        KnownMachine machine;
+        base::Instant at;
+    };
+
+    Link& need(const KnownMachine& machine, const MeshView& mesh, base::Instant now);
+    void restore_dropped(const MeshView& mesh, base::Instant now);
+    bool stays(const std::string& machine, Link& link, const MeshView& mesh, std::size_t neighbours,
+               base::Instant now);
+
+    std::map<std::string, Link> links_;
+    std::vector<Dropped> dropped_;
+    std::deque<std::string> indispensable_;
+    base::Instant incomplete_at_{};  // when a chosen link was last down
+};
+
+}  // namespace jetway::discovery

@@ -1,0 +1,129 @@
+#include "router/discovery/membership.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/address.h"
+
+namespace jetway::discovery {
+
+namespace {
+
+// When a link goes, routes can be missing for a moment. New links for that would never come to rest.
+constexpr base::Duration route_loss_grace = std::chrono::milliseconds(600);
+
+bool leads_to(const std::vector<router::ConfiguredLink>& links, std::string_view machine) {
+    return std::any_of(links.begin(), links.end(),
+                       [machine](const auto& link) { return link.peer == machine; });
+}
+
+}  // namespace
+
+void Membership::set_options(Options options) {
+    options_ = std::move(options);
+    contacts_.set_seeds(options_.seeds);
+    mesh_version_.reset();
+}
+
+void Membership::set_listed(std::vector<KnownMachine> machines) {
+    std::erase_if(machines, [this](const KnownMachine& one) { return !can_dial(one.address); });
+    contacts_.set_listed(std::move(machines));
+}
+
+bool Membership::can_dial(const std::string& address) const {
+    const auto read = base::parse_address(address);
+    return read && !read->is_unix_socket() && (!options_.encrypted_only || read->is_encrypted());
+}
+
+void Membership::on_resolved(const std::string& seed, std::vector<std::string> addresses) {
+    contacts_.on_resolved(seed, std::move(addresses));
+}
+
+bool Membership::on_probed(const Probe& probe, const std::string& machine, base::Instant now) {
+    contacts_.on_probed(probe, machine);
+    // Private addresses repeat, so another machine than the expected one may be of another mesh.
+    const bool is_expected = probe.expected.empty() ? !machine.empty() : probe.expected == machine;
+    if (!is_expected || mesh_.reachable.contains(machine)) {
+        return false;
+    }
+    return choice_.add_bridge({machine, probe.address}, now);
+}
+
+void Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
+    for (auto& [name, machine] : machines_) {
+        machine.lost_at = machine.lost_at.value_or(now);
+    }
+    for (const auto& view : gossip.machines()) {
+        Machine& machine = machines_[std::string(view.machine)];
+        machine.lost_at.reset();
+        if (view.catalog == nullptr) {
+            continue;
+        }
+        const std::vector<std::string>& addresses = view.catalog->addresses;
+        const auto address = std::find_if(addresses.begin(), addresses.end(),
+                                          [&](const auto& one) { return can_dial(one); });
+        // The ring closes around a router that announces its end, before its links go.
+        machine.address = address == addresses.end() || view.catalog->stopping ? "" : *address;
+    }
+}
+
+void Membership::read_mesh(const router::Router& router, base::Instant now) {
+    mesh_.neighbours.clear();
+    router.neighbours().for_each(
+        [this](const router::Neighbour& one) { mesh_.neighbours.insert(one.machine); });
+    const std::uint64_t version = router.gossip().table_version();
+    const bool has_news = std::exchange(mesh_version_, version) != version;
+    if (has_news) {
+        read_gossip(router.gossip(), now);
+    }
+    const std::size_t gone = std::erase_if(machines_, [now](const auto& one) {
+        return one.second.lost_at && now - *one.second.lost_at >= route_loss_grace;
+    });
+    if (!has_news && gone == 0) {
+        return;
+    }
+    mesh_.self = router.options().machine;
+    mesh_.reachable.clear();
+    mesh_.members.clear();
+    for (const auto& [name, machine] : machines_) {
+        mesh_.reachable.insert(mesh_.reachable.end(), name);
+        if (name != mesh_.self && !machine.address.empty()) {
+            mesh_.members.push_back({name, machine.address});
+        }
+    }
+    std::vector<KnownMachine> candidates = mesh_.members;
+    std::erase_if(candidates,
+                  [this](const auto& one) { return leads_to(options_.fixed, one.name); });
+    mesh_.chosen = chosen_neighbours(mesh_.self, std::move(candidates), options_.neighbours);
+}
+
+Membership::Effects Membership::update(const router::Router& router, base::Instant now) {
+    read_mesh(router, now);
+    choice_.update(mesh_, contacts_.reachable_seeds(mesh_), options_.neighbours, now);
+    std::vector<KnownMachine> links = choice_.links();
+    std::erase_if(links, [this](const KnownMachine& one) {
+        return leads_to(options_.fixed, one.name) || !can_dial(one.address);
+    });
+    for (const KnownMachine& machine : links) {
+        if (mesh_.neighbours.contains(machine.name)) {
+            contacts_.note_neighbour(machine, now);
+        }
+    }
+    links_.swap(links);
+    return {.lookups = contacts_.take_lookups(mesh_, now),
+            .probes = contacts_.take_probes(mesh_, now),
+            .links_changed = links != links_};
+}
+
+std::vector<router::ConfiguredLink> Membership::all_links(
+    std::vector<router::ConfiguredLink> fixed) const {
+    for (const KnownMachine& machine : links_) {
+        if (!leads_to(fixed, machine.name)) {
+            fixed.push_back(
+                {.name = "to-" + machine.name, .peer = machine.name, .address = machine.address});
+        }
+    }
+    return fixed;
+}
+
+}  // namespace jetway::discovery

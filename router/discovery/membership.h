@@ -1,0 +1,78 @@
+// Membership: joins a router to the mesh, and keeps it there (docs/discovery.md).
+//
+//     seeds, etcd, recent neighbours ── Contacts ──► probe ──► a machine that we don't reach ──┐
+//     gossip: all machines and their addresses ──► ring ──► LinkChoice ◄───────────────────────┘
+//
+// Promise: the mesh is whole within 5 s after the network is, if all machines can dial a seed.
+// Left to others: lookups, probes and dials. The daemon and the simulator each do them.
+//
+//     Every `tick`, and earlier if there is news:   update(), and do what it returns
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "router/discovery/contacts.h"
+#include "router/discovery/link_choice.h"
+#include "router/router.h"
+
+namespace jetway::discovery {
+
+struct Options {
+    std::vector<std::string> seeds{};
+    std::size_t neighbours = 4;
+    std::vector<router::ConfiguredLink> fixed{};  // the links of the deployment
+    // A machine with certificates makes no links without them, because an address may come from
+    // somebody who lies.
+    bool encrypted_only = false;
+};
+
+class Membership {
+public:
+    static constexpr base::Duration tick = std::chrono::milliseconds(200);
+
+    void set_options(Options options);
+    // The machines that etcd lists.
+    void set_listed(std::vector<KnownMachine> machines);
+
+    // See Contacts.
+    void on_resolved(const std::string& seed, std::vector<std::string> addresses);
+    // Returns true if the probe has found a machine that is to be dialled.
+    bool on_probed(const Probe& probe, const std::string& machine, base::Instant now);
+
+    struct Effects {
+        std::vector<std::string> lookups;
+        std::vector<Probe> probes;
+        bool links_changed = false;  // give all_links() to the router
+    };
+    Effects update(const router::Router& router, base::Instant now);
+
+    // The links that were chosen here.
+    const std::vector<KnownMachine>& links() const { return links_; }
+    // The same after those of the deployment, or after `fixed`.
+    std::vector<router::ConfiguredLink> all_links() const { return all_links(options_.fixed); }
+    std::vector<router::ConfiguredLink> all_links(std::vector<router::ConfiguredLink> fixed) const;
+    bool is_alone() const { return mesh_.neighbours.empty(); }
+
+private:
+    struct Machine {
+        std::string address{};  // empty if it isn't on the ring
+        std::optional<base::Instant> lost_at{};
+    };
+
+    void read_gossip(const gossip::Gossip& gossip, base::Instant now);
+    void read_mesh(const router::Router& router, base::Instant now);
+    bool can_dial(const std::string& address) const;
+
+    Options options_;
+    std::map<std::string, Machine> machines_;
+    MeshView mesh_;
+    std::optional<std::uint64_t> mesh_version_;
+    Contacts contacts_;
+    LinkChoice choice_;
+    std::vector<KnownMachine> links_;
+};
+
+}  // namespace jetway::discovery

@@ -1,0 +1,20 @@
+// MeshView: what discovery needs to know about the mesh, as one router sees it.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "router/discovery/ring.h"
+
+namespace jetway::discovery {
+
+struct MeshView {
+    std::string self{};
+    std::set<std::string> reachable{};    // with `self`
+    std::set<std::string> neighbours{};   // their links are up, whoever has dialled
+    std::vector<KnownMachine> members{};  // the other reachable machines that have an address
+    std::vector<KnownMachine> chosen{};   // the members that the ring tells us to dial
+};
+
+}  // namespace jetway::discovery

@@ -1,0 +1,516 @@
+#include "router/services/local_services.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/in_quotes.h"
+#include "envelope/address.h"
+#include "envelope/instance_address.h"
+
+namespace jetway::services {
+
+using base::Error;
+using base::in_quotes;
+using base::Result;
+
+namespace {
+
+// A program that attached is asked at least so often, and has at most so long to answer.
+constexpr base::Duration most_ping_interval = std::chrono::seconds(5);
+constexpr base::Duration most_ping_timeout = std::chrono::seconds(2);
+
+// How long until a drain is checked again.
+base::Duration step_of(const Drains::Drain& drain) {
+    constexpr base::Duration least = std::chrono::milliseconds(10);
+    constexpr base::Duration greatest = std::chrono::milliseconds(100);
+    return std::clamp<base::Duration>(drain.quiet / 4, least, greatest);
+}
+
+bool is_quiet(const Drains::Drain& drain, base::Instant last, base::Instant now) {
+    return now - std::max(drain.since, last) >= drain.quiet;
+}
+
+// The services of `deployment` are sorted by name.
+const ConfiguredService* find_configured(const Deployment& deployment, std::string_view service) {
+    const auto found = std::lower_bound(
+        deployment.services.begin(), deployment.services.end(), service,
+        [](const ConfiguredService& one, std::string_view name) { return one.name < name; });
+    return found != deployment.services.end() && found->name == service ? &*found : nullptr;
+}
+
+}  // namespace
+
+Error malformed(std::string detail) {
+    return {"bad-envelope", std::move(detail)};
+}
+
+std::optional<Error> why_not_name(std::string_view name) {
+    if (name.empty()) {
+        return malformed("this request needs `service`, the name of a service");
+    }
+    if (!envelope::valid_name(name)) {
+        return malformed(
+            "a service's name must be 1 to 128 of A-Z a-z 0-9 . _ - and start with a letter or "
+            "digit");
+    }
+    if (envelope::reserved_name(name) || name == "route") {
+        return Error{"forbidden", "the name " + in_quotes(name) +
+                                      " is reserved: `route`, `router`, `echo` and names that "
+                                      "start with `client-` are the router's own"};
+    }
+    return std::nullopt;
+}
+
+// --- What is here, and what changed
+
+bool LocalServices::has(std::string_view service) const {
+    return registrations_.has(service) || attachments_.instances().contains(service);
+}
+
+std::vector<std::string> LocalServices::names() const {
+    std::vector<std::string> names;
+    for (const auto& [name, instances] : attachments_.instances()) {
+        names.push_back(name);
+    }
+    for (const auto& [name, instances] : registrations_.services()) {
+        if (!attachments_.instances().contains(name)) {
+            names.push_back(name);
+        }
+    }
+    return names;
+}
+
+std::vector<envelope::CatalogService> LocalServices::catalog() const {
+    std::set<std::string_view> names;
+    for (const auto& [name, instances] : attachments_.instances()) {
+        names.insert(names.end(), name);
+    }
+    for (const ConfiguredService& service : deployment_.services) {
+        names.insert(service.name);
+    }
+    for (const auto& [name, instances] : registrations_.services()) {
+        names.insert(name);
+    }
+    for (const auto& [name, setting] : policies_.requested()) {
+        names.insert(name);
+    }
+    std::vector<envelope::CatalogService> all;
+    all.reserve(names.size());
+    for (const std::string_view name : names) {
+        append_entries(all, name);
+    }
+    return all;
+}
+
+std::vector<envelope::CatalogService> LocalServices::entries(std::string_view service) const {
+    std::vector<envelope::CatalogService> entries;
+    append_entries(entries, service);
+    return entries;
+}
+
+void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
+                                   std::string_view service) const {
+    if (!deployment_.access.may_offer(service, deployment_.machine)) {
+        return;  // the rule came after the service
+    }
+    const std::size_t first = to.size();
+    const ConfiguredService* listed = configured(service);
+    if (const auto attached = attachments_.instances().find(service);
+        attached != attachments_.instances().end()) {
+        const bool draining = drains_.of(service) != nullptr;
+        for (const Instance& instance : attached->second) {
+            const envelope::Health health = draining           ? envelope::Health::draining
+                                            : instance.healthy ? envelope::Health::up
+                                                               : envelope::Health::unhealthy;
+            to.push_back({with_listed_values(instance.service), instance.number, health});
+            to.back().service.concurrency = 1;
+        }
+    } else if (listed != nullptr && listed->addresses.empty() && !registrations_.has(service)) {
+        to.push_back({envelope::ServiceEntry{.name = listed->name,
+                                             .capabilities = listed->capabilities,
+                                             .version = listed->version,
+                                             .weight = listed->weight},
+                      0, envelope::Health::detached});
+    }
+    if (const auto registered = registrations_.services().find(service);
+        registered != registrations_.services().end()) {
+        for (const Registration& one : registered->second) {
+            to.push_back({.service = with_listed_values(one.service),
+                          .instance = one.number,
+                          .health = one.health(drains_),
+                          .address = one.address,
+                          .reason = one.why_unhealthy(drains_)});
+        }
+    }
+    const PolicySettings::Setting* setting = policies_.find(service);
+    if (setting == nullptr) {
+        return;
+    }
+    if (to.size() == first) {  // a service that isn't here: this entry carries only its policy
+        to.push_back({.service = {.name = std::string(service), .capabilities = {}, .version = {}},
+                      .instance = 0,
+                      .health = envelope::Health::detached});
+    }
+    // One entry of the service is enough to announce its policy.
+    to[first].policy = setting->policy.text();
+    to[first].policy_revision = setting->revision;
+}
+
+const ConfiguredService* LocalServices::configured(std::string_view service) const {
+    return find_configured(deployment_, service);
+}
+
+// The values of a service with addresses describe the servers there, and no other instance.
+const ConfiguredService* LocalServices::listed_without_address(std::string_view service) const {
+    const ConfiguredService* listed = configured(service);
+    return listed != nullptr && listed->addresses.empty() ? listed : nullptr;
+}
+
+envelope::ServiceEntry LocalServices::with_listed_values(envelope::ServiceEntry instance) const {
+    if (const ConfiguredService* listed = listed_without_address(instance.name)) {
+        if (instance.version.empty()) {
+            instance.version = listed->version;
+        }
+        if (instance.weight == 1) {
+            instance.weight = listed->weight;
+        }
+        if (instance.capabilities.empty()) {
+            instance.capabilities = listed->capabilities;
+        }
+    }
+    return instance;
+}
+
+std::optional<ServiceState> LocalServices::state_of(std::string_view service) const {
+    std::optional<ServiceState> state;
+    const auto attached = attachments_.instances().find(service);
+    if (attached != attachments_.instances().end()) {
+        const bool draining = drains_.of(service) != nullptr;
+        const auto up =
+            std::count_if(attached->second.begin(), attached->second.end(),
+                          [&](const Instance& one) { return one.healthy && !draining; });
+        state = ServiceState{draining ? envelope::Health::draining
+                             : up > 0 ? envelope::Health::up
+                                      : envelope::Health::unhealthy,
+                             static_cast<std::uint32_t>(up)};
+    }
+    const auto registered = registrations_.services().find(service);
+    if (registered != registrations_.services().end()) {
+        for (const Registration& one : registered->second) {
+            const envelope::Health health = one.health(drains_);
+            state = state ? state : ServiceState{health, 0};
+            if (health == envelope::Health::up) {
+                state = ServiceState{health, state->up + 1};
+            }
+        }
+    }
+    if (!state) {
+        const ConfiguredService* listed = configured(service);
+        if (listed != nullptr && listed->addresses.empty()) {
+            state = ServiceState{envelope::Health::detached, 0};
+        }
+    }
+    return state;
+}
+
+void LocalServices::entries_changed(std::string_view service) {
+    ++version_;
+    changed_entries_.emplace(service);
+}
+
+void LocalServices::changed(const std::string& service, Cause cause, ClientId client) {
+    entries_changed(service);
+    changes_.services.push_back({service, state_of(service), cause, client});
+}
+
+void LocalServices::report(std::string event,
+                           std::vector<std::pair<std::string, std::string>> fields,
+                           base::Report::Level level) {
+    changes_.reports.push_back({level, std::move(event), std::move(fields)});
+}
+
+// Addresses of the old deployment that the new one doesn't list are removed. Instances that were
+// registered by request stay.
+void LocalServices::deploy(
+    Deployment deployment,
+    const std::function<std::uint64_t(std::string_view service)>& revision_of) {
+    const std::vector<ConfiguredService> in_file_order = deployment.services;
+    const Deployment before = std::exchange(deployment_, std::move(deployment));
+    std::stable_sort(
+        deployment_.services.begin(), deployment_.services.end(),
+        [](const ConfiguredService& a, const ConfiguredService& b) { return a.name < b.name; });
+    ping_ = deployment_.check;
+    ping_.interval = std::min(ping_.interval, most_ping_interval);
+    ping_.timeout = std::min(ping_.timeout, most_ping_timeout);
+    for (const ConfiguredService& old : before.services) {
+        for (const envelope::InstanceAddress& address : old.addresses) {
+            if (!is_deployed(old.name, address)) {
+                remove(old.name, address.text());
+            }
+        }
+    }
+    for (const ConfiguredService& service : in_file_order) {
+        // If the deployment of a service didn't change, the changes that operators made to it stay.
+        const ConfiguredService* old = find_configured(before, service.name);
+        if (old != nullptr && *old == service) {
+            continue;
+        }
+        for (const envelope::InstanceAddress& address : service.addresses) {
+            Registration& one = put({.name = service.name,
+                                     .capabilities = service.capabilities,
+                                     .version = service.version,
+                                     .weight = service.weight},
+                                    address, service.check);
+            leases_.set({one.service.name, one.address}, one.until, base::never);
+        }
+    }
+    update_requested_checks();
+    policies_.set_machine(deployment_.machine);
+    policies_.deploy(deployment_.services, revision_of);
+    if (before.access != deployment_.access) {
+        for (const std::string& name : names()) {
+            entries_changed(name);
+        }
+        for (const auto& [name, record] : policies_.records()) {
+            entries_changed(name);
+        }
+    }
+    for (const Deployment* deployed : {&before, &std::as_const(deployment_)}) {
+        for (const ConfiguredService& service : deployed->services) {
+            entries_changed(service.name);
+        }
+    }
+}
+
+// --- Clients
+
+std::optional<std::string> LocalServices::why_no_room(
+    ClientId client, const std::vector<envelope::ServiceEntry>& services, std::string_view owner,
+    base::Instant now) {
+    std::size_t more = 0;
+    for (const envelope::ServiceEntry& service : services) {
+        more += envelope::most_catalog_bytes(service);
+    }
+    const std::size_t room = attachments_.shares().room_of(owner);
+    if (more <= room) {
+        return std::nullopt;
+    }
+    // A client may always replace the details of its services by shorter ones.
+    std::size_t less = 0;
+    std::set<std::string_view> counted;
+    for (const envelope::ServiceEntry& service : services) {
+        const Instance* known = attachments_.find(client, service.name);
+        if (known != nullptr && counted.insert(service.name).second) {
+            less += envelope::most_catalog_bytes(known->service);
+        }
+    }
+    if (more <= room + less) {
+        return std::nullopt;
+    }
+    attachments_.count_refusal(owner, now);
+    return "your services take " + std::to_string(attachments_.shares().used_by(owner)) +
+           " bytes of this machine's catalog, and these would take " + std::to_string(more - less) +
+           " more, but you have " + std::to_string(room) +
+           " left: attach fewer, or give them fewer or shorter capabilities";
+}
+
+void LocalServices::attach(ClientId client, const std::vector<envelope::ServiceEntry>& services,
+                           base::Instant now, std::string_view owner) {
+    for (const envelope::ServiceEntry& service : services) {
+        next_number_ += attachments_.attach(client, service, next_number_, owner) ? 1U : 0U;
+        changed(service.name, Cause::attach, client);
+    }
+    if (!attachments_.names(client).empty()) {
+        prober_.add(client, ping_, now + ping_.interval, Health::Begins::up);
+    }
+}
+
+void LocalServices::detach(ClientId client, const std::vector<std::string>& names) {
+    for (const std::string& name : names) {
+        if (attachments_.detach(client, name)) {
+            changed(name, Cause::detach, client);
+        }
+    }
+    if (attachments_.names(client).empty()) {
+        prober_.remove(client);
+    }
+}
+
+void LocalServices::detach_all(ClientId client) {
+    const Attachments::Names& names = attachments_.names(client);
+    detach(client, {names.begin(), names.end()});
+}
+
+void LocalServices::end_probe(ClientId client, ProbeOutcome outcome, base::Instant now) {
+    const Health::Change change = prober_.end(client, outcome, now);
+    if (change == Health::Change::none) {
+        return;
+    }
+    const bool healthy = change == Health::Change::back;
+    attachments_.set_healthy(client, healthy);
+    for (const std::string& name : attachments_.names(client)) {
+        changed(name, Cause::probe, client);
+    }
+    report(healthy ? "service answers again" : "service doesn't answer",
+           {{"terminal", std::string(envelope::client_prefix) + std::to_string(client)}},
+           healthy ? base::Report::Level::info : base::Report::Level::warning);
+}
+
+// --- Policies
+
+const envelope::PolicyRecord* LocalServices::permitted_policy(std::string_view service) const {
+    const envelope::PolicyRecord* record = policies_.record(service);
+    return record != nullptr && deployment_.access.may_offer(service, record->set_at) ? record
+                                                                                      : nullptr;
+}
+
+std::optional<Error> LocalServices::why_not_set_policy(std::string_view service) const {
+    if (deployment_.allowed && !deployment_.allowed->contains(service)) {
+        return Error{"forbidden",
+                     "the policy of " + in_quotes(service) +
+                         " can't be set at this machine (strict_services): set it at a machine "
+                         "that has the service (--at)"};
+    }
+    if (const auto why = deployment_.access.why_not_offer(service, deployment_.machine)) {
+        return Error{"forbidden", *why + ", so set its policy at a machine that may"};
+    }
+    return std::nullopt;
+}
+
+Result<void> LocalServices::set_policy(std::string_view service, std::string_view text,
+                                       std::optional<PolicySettings::Setting> known) {
+    if (const std::optional<Error> why = why_not_set_policy(service)) {
+        return *why;
+    }
+    const PolicySettings::Setting* ours = policies_.find(service);
+    if (ours != nullptr && (!known || ours->revision > known->revision)) {
+        known = *ours;  // the mesh hasn't heard of ours yet
+    }
+    const Result<Policy> wanted = parse_policy(text, known ? known->policy : Policy());
+    if (!wanted) {
+        return malformed(wanted.error().detail);
+    }
+    if (known && known->revision > 0 && known->policy == *wanted) {
+        return {};
+    }
+    if (policies_.requested().size() >= deployment_.most) {
+        return Error{"overloaded", "policies of " + std::to_string(policies_.requested().size()) +
+                                       " services are set here: raise limits.services"};
+    }
+    if (!policies_.command(service, wanted->text(), known ? known->revision : 0)) {
+        return Error{"overloaded", "the mesh has " + std::to_string(PolicySettings::records_max) +
+                                       " policies that were set by command: clear some"};
+    }
+    entries_changed(service);
+    report("policy", {{"service", std::string(service)}, {"policy", wanted->text()}});
+    return {};
+}
+
+// --- Drains
+
+void LocalServices::drains_changed(const std::vector<std::string>& services, base::Instant now) {
+    for (const std::string& service : services) {
+        changed(service, Cause::drain);
+    }
+    next_drain_check_ = drains_.active() ? now : base::never;
+}
+
+Result<void> LocalServices::drain(const std::string& service, base::Duration quiet,
+                                  base::Instant now) {
+    if (!has(service)) {
+        return Error{"no-instance", "no instance of " + in_quotes(service) +
+                                        " is attached or registered here: see jetway services"};
+    }
+    drains_.forget_finished();
+    registrations_.set_draining(service, true);
+    drains_.begin(service, quiet, now);
+    report("draining", {{"what", service}});
+    drains_changed({service}, now);
+    return {};
+}
+
+Result<void> LocalServices::undrain(const std::string& service, base::Instant now) {
+    const bool registered = registrations_.set_draining(service, false);
+    if (!drains_.undo(service) && !registered) {
+        return Error{"no-instance",
+                     in_quotes(service) + " isn't draining here" +
+                         (drains_.all() != nullptr
+                              ? ", but the whole router is: see jetway drain --all --undo"
+                              : "")};
+    }
+    drains_changed({service}, now);
+    return {};
+}
+
+void LocalServices::drain_all(base::Duration quiet, bool ending, base::Instant now) {
+    drains_.begin_all(quiet, ending, now);
+    registrations_.set_all_draining(true);
+    drains_changed(names(), now);
+    report("draining", {{"what", "all"}});
+}
+
+Result<void> LocalServices::undrain_all(base::Instant now) {
+    const bool registered = registrations_.set_all_draining(false);
+    if (!drains_.undo_all() && !registered) {
+        return Error{"no-instance", "nothing is drained here"};
+    }
+    drains_changed(names(), now);
+    return {};
+}
+
+bool LocalServices::is_drained(const std::string& service, const Drains::Drain& drain,
+                               const RouterActivity& activity, base::Instant now) const {
+    const std::vector<ClientId> clients = attachments_.clients(service);
+    return std::all_of(clients.begin(), clients.end(), [&](ClientId client) {
+        const Activity seen = activity.client(client);
+        return seen.queued_bytes == 0 && is_quiet(drain, seen.last_envelope, now);
+    });
+}
+
+void LocalServices::detach_drained(const std::string& service, const RouterActivity& activity) {
+    for (const ClientId client : attachments_.clients(service)) {
+        detach(client, {service});
+        activity.on_detached(client, service);
+    }
+}
+
+void LocalServices::check_drains(const RouterActivity& activity, base::Instant now) {
+    next_drain_check_ = base::never;
+    const auto check_again = [&](const Drains::Drain& drain) {
+        next_drain_check_ = std::min(next_drain_check_, now + step_of(drain));
+    };
+    for (auto& [service, drain] : drains_.services()) {
+        if (drain.done) {
+            continue;
+        }
+        drain.done = is_drained(service, drain, activity, now);
+        if (drain.done) {
+            detach_drained(service, activity);
+            report("drained", {{"what", service}});
+        } else {
+            check_again(drain);
+        }
+    }
+    Drains::Drain* all = drains_.all();
+    if (all == nullptr || all->done) {
+        return;
+    }
+    const std::vector<std::string> services = names();
+    const bool alone = services.empty() && !activity.has_neighbours;
+    bool done = !activity.has_queued && (alone || is_quiet(*all, activity.last_transit, now));
+    for (const std::string& service : services) {
+        const bool drained = is_drained(service, *all, activity, now);
+        if (drained && !all->ending) {
+            detach_drained(service, activity);
+        }
+        done = done && drained;
+    }
+    all->done = done;
+    if (done) {
+        report("drained", {{"what", "all"}});
+    } else {
+        check_again(*all);
+    }
+}
+
+}  // namespace jetway::services

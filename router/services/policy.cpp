@@ -1,0 +1,232 @@
+#include "router/services/policy.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/in_quotes.h"
+#include "base/spelling.h"
+#include "base/units.h"
+#include "router/services/words.h"
+
+namespace jetway::services {
+
+namespace {
+
+using base::Result;
+
+constexpr std::array<std::string_view, 8> names = {
+    "round-robin", "least-conn", "random", "weighted", "nearest", "sticky", "fastest", "pool"};
+constexpr std::string_view header_prefix = "header:";
+constexpr std::string_view cookie_prefix = "cookie:";
+constexpr std::array<std::string_view, 3> retry_conditions = {"connect-failure", "gateway-error",
+                                                              "5xx"};
+constexpr std::size_t max_header = 128;
+constexpr base::Duration least_timeout = std::chrono::milliseconds(10);
+constexpr base::Duration greatest_timeout = std::chrono::hours(1);
+
+base::Error bad(std::string_view text) {
+    return {
+        "EINVAL",
+        "a policy is round-robin, least-conn, random, weighted, nearest, fastest, pool, or sticky "
+        "with uname, "
+        "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
+        "timeout=… or "
+        "domain=…, not " +
+            base::in_quotes(text)};
+}
+
+bool is_domain(std::string_view text) {
+    constexpr std::size_t longest = 253;  // RFC 1035
+    const auto allowed = [](char c) {
+        return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '.';
+    };
+    return text.size() <= longest && text.find('.') != std::string_view::npos &&
+           !text.starts_with('.') && !text.ends_with('.') &&
+           text.find("..") == std::string_view::npos &&
+           std::all_of(text.begin(), text.end(), allowed);
+}
+
+Result<Retry> parse_retry(std::string_view text) {
+    Retry retry;
+    std::string_view rest = text;
+    for (std::string_view part = next_part(rest, ","); !part.empty(); part = next_part(rest, ",")) {
+        auto [name, value] = pair_of(part, ':');
+        const bool percent = name == "budget" && value.ends_with('%');
+        value.remove_suffix(percent ? 1 : 0);
+        const Result<std::uint64_t> number = base::parse_count(value);
+        const Result<base::Duration> time = base::parse_duration(value);
+        // `on:5xx,connect-failure` has a part without a name.
+        const auto on = parse_retry_on(name == "on" ? value : part);
+        if (on) {
+            retry.on = std::max(retry.on, *on);
+        } else if (name == "timeout" && time && *time >= least_timeout &&
+                   *time <= greatest_timeout) {
+            retry.try_timeout = *time;
+        } else if (percent && number && *number <= 100) {
+            retry.budget = static_cast<std::uint32_t>(*number);
+        } else if (name == "attempts" && number && *number >= 1 && *number <= 10) {
+            retry.attempts = static_cast<std::uint32_t>(*number);
+        } else {
+            return base::Error{
+                "EINVAL",
+                "retry is `attempts:3,budget:20%,on:5xx,timeout:1s` or a part of it, with 1 to 10 "
+                "attempts, on connect-failure, gateway-error or 5xx, not " +
+                    base::in_quotes(text)};
+        }
+    }
+    return retry;
+}
+
+bool printable(std::string_view text) {
+    return std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
+}
+
+bool read_key(std::string_view word, Policy& policy) {
+    const std::string key = base::lower_case(word);
+    if (key == "uname" || key == "source") {
+        policy.key = key == "uname" ? Policy::Key::uname : Policy::Key::source;
+        return true;
+    }
+    if (!key.starts_with(header_prefix) && !key.starts_with(cookie_prefix)) {
+        return false;
+    }
+    policy.key = key.starts_with(header_prefix) ? Policy::Key::header : Policy::Key::cookie;
+    policy.header = word.substr(word.find(':') + 1);
+    return !policy.header.empty() && policy.header.size() <= max_header && printable(policy.header);
+}
+
+}  // namespace
+
+std::optional<Retry::On> parse_retry_on(std::string_view word) {
+    const auto* const found = std::find(retry_conditions.begin(), retry_conditions.end(), word);
+    if (found == retry_conditions.end()) {
+        return std::nullopt;
+    }
+    return static_cast<Retry::On>(found - retry_conditions.begin());
+}
+
+std::string Policy::text() const {
+    std::string text(names[static_cast<std::size_t>(kind)]);
+    switch (key) {
+        case Key::none:
+            break;
+        case Key::uname:
+            text += " uname";
+            break;
+        case Key::source:
+            text += " source";
+            break;
+        case Key::header:
+        case Key::cookie:
+            text += " ";
+            text += key == Key::header ? header_prefix : cookie_prefix;
+            text += header;
+            break;
+    }
+    text += split.empty() ? "" : " split=" + split.text();
+    text += rules.empty() ? "" : " rules=" + rules.text();
+    text += breaker.on() ? " breaker=" + breaker.text() : "";
+    text += timeout > base::Duration{} ? " timeout=" + base::format_duration(timeout) : "";
+    text += domain.empty() ? "" : " domain=" + domain;
+    if (!(retry == Retry())) {
+        text += " retry=attempts:" + std::to_string(retry.attempts) +
+                ",budget:" + std::to_string(retry.budget) + "%";
+        if (retry.on != Retry::On::connect_failure) {
+            text += ",on:" + std::string(retry_conditions[static_cast<std::size_t>(retry.on)]);
+        }
+        if (retry.try_timeout > base::Duration{}) {
+            text += ",timeout:" + base::format_duration(retry.try_timeout);
+        }
+    }
+    return text;
+}
+
+Result<void> Policy::check() const {
+    if (kind == Kind::pool && (!split.empty() || !rules.empty() || breaker.on())) {
+        return base::Error{"EINVAL",
+                           "a pool gives each job to whichever worker is free, so it can't have "
+                           "`split`, `rules` or `breaker`"};
+    }
+    return {};
+}
+
+Result<void> Policy::set(std::string_view option, std::string_view value) {
+    if (option == "split") {
+        const Result<Split> read = parse_split(value);
+        if (!read) {
+            return read.error();
+        }
+        split = *read;
+    } else if (option == "rules") {
+        Result<Rules> read = parse_rules(value);
+        if (!read) {
+            return read.error();
+        }
+        rules = std::move(*read);
+    } else if (option == "breaker") {
+        const Result<BreakerRules> read = parse_breaker(value);
+        if (!read) {
+            return read.error();
+        }
+        breaker = *read;
+    } else if (option == "retry") {
+        const Result<Retry> read = parse_retry(value);
+        if (!read) {
+            return read.error();
+        }
+        retry = *read;
+    } else if (option == "timeout") {
+        const Result<base::Duration> time = base::parse_duration(value);
+        if (!value.empty() && (!time || *time < least_timeout || *time > greatest_timeout)) {
+            return base::Error{"EINVAL",
+                               "timeout: expected a duration from 10ms to 1h, such as "
+                               "`5s`, not " +
+                                   base::in_quotes(value)};
+        }
+        timeout = value.empty() ? base::Duration{} : *time;
+    } else if (option == "domain") {
+        if (!value.empty() && !is_domain(value)) {
+            return base::Error{"EINVAL",
+                               "a domain is small letters, digits, `-` and at least one dot, such "
+                               "as `web.example`, not " +
+                                   base::in_quotes(value)};
+        }
+        domain = value;
+    } else {
+        return bad(option);
+    }
+    return {};
+}
+
+Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
+    std::string_view rest = text;
+    std::string_view word = next_part(rest, " ");
+    if (word.empty()) {
+        return bad(text);
+    }
+    if (word.find('=') == std::string_view::npos) {
+        const auto* const name = std::find(names.begin(), names.end(), base::lower_case(word));
+        if (name == names.end()) {
+            return bad(text);
+        }
+        otherwise.kind = static_cast<Policy::Kind>(name - names.begin());
+        otherwise.key = Policy::Key::none;
+        otherwise.header.clear();
+        if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
+            return bad(text);
+        }
+        word = next_part(rest, " ");
+    }
+    for (; !word.empty(); word = next_part(rest, " ")) {
+        const auto [option, value] = pair_of(word, '=');
+        if (const Result<void> done = otherwise.set(option, value); !done) {
+            return done.error();
+        }
+    }
+    if (const Result<void> fits = otherwise.check(); !fits) {
+        return fits.error();
+    }
+    return otherwise;
+}
+
+}  // namespace jetway::services

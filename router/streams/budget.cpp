@@ -1,0 +1,97 @@
+#include "router/streams/budget.h"
+
+#include <utility>
+
+namespace jetway::streams {
+
+namespace {
+
+constexpr std::size_t piece_bytes_min = std::size_t{2} << 10U;
+constexpr std::size_t piece_bytes_max = std::size_t{64} << 10U;
+// Draining leaves the path idle for one base round trip, so it costs at most 2 % of the rate.
+constexpr int round_trips_between_drains = 50;
+constexpr base::Duration drain_interval_min = std::chrono::milliseconds(500);
+
+}  // namespace
+
+std::size_t Budget::piece_bytes() const {
+    return std::clamp(bytes_ / 16, piece_bytes_min, piece_bytes_max);
+}
+
+std::size_t Budget::needed_for(const Round& round, base::Instant now) const {
+    // These bytes were sent during the round before. Their acknowledgements may come in a burst.
+    const std::chrono::duration<double> elapsed =
+        std::max({now - round.began, round.previous, base_round_trip_});
+    const double needed = static_cast<double>(round.delivered) * (target_delay() / elapsed) + least;
+    return static_cast<std::size_t>(std::min(needed, static_cast<double>(ceiling_)));
+}
+
+void Budget::begin_round(std::size_t under_way, base::Instant now) {
+    round_ = Round{.began = now,
+                   .previous = under_way == 0 ? base::Duration{} : round_trip_,
+                   .found_no_queue = std::exchange(has_drained_, false) || under_way == 0};
+    if (under_way == 0) {
+        to_drain_ = 0;
+    }
+}
+
+void Budget::on_received(std::size_t bytes, std::size_t under_way, base::Instant now) {
+    if (to_drain_ > 0) {
+        to_drain_ = std::min(to_drain_, under_way);  // streams may have ended
+        to_drain_ -= std::min(to_drain_, bytes);
+        has_drained_ = to_drain_ == 0;
+    }
+    if (!round_) {
+        return;
+    }
+    round_->delivered += bytes;
+    round_->was_limited = round_->was_limited || under_way >= bytes_ / 2;
+    if (round_->was_limited && is_measured()) {
+        needed_.front() = std::max(needed_.front(), needed_for(*round_, now));
+        bytes_ = std::max(bytes_, needed_.front());
+    }
+}
+
+void Budget::on_answer(base::Duration delay) {
+    delay = std::max<base::Duration>(delay, std::chrono::microseconds(1));
+    base_round_trip_ = is_measured() ? std::min(base_round_trip_, delay) : delay;
+}
+
+void Budget::end_round(std::size_t under_way, base::Instant now) {
+    if (!round_) {
+        return;
+    }
+    round_trip_ = now - round_->began;
+    on_answer(round_trip_);
+    ceiling_ = std::min(most, ceiling_ + ceiling_ / 16);
+    const bool is_late = round_trip_ > target_delay();
+    if (round_->found_no_queue) {
+        // The base rises only if we would starve, and not because of the other end's queue. Otherwise
+        // senders would outbid each other. It rises in steps, because the link may just have stalled.
+        if (is_late && round_->reverse_bytes < 4 * least) {
+            base_round_trip_ = std::min(round_trip_ / 2, target_delay());
+        }
+        drain_at_ =
+            now + std::max(drain_interval_min, round_trips_between_drains * base_round_trip_);
+        return;  // with one message, it says nothing about the rate
+    }
+    if (round_->was_limited || is_late) {
+        std::shift_right(needed_.begin(), needed_.end(), 1);
+        needed_.front() = needed_for(*round_, now);
+        bytes_ = *std::max_element(needed_.begin(), needed_.end());
+    }
+    if (round_trip_ > 2 * base_round_trip_ + tolerated && now >= drain_at_) {
+        to_drain_ = under_way;
+    }
+}
+
+void Budget::on_loss(base::Instant now) {
+    if (now < settled_at_) {
+        return;
+    }
+    bytes_ = ceiling_ = std::max(least, bytes_ / 2);
+    needed_.fill(bytes_);
+    settled_at_ = now + 2 * round_trip_;
+}
+
+}  // namespace jetway::streams

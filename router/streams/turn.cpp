@@ -1,0 +1,346 @@
+// What Streams does at the end of each turn of the loop.
+#include <algorithm>
+
+#include "base/units.h"
+#include "router/streams/streams.h"
+
+namespace jetway::streams {
+
+namespace {
+
+// One turn does at most so much. The next one goes on.
+constexpr std::size_t most_deadlines = 256;
+constexpr std::size_t most_answers = 1'024;
+constexpr std::size_t most_messages = 32;  // with bytes of programs
+constexpr std::size_t most_news = 256;
+
+constexpr int congested_timeout_factor = 4;
+
+}  // namespace
+
+void Streams::turn(base::Instant now) {
+    now_ = now;
+    ++turn_;
+    unfinished_ = false;
+    meet_deadlines();
+    send_resets();
+    send_answers();
+    send_bytes();
+    tell_programs();
+    remove_gone();
+}
+
+void Streams::meet_deadlines() {
+    for (std::size_t i = 0; i < most_deadlines; ++i) {
+        const StreamId* due = deadlines_.due(now_);
+        if (due == nullptr) {
+            return;
+        }
+        Stream& stream = *find(*due);
+        deadlines_.set(stream.end.number(), stream.deadline, base::never);
+        on_deadline(stream);
+    }
+}
+
+void Streams::on_deadline(Stream& stream) {
+    Peer& peer = *stream.peer;
+    const bool expects = stream.end.expects();
+    peer.has_sound_route = carrier_->has_sound_route(peer.machine);
+    if (stream.pending_reset) {
+        check_progress(stream);
+    }
+    if (stream.broken) {
+        settle(stream);
+        return;
+    }
+    if (give_up_at(stream) <= now_) {
+        give_up(peer);
+        return;
+    }
+    if (stream.end.ask_at(peer.budget.round_trip()) <= now_) {
+        expects ? stream.end.ask_again(now_) : stream.end.ask(now_);
+    }
+    settle(stream);
+}
+
+// Behind a sound route, the answers are most likely in the long queue of a shared, thin link.
+base::Duration Streams::timeout_for(const Peer& peer) const {
+    const bool is_congested = peer.has_sound_route && !peer.no_way && !options_.is_patience_fixed;
+    return is_congested ? congested_timeout_factor * options_.patience : options_.patience;
+}
+
+// A machine counts as gone when a stream has waited that long for an answer, and no other stream
+// has got one meanwhile.
+base::Instant Streams::give_up_at(const Stream& stream) const {
+#ifdef JETWAY_WITHOUT_STREAM_TIMEOUTS  // a test build with this bug: the simulator must find it
+    const base::Instant since = stream.peer->silent_since;
+#else
+    const base::Instant since = std::max(stream.peer->silent_since, stream.unanswered_since);
+#endif
+    return stream.end.expects() && since != base::never ? since + timeout_for(*stream.peer)
+                                                        : base::never;
+}
+
+void Streams::give_up(Peer& peer) {
+    const std::string waited = " for " + base::format_duration(timeout_for(peer));
+    const base::Error why =
+        peer.no_way ? base::Error{"no-route", "there was no way for streams to " + peer.machine +
+                                                  waited + ". `jetway doctor` tells more"}
+                    : base::Error{"timeout", peer.machine + " has not answered" + waited +
+                                                 ". Is its router running?"};
+    peer.silent_since = base::never;
+    for (const StreamId id : peer.streams) {
+        break_off(*find(id), why);
+    }
+}
+
+void Streams::send_resets() {
+    for (std::size_t i = resets_.size(); i > 0; --i) {
+        Reset reset = std::move(resets_.front());
+        resets_.pop_front();
+        if (carrier_->send(reset.machine, reset.message, {}, nullptr) == Carrier::Sent::full) {
+            resets_.push_back(std::move(reset));
+        }
+    }
+}
+
+void Streams::send_answers() {
+    bool sent = false;
+    for (std::size_t i = std::min(answers_.size(), most_answers); i > 0; --i) {
+        Stream* stream = take_first(answers_, &Stream::in_answers);
+        if (stream == nullptr || stream->broken || !stream->end.owes(now_)) {
+            continue;
+        }
+        // A few bytes of the program travel with the answer.
+        const bool few = stream->end.out().kept() <= End::few;
+        sent = send_message(*stream, few ? End::few : 0) || sent;
+        settle(*stream);  // if it wasn't sent, the stream is listed again
+    }
+    unfinished_ = unfinished_ || (sent && !answers_.empty());
+}
+
+void Streams::send_bytes() {
+    std::size_t full = 0;  // so many machines at the end of `turns_` can't be sent to now
+    std::size_t messages = 0;
+    while (full < turns_.size()) {
+        if (messages == most_messages) {
+            unfinished_ = true;
+            return;
+        }
+        Peer& peer = *turns_.front();
+        turns_.pop_front();
+        peer.is_listed = false;
+        if (!peer.may_send()) {
+            continue;
+        }
+        std::deque<StreamId>& list = peer.few.empty() ? peer.many : peer.few;
+        Stream* stream = find(list.front());
+        const bool can_send = stream != nullptr && !stream->broken && stream->end.can_send();
+        const std::size_t piece = peer.few.empty() ? peer.budget.piece_bytes() : End::few;
+        if (can_send && !send_message(*stream, piece)) {
+            ++full;
+        } else {
+            take_first(list, &Stream::in_turns);
+            messages += can_send ? 1 : 0;
+            full = 0;
+        }
+        if (can_send) {
+            settle(*stream);
+        }
+        list_turn(peer);
+    }
+}
+
+// Returns false if the carrier is full.
+bool Streams::send_message(Stream& stream, std::size_t most) {
+    Peer& peer = *stream.peer;
+    if (peer.full_turn == turn_) {
+        return false;
+    }
+    Message message = stream.end.next(most, share(options_.window));
+    message.machine = machine_;
+    head_.clear();
+    append_head(head_, message);
+    const Carrier::Sent sent = carrier_->send(peer.machine, head_, message.bytes, message.owner);
+    if (sent == Carrier::Sent::full) {
+        peer.full_turn = turn_;
+        return false;
+    }
+    ++counters_.messages_sent;
+    const std::uint64_t sent_before = stream.end.out().furthest();
+    if (message.sequence < sent_before) {
+        counters_.bytes_repeated +=
+            std::min<std::uint64_t>(sent_before - message.sequence, message.bytes.size());
+    }
+    stream.end.on_sent(message, now_);
+    peer.no_way = sent == Carrier::Sent::no_way;
+    if (stream.end.expects()) {
+        peer.silent_since = std::min(peer.silent_since, now_);
+        stream.unanswered_since = std::min(stream.unanswered_since, now_);
+    }
+    if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask)) {
+        peer.measure = {.stream = stream.end.number(),
+                        .place = message.sequence + message.bytes.size()};
+        peer.budget.begin_round(peer.under_way, now_);
+    }
+    return true;
+}
+
+void Streams::tell_programs() {
+    const std::size_t told = std::min(news_.size(), most_news);
+    for (std::size_t i = 0; i < told; ++i) {
+        if (Stream* stream = take_first(news_, &Stream::in_news)) {
+            tell(*stream);
+        }
+    }
+    // The programs may have answered with something to send.
+    unfinished_ = unfinished_ || !news_.empty() ||
+                  (told > 0 && !(turns_.empty() && answers_.empty() && resets_.empty()));
+}
+
+void Streams::tell(Stream& stream) {
+    Handler* const handler = stream.handler;
+    if (stream.pending_reset) {
+        return;
+    }
+    if (stream.broken) {
+        const base::Error why = std::move(*stream.broken);
+        forget(stream);
+        if (handler != nullptr) {
+            handler->on_broken(why);
+        }
+    } else if (stream.end.state() == End::State::finished && stream.end.in().unread() == 0) {
+        stream.handler = nullptr;
+        if (stream.end.is_over()) {
+            forget(stream);
+        }
+        if (handler != nullptr) {
+            ++counters_.finished;
+            handler->on_finished();
+        }
+    } else if (stream.had_no_room && room(stream.end.number()) > 0) {
+        stream.had_no_room = false;
+        if (handler != nullptr) {
+            handler->on_room();
+        }
+    }
+}
+
+void Streams::settle(Stream& stream) {
+    if (stream.is_gone) {
+        return;
+    }
+    if (stream.pending_reset) {
+        settle_pending_reset(stream);
+    }
+    const End& end = stream.end;
+    Peer& peer = *stream.peer;
+    const bool is_over = stream.broken && !stream.pending_reset;
+    const std::size_t under_way = stream.broken ? 0 : end.out().under_way();
+    const std::size_t held = is_over ? 0 : end.out().kept() + end.in().unread();
+    peer.under_way += under_way - stream.under_way;
+    held_ += held - stream.held;
+    stream.under_way = under_way;
+    stream.held = held;
+
+    const std::size_t unsent = end.out().unsent();
+    const std::size_t most = share(most_unsent);
+    stream.had_no_room = stream.had_no_room || unsent >= most;
+    const bool finished = end.state() == End::State::finished && end.in().unread() == 0 &&
+                          (stream.handler != nullptr || end.is_over());
+    const bool has_room = stream.handler != nullptr && stream.had_no_room && unsent <= most / 2;
+    if (!stream.pending_reset && (stream.broken || finished || has_room)) {
+        enlist(news_, &Stream::in_news, stream);
+    }
+    if (!stream.broken) {
+        if (end.owes(now_)) {
+            enlist(answers_, &Stream::in_answers, stream);
+        }
+        if (end.can_send()) {
+            enlist(end.out().kept() <= End::few ? peer.few : peer.many, &Stream::in_turns, stream);
+        }
+        set_deadline(stream);
+    }
+    list_turn(peer);
+}
+
+void Streams::set_deadline(Stream& stream) {
+    const End& end = stream.end;
+    const Peer& peer = *stream.peer;
+    base::Instant next = end.ask_at(peer.budget.round_trip());
+    if (!end.owes(now_)) {
+        next = std::min(next, end.answer_at());
+    }
+    next = std::min(next, give_up_at(stream));
+    if (next < stream.deadline) {  // a later one is set when this one has come
+        deadlines_.set(end.number(), stream.deadline, next);
+    }
+}
+
+void Streams::enlist(std::deque<StreamId>& list, bool Stream::*is_in, Stream& stream) {
+    if (!(stream.*is_in)) {
+        stream.*is_in = true;
+        list.push_back(stream.end.number());
+    }
+}
+
+// Returns nullptr if that stream is gone.
+Stream* Streams::take_first(std::deque<StreamId>& list, bool Stream::*is_in) {
+    Stream* stream = find(list.front());
+    list.pop_front();
+    if (stream != nullptr) {
+        stream->*is_in = false;
+    }
+    return stream;
+}
+
+void Streams::list_turn(Peer& peer) {
+    if (!peer.is_listed && peer.may_send()) {
+        peer.is_listed = true;
+        turns_.push_back(&peer);
+    }
+}
+
+void Streams::forget(Stream& stream) {
+    const StreamId id = stream.end.number();
+    Peer& peer = *stream.peer;
+    deadlines_.set(id, stream.deadline, base::never);
+    peer.under_way -= stream.under_way;
+    held_ -= stream.held;
+    peer.streams.erase(id);
+    if (stream.opened_here) {
+        --opened_here_;
+    } else {
+        peer.asked.erase(stream.end.other());
+    }
+    if (peer.measure.stream == id) {
+        peer.cancel_measure();
+    }
+    if (peer.streams.empty() && !peer.is_leaving) {
+        peer.is_leaving = true;
+        leaving_.push_back(&peer);
+    }
+    list_turn(peer);
+    stream.is_gone = true;
+    stream.handler = nullptr;
+    const auto entry = streams_.find(id);
+    gone_.push_back(std::move(entry->second));
+    streams_.erase(entry);
+}
+
+void Streams::remove_gone() {
+    gone_.clear();
+    for (Peer* peer : leaving_) {
+        peer->is_leaving = false;
+        if (peer->streams.empty()) {
+            if (peer->is_listed) {
+                std::erase(turns_, peer);
+            }
+            idle_budgets_.keep(peer->machine, peer->budget, now_);
+            peers_.erase(peers_.find(peer->machine));
+        }
+    }
+    leaving_.clear();
+}
+
+}  // namespace jetway::streams
