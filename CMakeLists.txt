@@ -25,17 +25,26 @@ include(scripts/cmake/build_time.cmake)
 include(scripts/cmake/libraries.cmake)
 
 # Makes a module: the static library jetway_NAME from the folder PATH, which ends in NAME. PROFILE is one of
-# scripts/cmake/build_time.cmake. The other arguments are the modules and libraries that it may use.
+# scripts/cmake/build_time.cmake. The other arguments are the modules and libraries that it may use, and after
+# FOLDERS its sub-folders.
 function(jetway_room path profile)
+  cmake_parse_arguments(room "" "" FOLDERS ${ARGN})
   get_filename_component(name ${path} NAME)
   if(TARGET jetway_${name})  # faces/http after protocols/http, runtime/ingress after faces/ingress
     string(REPLACE "/" "_" name ${path})
   endif()
   file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${path}/*.cpp)
+  foreach(folder ${room_FOLDERS})
+    file(GLOB more CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${path}/${folder}/*.cpp)
+    list(APPEND sources ${more})
+  endforeach()
   add_library(jetway_${name} STATIC ${sources})
-  target_link_libraries(jetway_${name} PUBLIC jetway_flags ${ARGN})
+  target_link_libraries(jetway_${name} PUBLIC jetway_flags ${room_UNPARSED_ARGUMENTS})
   jetway_use_profile(jetway_${name} ${profile})
 endfunction()
+
+set(router_folders connections links table calls forwarding events)
+set(daemon_folders admin certificates discovery dns streams)
 
 jetway_room(base hot)
 jetway_room(envelope hot jetway_base library::libcrypto nlohmann_json::nlohmann_json)
@@ -45,7 +54,8 @@ jetway_room(router/services hot jetway_envelope)
 jetway_room(router/streams hot jetway_envelope)
 jetway_room(protocols/names hot jetway_envelope)
 jetway_room(protocols/tracing hot jetway_envelope)
-jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_services jetway_streams jetway_control)
+jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_services jetway_streams jetway_control
+  FOLDERS ${router_folders})
 jetway_room(router/control cold jetway_router)
 jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
 jetway_room(protocols/ninep hot jetway_envelope)
@@ -75,7 +85,7 @@ add_subdirectory(clients/cpp)
 jetway_room(runtime/haproxy cold jetway_ingress jetway_io)
 jetway_room(runtime/client cold jetway_transport jetway::client)
 jetway_room(runtime/daemon cold jetway_config jetway_discovery jetway_enrollment jetway_svc jetway_console jetway_faces_http jetway_names
-  jetway_streams jetway_transport jetway_haproxy library::spdlog)
+  jetway_streams jetway_transport jetway_haproxy library::spdlog FOLDERS ${daemon_folders})
 jetway_room(runtime/ingress cold jetway_ingress jetway_client jetway_daemon)
 include(scripts/cmake/embedding.cmake)
 add_subdirectory(cli)
@@ -85,13 +95,13 @@ if(NOT JETWAY_SANITIZE)
   set_source_files_properties(
     envelope/address.cpp envelope/cursor.cpp envelope/envelope.cpp envelope/frame.cpp
     terminal/output_queue.cpp terminal/session.cpp terminal/terminal.cpp
-    router/decision.cpp router/flow_control.cpp router/forwarder.cpp router/peering.cpp router/route_table.cpp
-    router/router.cpp router/transmitter.cpp
+    router/forwarding/decision.cpp router/forwarding/flow_control.cpp router/forwarding/forwarder.cpp
+    router/forwarding/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
     runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
     protocols/http/websocket.cpp protocols/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   # -O3 would vectorize its loops, which run two or three times.
-  set_source_files_properties(router/forwarder_shortcut.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  set_source_files_properties(router/forwarding/forwarder_shortcut.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   set_source_files_properties(runtime/daemon/carriers.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
   add_subdirectory(clients/embedded)
   add_subdirectory(deploy/install)

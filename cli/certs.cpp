@@ -13,7 +13,7 @@
 #include "cli/verbs.h"
 #include "envelope/address.h"
 #include "protocols/enrollment/validity.h"
-#include "runtime/daemon/ca_folder.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/io/certificate.h"
 #include "runtime/io/file.h"
 #include "runtime/io/issuer.h"

@@ -9,7 +9,7 @@
 #include "config/yaml.h"
 #include "faces/console/text.h"
 #include "faces/ingress/routing.h"
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/io/file.h"
 

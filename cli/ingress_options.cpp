@@ -6,7 +6,7 @@
 #include "cli/deployment_file.h"
 #include "cli/machine_setup.h"
 #include "cli/output.h"
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"

@@ -5,7 +5,7 @@
 #include "cli/machine_setup.h"
 #include "cli/verbs.h"
 #include "protocols/enrollment/validity.h"
-#include "runtime/daemon/ca_folder.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/io/process.h"
 
 namespace jetway::cli {

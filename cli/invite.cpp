@@ -15,7 +15,7 @@
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
 #include "protocols/enrollment/token.h"
-#include "runtime/daemon/ca_folder.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 
 namespace jetway::cli {
 

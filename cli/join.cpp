@@ -7,7 +7,7 @@
 #include "cli/machine_setup.h"
 #include "cli/systemd.h"
 #include "cli/verbs.h"
-#include "runtime/daemon/ca_folder.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 #include "runtime/io/tls_context.h"

@@ -6,8 +6,8 @@
 #include "cli/systemd.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/runtime.h"
-#include "runtime/daemon/ca_folder.h"
-#include "runtime/daemon/enroll_channel.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/enroll_channel.h"
 #include "runtime/transport/dialler.h"
 
 namespace jetway::cli {

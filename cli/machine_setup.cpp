@@ -17,7 +17,7 @@
 #include "faces/console/fields.h"
 #include "protocols/enrollment/token.h"
 #include "runtime/client/control.h"
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/io/file.h"
 #include "runtime/io/listener.h"
 #include "runtime/io/process.h"

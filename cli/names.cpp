@@ -13,7 +13,7 @@
 #include "cli/systemd.h"
 #include "cli/verbs.h"
 #include "protocols/names/resolv_conf.h"
-#include "runtime/daemon/resolved_upstream.h"
+#include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/file.h"
 #include "runtime/io/interface_hosts.h"
 #include "runtime/io/process.h"

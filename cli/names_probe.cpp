@@ -5,8 +5,8 @@
 #include <sstream>
 
 #include "runtime/client/runtime.h"
-#include "runtime/daemon/dns_exchange.h"
-#include "runtime/daemon/resolved_upstream.h"
+#include "runtime/daemon/dns/dns_exchange.h"
+#include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/lookup.h"
 
 namespace jetway::cli {

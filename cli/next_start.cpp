@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "cli/machine_setup.h"
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/file.h"
 

@@ -12,7 +12,7 @@
 #include "faces/console/fields.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/control.h"
-#include "runtime/daemon/ca_folder.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 
 namespace jetway::cli {
 

@@ -21,7 +21,7 @@
 #include "base/time.h"
 #include "config/expect.h"
 #include "config/problem.h"
-#include "router/options.h"
+#include "router/connections/options.h"
 
 namespace jetway::config {
 

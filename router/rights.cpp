@@ -1,5 +1,5 @@
-// The part of Router that checks permissions (router/permissions.h): at ATTACH, and after a change
-// of the deployment. Forwarder checks where clients may send (router/refusals.cpp), and Requests
+// The part of Router that checks permissions (router/connections/permissions.h): at ATTACH, and after a change
+// of the deployment. Forwarder checks where clients may send (router/forwarding/refusals.cpp), and Requests
 // who may change the router.
 #include <algorithm>
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "router/options.h"
+#include "router/connections/options.h"
 #include "sim/faults.h"
 #include "sim/topology.h"
 

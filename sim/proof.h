@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "router/options.h"
+#include "router/connections/options.h"
 #include "sim/topology.h"
 
 namespace jetway::sim {

@@ -1,4 +1,4 @@
-// The part of World that runs discovery, as runtime/daemon/discovery.h does with real sockets. Here
+// The part of World that runs discovery, as runtime/daemon/discovery/discovery.h does with real sockets. Here
 // routers dial addresses, and NAT decides where an address leads.
 #include "sim/world.h"
 

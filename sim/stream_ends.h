@@ -1,5 +1,5 @@
 // StreamEnds: the ends of byte streams at one simulated router, and when their programs act.
-// runtime/daemon/byte_streams.h does the same for real sockets.
+// runtime/daemon/streams/byte_streams.h does the same for real sockets.
 #pragma once
 
 #include "router/router.h"

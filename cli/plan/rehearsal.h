@@ -10,7 +10,7 @@
 #include "base/result.h"
 #include "cli/plan/reach.h"
 #include "config/deployment.h"
-#include "router/options.h"
+#include "router/connections/options.h"
 #include "sim/checker.h"
 #include "sim/topology.h"
 #include "sim/world.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <utility>
 
-#include "router/arrival.h"
+#include "router/connections/arrival.h"
 
 namespace jetway::svc {
 

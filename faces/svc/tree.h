@@ -25,10 +25,10 @@
 #include "faces/svc/watchers.h"
 #include "protocols/ninep/file.h"
 #include "protocols/ninep/session.h"
-#include "router/arrival.h"
+#include "router/connections/arrival.h"
+#include "router/connections/time_share.h"
 #include "router/control/control_requests.h"
-#include "router/event_log.h"
-#include "router/time_share.h"
+#include "router/events/event_log.h"
 
 namespace jetway::mounts {
 class Mounts;

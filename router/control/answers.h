@@ -7,19 +7,19 @@
 #include <string>
 
 #include "base/time.h"
-#include "router/connection.h"
-#include "router/connection_limits.h"
+#include "router/connections/connection.h"
+#include "router/connections/options.h"
+#include "router/connections/process_figures.h"
 #include "router/control/control_requests.h"
 #include "router/control/rows.h"
-#include "router/dial_schedule.h"
-#include "router/event_feed.h"
-#include "router/forwarder.h"
-#include "router/history.h"
-#include "router/options.h"
-#include "router/process_figures.h"
-#include "router/revocations.h"
+#include "router/events/event_feed.h"
+#include "router/events/history.h"
+#include "router/forwarding/forwarder.h"
+#include "router/forwarding/stream_list.h"
+#include "router/links/connection_limits.h"
+#include "router/links/dial_schedule.h"
+#include "router/links/revocations.h"
 #include "router/services/local_services.h"
-#include "router/stream_list.h"
 
 namespace jetway::router {
 

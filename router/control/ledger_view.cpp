@@ -2,7 +2,7 @@
 #include <nlohmann/json.hpp>
 
 #include "router/control/answers.h"
-#include "router/traffic.h"
+#include "router/links/traffic.h"
 
 namespace jetway::router {
 

@@ -21,7 +21,7 @@
 #include <utility>
 
 #include "base/time.h"
-#include "router/time_share.h"
+#include "router/connections/time_share.h"
 
 namespace jetway::router {
 

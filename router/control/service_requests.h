@@ -9,8 +9,8 @@
 
 #include "base/result.h"
 #include "router/control/control_requests.h"
-#include "router/route_table.h"
 #include "router/services/local_services.h"
+#include "router/table/route_table.h"
 
 namespace jetway::router {
 

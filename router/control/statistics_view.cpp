@@ -7,7 +7,7 @@
 #include "envelope/digest.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
-#include "router/traffic.h"
+#include "router/links/traffic.h"
 
 namespace jetway::router {
 

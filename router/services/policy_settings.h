@@ -4,7 +4,7 @@
 // Each service has one policy in the whole mesh: the one with the highest revision. A command, and
 // a change of the file, get a revision above the present one.
 //
-// A command makes a record, which every router keeps (router/record_exchange.h). It holds until a
+// A command makes a record, which every router keeps (router/links/record_exchange.h). It holds until a
 // newer record replaces or clears it. A changed policy in the file clears it, too. Policies of the
 // file travel in the catalog of their machine. So do the commands of that machine, for older routers.
 #pragma once

@@ -17,8 +17,8 @@
 
 #include "base/bytes.h"
 #include "base/time.h"
-#include "router/arrival.h"
-#include "router/process_figures.h"
+#include "router/connections/arrival.h"
+#include "router/connections/process_figures.h"
 #include "router/router.h"
 #include "runtime/io/stream.h"
 #include "runtime/io/timer.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "runtime/daemon/http_call.h"
-#include "runtime/daemon/proxy_header.h"
+#include "runtime/daemon/streams/proxy_header.h"
 #include "runtime/io/process.h"
 
 namespace jetway::daemon {

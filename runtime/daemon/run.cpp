@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <optional>
 
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/log.h"
 #include "runtime/daemon/sandbox.h"
 #include "runtime/daemon/server.h"

@@ -9,7 +9,7 @@
 #include <random>
 #include <sstream>
 
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/file.h"
 

@@ -1,5 +1,5 @@
 // The part of Server that gives the certificates to all who need them, and acts on revocations.
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/server.h"
 
 namespace jetway::daemon {

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "config/state_files.h"
-#include "runtime/daemon/certificates.h"
+#include "runtime/daemon/certificates/certificates.h"
 
 namespace jetway::daemon {
 

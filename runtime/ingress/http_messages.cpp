@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "runtime/daemon/http_connection.h"
+#include "runtime/daemon/admin/http_connection.h"
 
 namespace jetway::ingress {
 

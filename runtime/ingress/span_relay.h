@@ -6,7 +6,7 @@
 #include <string>
 
 #include "faces/ingress/haproxy.h"
-#include "runtime/daemon/span_exporter.h"
+#include "runtime/daemon/admin/span_exporter.h"
 #include "runtime/ingress/output.h"
 #include "runtime/io/listener.h"
 

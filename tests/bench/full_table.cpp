@@ -10,7 +10,7 @@
 
 #include "envelope/announce.h"
 #include "gossip/gossip.h"
-#include "router/route_table.h"
+#include "router/table/route_table.h"
 
 namespace jetway::bench {
 

@@ -1,5 +1,5 @@
 // Answers can't be taken for requests, and two services that answer each other's answers are found.
-#include "router/answer_watch.h"
+#include "router/forwarding/answer_watch.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {

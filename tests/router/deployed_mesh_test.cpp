@@ -1,4 +1,4 @@
-#include "router/deployed_mesh.h"
+#include "router/connections/deployed_mesh.h"
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // The requests `events` and `refusals`, and which reports become events.
 #include <nlohmann/json.hpp>
 
-#include "router/event_log.h"
-#include "router/refusal_log.h"
+#include "router/events/event_log.h"
+#include "router/forwarding/refusal_log.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {

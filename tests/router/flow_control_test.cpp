@@ -1,5 +1,5 @@
 // FlowControl alone, without a router. flow_test.cpp tests it in a line of three routers.
-#include "router/flow_control.h"
+#include "router/forwarding/flow_control.h"
 
 #include "envelope/announce.h"
 #include "envelope/hello.h"

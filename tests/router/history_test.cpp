@@ -1,5 +1,5 @@
 // What a router remembers about changes: History alone, and in routers that connect and disconnect.
-#include "router/history.h"
+#include "router/events/history.h"
 
 #include <nlohmann/json.hpp>
 

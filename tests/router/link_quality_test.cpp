@@ -1,4 +1,4 @@
-#include "router/link_quality.h"
+#include "router/links/link_quality.h"
 
 #include <doctest/doctest.h>
 

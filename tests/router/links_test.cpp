@@ -1,6 +1,6 @@
 // Which of two connections to one neighbour is kept, when a link is dialled, and how
 // a router recognises its neighbours.
-#include "router/dial_schedule.h"
+#include "router/links/dial_schedule.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {

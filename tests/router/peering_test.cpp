@@ -1,5 +1,5 @@
 // Two Peerings that the test connects without routers.
-#include "router/peering.h"
+#include "router/links/peering.h"
 
 #include <doctest/doctest.h>
 

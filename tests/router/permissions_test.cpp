@@ -1,5 +1,5 @@
 // Permissions: for each rule, something that it allows and something that it refuses.
-#include "router/permissions.h"
+#include "router/connections/permissions.h"
 
 #include <nlohmann/json.hpp>
 

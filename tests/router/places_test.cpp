@@ -1,8 +1,8 @@
-#include "router/places.h"
+#include "router/connections/places.h"
 
 #include <doctest/doctest.h>
 
-#include "router/memory_shares.h"
+#include "router/connections/memory_shares.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router {

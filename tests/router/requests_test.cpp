@@ -6,10 +6,10 @@
 #include <nlohmann/json.hpp>
 
 #include "envelope/json.h"
+#include "router/links/traffic.h"
 #include "router/services/attachments.h"
 #include "router/services/drains.h"
 #include "router/services/registrations.h"
-#include "router/traffic.h"
 
 namespace jetway::router {
 

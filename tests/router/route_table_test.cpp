@@ -1,10 +1,10 @@
 // The route table after many small changes: it must be the same as a new one. And what a change
 // costs.
-#include "router/route_table.h"
+#include "router/table/route_table.h"
 
 #include <array>
 
-#include "router/catalog_changes.h"
+#include "router/table/catalog_changes.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {

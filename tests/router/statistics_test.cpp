@@ -1,6 +1,6 @@
 // The request `statistics`, and the round-trip time in `neighbours`.
-#include "router/counters.h"
-#include "router/traffic.h"
+#include "router/connections/counters.h"
+#include "router/links/traffic.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {

@@ -1,5 +1,5 @@
 // Frames of byte streams on their way through several routers.
-#include "router/stream_forwarder.h"
+#include "router/forwarding/stream_forwarder.h"
 
 #include "tests/router/asking.h"
 

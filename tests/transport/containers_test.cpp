@@ -2,7 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "runtime/daemon/container_entry.h"
+#include "runtime/daemon/discovery/container_entry.h"
 
 namespace jetway::daemon::testing {
 

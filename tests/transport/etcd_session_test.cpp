@@ -1,4 +1,4 @@
-#include "runtime/daemon/etcd_session.h"
+#include "runtime/daemon/discovery/etcd_session.h"
 
 #include <doctest/doctest.h>
 

@@ -1,0 +1,73 @@
+#include "router/connections/connection.h"
+
+namespace jetway::router {
+
+Connection* ConnectionTable::open(const terminal::Options& options, std::string name,
+                                  terminal::Type type, Arrival arrival, base::Instant now) {
+    if (size() >= most) {
+        return nullptr;
+    }
+    return &all_.add([&](TerminalId id) {
+        terminal::Terminal::Spec spec{.id = id,
+                                      .name = std::move(name),
+                                      .type = type,
+                                      .dialled = arrival.by == Entry::dialled,
+                                      .peer_address = arrival.peer_address,
+                                      .round_trip = arrival.round_trip};
+        return std::make_unique<Connection>(options, std::move(spec), std::move(arrival), now);
+    });
+}
+
+void ConnectionTable::erase(TerminalId id) {
+    std::erase(to_close_, id);
+    all_.erase(id);
+}
+
+void ConnectionTable::arm(Connection& connection) {
+    const TerminalId id = connection.terminal.id();
+    const base::Instant deadline = connection.terminal.deadline();
+    if (deadline != connection.listed.deadline) {
+        deadlines_.erase({connection.listed.deadline, id});
+        connection.listed.deadline = deadline;
+        if (deadline != base::never) {
+            deadlines_.insert({deadline, id});
+        }
+    }
+}
+
+Connection* ConnectionTable::take_due(base::Instant now) {
+    if (next_deadline() > now || deadlines_.empty()) {
+        return nullptr;
+    }
+    Connection* connection = find(deadlines_.begin()->second);
+    deadlines_.erase(deadlines_.begin());
+    connection->listed.deadline = base::never;
+    return connection;
+}
+
+void ConnectionTable::take_writes(std::vector<TerminalId>& writes) {
+    for (const TerminalId id : to_write_) {
+        if (Connection* connection = find(id)) {
+            connection->listed.to_write = false;
+        }
+    }
+    writes.swap(to_write_);
+}
+
+std::vector<TerminalId> ConnectionTable::take_writes() {
+    std::vector<TerminalId> writes;
+    take_writes(writes);
+    return writes;
+}
+
+bool ConnectionTable::end(Connection& connection) {
+    if (std::exchange(connection.listed.ended, true)) {
+        return false;
+    }
+    deadlines_.erase({connection.listed.deadline, connection.terminal.id()});
+    connection.listed.deadline = base::never;
+    to_close_.push_back(connection.terminal.id());
+    return true;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,76 @@
+// Options: everything that a router needs to start: its name, its deployment and its limits.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "gossip/options.h"
+#include "gossip/rules.h"
+#include "protocols/tracing/options.h"
+#include "router/connections/deployed_mesh.h"
+#include "router/connections/permissions.h"
+#include "router/services/attachments.h"
+#include "router/services/deployment.h"
+#include "router/services/drains.h"
+#include "router/services/registrations.h"
+#include "terminal/options.h"
+
+namespace jetway::router {
+
+using services::Attachments;
+using services::ConfiguredService;
+using services::Drains;
+using services::Registration;
+using services::Registrations;
+
+// A network terminal in the deployment: the link to one neighbour.
+struct ConfiguredLink {
+    std::string name;                  // of the terminal, "to-machine-b"
+    std::string peer;                  // the machine it leads to
+    std::uint16_t cost = 1;            // 1 to 65534
+    gossip::AnnounceRules announce{};  // what the neighbour may announce to us
+    std::string address{};             // for people; empty if this router doesn't dial it
+    bool is_cost_fixed = false;        // the file gives the cost, so the link gets no penalty
+
+    friend bool operator==(const ConfiguredLink&, const ConfiguredLink&) = default;
+};
+
+struct Options {
+    std::string machine;
+    std::uint64_t incarnation = 1;  // grows with every start; the daemon takes it from the clock
+    // Where the numbers of connections begin. It differs with every start, so that a late answer to
+    // a client of the router before doesn't reach another program.
+    std::uint16_t numbering = 0;
+    std::uint8_t hop_limit = 32;    // for frames whose sender gave none
+    std::size_t errors = 10'000;    // limits.errors: error envelopes per second and terminal
+    std::size_t terminals = 4'096;  // limits.terminals: open connections
+    std::size_t history = 65'536;   // route changes to remember
+    bool insecure = false;          // it accepts other machines without TLS
+    bool takes_shortcuts = true;    // off only in tests: see forwarder_shortcut.cpp
+    std::vector<ConfiguredService> services;
+    std::vector<ConfiguredLink> links;
+    std::vector<LocalTerminal> locals;  // local terminals that have rules
+    // The machines that the deployment links with this one, no matter which end dials.
+    std::vector<std::string> neighbours;
+    // The only routers that may connect here. Without a value, any router may.
+    std::optional<std::vector<std::string>> known_neighbours;
+    // The only services that each machine may have. If it is null, they may have any.
+    std::shared_ptr<const gossip::ServiceLists> strict_services;
+    // Null if machines also find each other by themselves: then the file doesn't show all links.
+    std::shared_ptr<const DeployedMesh> deployed;
+    ControlRights control;
+    envelope::AccessRules access;
+    gossip::Options gossip;
+    services::Check check;
+    // How long a request without an answer counts as in flight.
+    base::Duration request_timeout = std::chrono::seconds(30);
+    terminal::Options terminal;
+    tracing::Options tracing{};
+    std::size_t metered_services = 200;  // limits.metered_services
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,76 @@
+#include "router/forwarding/address_check.h"
+
+#include "envelope/address.h"
+
+namespace jetway::router {
+
+namespace {
+
+// Keys and their values, as msgpack.
+constexpr std::string_view id_0{"\xa2id\0", 4};
+constexpr std::string_view in_reply_to_0{"\xa9inReplyTo\0", 11};
+
+bool is_router(std::string_view address) {
+    return address.starts_with("router") && envelope::split_address(address).service == "router";
+}
+
+// Adds a key to the envelope, whose new body is in `body`.
+std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
+                                           base::ByteView entry) {
+    body.clear();
+    envelope::append_with_key(body, transit.body, transit.view, entry);
+    transit.body = body;
+    transit.owner = nullptr;
+    transit.parsed = false;
+    if (const char* wrong = transit.parse()) {
+        return AddressCheck::Wrong{Refusal::bad_envelope, wrong};
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<AddressCheck::Wrong> AddressCheck::check_source(Connection& from, Transit& transit) {
+    const std::string_view source = transit.view.source;
+    if (source.empty()) {
+        return add_key(transit, with_source_, from.source_entry);
+    }
+    if (source == from.forwarding.own_source) {
+        return std::nullopt;
+    }
+    const envelope::Address address = envelope::split_address(source);
+    if (source == from.address ||
+        (address.machine == options_.machine &&
+         (table_.attached(address.service, from.terminal.id()) || from.had(address.service)))) {
+        from.forwarding.own_source = source;
+        return std::nullopt;
+    }
+    return Wrong{Refusal::forbidden_source,
+                 "`source` must be this connection's address or a service that it attached, @ this "
+                 "machine"};
+}
+
+std::optional<AddressCheck::Wrong> AddressCheck::check_reply_to(Transit& transit) {
+    const std::string_view to = transit.view.reply_to;
+    if (!envelope::valid_address(to) || envelope::split_address(to).everywhere()) {
+        return Wrong{Refusal::bad_envelope, "`replyTo` must be `service` or `service@machine`"};
+    }
+    return check_answer_address(transit);
+}
+
+std::optional<AddressCheck::Wrong> AddressCheck::check_answer_address(Transit& transit) {
+    const envelope::EnvelopeView& view = transit.view;
+    if (!is_router(view.answer_to())) {
+        const bool complete = view.reply_to.empty() || !view.id.empty() || view.is_answer();
+        return complete ? std::nullopt : add_key(transit, with_id_, base::as_bytes(id_0));
+    }
+    if (!view.reply_to.empty()) {
+        return Wrong{Refusal::bad_envelope,
+                     "`replyTo` can't be a router, because routers take no answers"};
+    }
+    // Routers send only answers, but older versions sometimes leave `inReplyTo` out.
+    return view.is_answer() ? std::nullopt
+                            : add_key(transit, with_id_, base::as_bytes(in_reply_to_0));
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,47 @@
+// AddressCheck: checks `source` and `replyTo` of an envelope, and adds what is missing.
+//
+// No answer may go to a router, because the router could take it for a request by the service that
+// answers, which may have more rights than the asker. And a request without `id` gets the `id` 0.
+// So every answer has an `inReplyTo`, and nobody takes it for a request.
+#pragma once
+
+#include <optional>
+#include <string_view>
+
+#include "router/connections/connection.h"
+#include "router/connections/counters.h"
+#include "router/connections/options.h"
+#include "router/forwarding/transit.h"
+#include "router/table/route_table.h"
+
+namespace jetway::router {
+
+class AddressCheck {
+public:
+    // Why an envelope must be refused.
+    struct Wrong {
+        Refusal refusal{};
+        const char* why = nullptr;
+    };
+
+    // Both must outlive this object.
+    AddressCheck(const Options& options, const RouteTable& table)
+        : options_(options), table_(table) {}
+
+    // For the envelope of a service. Its source must belong to its connection. A missing one is
+    // added. The envelope must be parsed, and is parsed afterwards; its new body is valid until the
+    // next call. This is true for all these functions.
+    std::optional<Wrong> check_source(Connection& from, Transit& transit);
+    // For the envelope of a service that has a `replyTo`.
+    std::optional<Wrong> check_reply_to(Transit& transit);
+    // For any envelope, because its first router may be an older version, or lie.
+    std::optional<Wrong> check_answer_address(Transit& transit);
+
+private:
+    const Options& options_;
+    const RouteTable& table_;
+    base::Bytes with_source_;  // the envelope that check_source() has added a source to
+    base::Bytes with_id_;      // the envelope that the others have added an id to
+};
+
+}  // namespace jetway::router

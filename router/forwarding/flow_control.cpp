@@ -1,0 +1,420 @@
+#include "router/forwarding/flow_control.h"
+
+#include <algorithm>
+
+#include "envelope/address.h"
+#include "envelope/hello.h"
+
+namespace jetway::router {
+
+using envelope::Kind;
+
+namespace {
+
+// Envelopes that waited go on in slices, so that a new HOLD can come back in between.
+constexpr std::size_t slice = std::size_t{256} << 10U;  // bytes
+constexpr base::Duration between_slices = std::chrono::milliseconds(5);
+
+// Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
+bool can_be_held(Transit& transit) {
+    return !transit.dry() && transit.parse() == nullptr && transit.view.error.empty() &&
+           envelope::split_address(transit.view.destination).service != "router";
+}
+
+}  // namespace
+
+FlowControl::FlowControl(const terminal::Options& options, ConnectionTable& connections,
+                         const NeighbourTable& neighbours, Transmitter& transmitter,
+                         const Destinations& destinations, Counters& counters)
+    : options_(options),
+      connections_(connections),
+      neighbours_(neighbours),
+      transmitter_(transmitter),
+      destinations_(destinations),
+      counters_(counters) {}
+
+// Congested queues.
+
+HoldReason FlowControl::reason_of(Congestions& among, std::uint32_t id, base::Instant now) {
+    const auto [found, fresh] = among.try_emplace(id);
+    if (fresh) {
+        found->second = {.reason = ++last_reason_, .since = now, .renewed = now};
+    }
+    return found->second.reason;
+}
+
+std::vector<std::pair<std::uint32_t, base::Instant>> FlowControl::list(const Congestions& among) {
+    std::vector<std::pair<std::uint32_t, base::Instant>> all;
+    all.reserve(among.size());
+    for (const auto& [id, congestion] : among) {
+        all.emplace_back(id, congestion.since);
+    }
+    return all;
+}
+
+void FlowControl::end_congestion(Congestions& among, std::uint32_t id, base::Instant now) {
+    const auto found = among.find(id);
+    const HoldReason reason = found->second.reason;
+    among.erase(found);
+    end_reason(reason, now);
+}
+
+// Held destinations.
+
+bool FlowControl::leads_to(LinkId link, const MachineEntry& machine) const {
+    const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
+    return machine.next == link || (tunnel != nullptr && tunnel->id == link);
+}
+
+HeldDestination* FlowControl::find_held(std::string_view machine, std::string_view service) {
+    const auto at = held_.find(machine);
+    if (at == held_.end()) {
+        return nullptr;
+    }
+    const auto found = at->second.find(service);
+    return found == at->second.end() ? nullptr : &found->second;
+}
+
+FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
+    if (transit.was_held || transit.redirected || transit.dry() ||
+        held_.find(transit.pin) == held_.end()) {
+        return Keeping::not_held;
+    }
+    if (transit.parse() != nullptr) {
+        return Keeping::malformed;
+    }
+    HeldDestination* held =
+        find_held(transit.pin, envelope::split_address(transit.view.destination).service);
+    if (held == nullptr || !can_be_held(transit)) {
+        return Keeping::not_held;
+    }
+    const ServiceEntry* service =
+        destinations_.table().service(envelope::split_address(transit.view.destination).service);
+    const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
+    if ((most > 0 && held->waiting.size() >= most) ||
+        waiting_bytes() + transit.body.size() > options_.held ||
+        !held->waiting.add(transit, options_.queue, now)) {
+        return Keeping::no_room;
+    }
+    hold_sender(transit, held->reason, now);
+    return Keeping::waits;
+}
+
+void FlowControl::on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
+    const envelope::Address address = envelope::split_address(destination);
+    const MachineEntry* machine = destinations_.table().machine(address.machine);
+    if (!envelope::valid_address(destination) || machine == nullptr || !leads_to(by.id, *machine)) {
+        return;  // our route to that machine doesn't use this link
+    }
+    HeldDestination* held = find_held(address.machine, address.service);
+    const bool is_new = held == nullptr || held->ending;
+    if (held == nullptr) {
+        if (destinations() >= most_destinations) {
+            return;
+        }
+        held = &held_[std::string(address.machine)][std::string(address.service)];
+        held->reason = ++last_reason_;
+    } else if (!held->ending) {
+        repeat_holds(held->reason, now);
+    }
+    held->by = by.id;
+    if (is_new || !options_.fixed.hold_timeout) {
+        held->until = now + options_.hold_timeout;
+    }
+    held->ending = false;
+}
+
+void FlowControl::on_resume(const Neighbour& by, std::string_view destination, base::Instant now) {
+    const envelope::Address address = envelope::split_address(destination);
+    HeldDestination* held = find_held(address.machine, address.service);
+    if (held != nullptr && held->by == by.id) {
+        held->ending = true;
+        held->next_slice = now;
+    }
+}
+
+void FlowControl::on_link_resumed(const Neighbour& neighbour, base::Instant now) {
+    const Sender sender{.service = 0, .link = neighbour.id};
+    if (const auto sent = sent_holds_.find(sender); sent != sent_holds_.end()) {
+        for (const auto& [address, reasons] : sent->second.addresses) {
+            send(sender, Kind::hold, address, now);
+        }
+    }
+    // The neighbour's own HOLDs end unless it repeats them soon.
+    for (auto& [machine, services] : held_) {
+        for (auto& [service, held] : services) {
+            if (held.by == neighbour.id && !held.ending) {
+                held.ending = true;
+                held.next_slice = now + std::max(options_.hello, 2 * neighbour.round_trip);
+            }
+        }
+    }
+}
+
+// A hold ends when our route to its destination no longer uses the link that asked for the hold.
+void FlowControl::on_table_changed(base::Instant now) {
+    if (empty()) {
+        return;
+    }
+    for (auto& [machine, services] : held_) {
+        const MachineEntry* entry = destinations_.table().machine(machine);
+        for (auto& [service, held] : services) {
+            if (!held.ending && (entry == nullptr || !leads_to(held.by, *entry))) {
+                held.ending = true;
+                held.next_slice = now;
+            }
+        }
+    }
+    changed_ = true;
+}
+
+void FlowControl::release(const std::string& machine, const std::string& service, base::Instant now,
+                          const GoOn& go_on) {
+    HeldDestination& held = *find_held(machine, service);
+    const MachineEntry* entry = destinations_.table().machine(machine);
+    const Neighbour* next =
+        entry != nullptr ? neighbours_.find(leads_to(held.by, *entry) ? held.by : entry->next)
+                         : nullptr;
+    const bool too_late = !held.ending;
+    std::deque<WaitingQueue::Entry> released;
+    if (too_late) {
+        released = held.waiting.take_all();
+    } else if (next == nullptr || !transmitter_.congested(*next)) {
+        released = held.waiting.take_some(slice);
+    }
+    for (WaitingQueue::Entry& one : released) {
+        Transit& transit = one.ready(now);
+        transit.was_held = true;
+        go_on(transit, too_late);
+    }
+    if (held.waiting.size() > 0) {
+        held.next_slice = now + between_slices;
+        return;
+    }
+    const HoldReason reason = held.reason;
+    const auto at = held_.find(machine);
+    at->second.erase(service);
+    if (at->second.empty()) {
+        held_.erase(at);
+    }
+    end_reason(reason, now);
+}
+
+bool FlowControl::held_at(const MachineEntry& machine, const ServiceEntry& service) const {
+    if (machine.self) {
+        return std::all_of(service.here.begin(), service.here.end(),
+                           [this](TerminalId id) { return congested(id); });
+    }
+    const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
+    return links_.contains(machine.next) || (tunnel != nullptr && links_.contains(tunnel->id)) ||
+           held(machine.name, service.name) != nullptr;
+}
+
+bool FlowControl::held_everywhere(const std::string& service) const {
+    const RouteTable& table = destinations_.table();
+    const ServiceEntry* entry = table.service(service);
+    return entry != nullptr && !entry->reachable.empty() &&
+           std::all_of(
+               entry->reachable.begin(), entry->reachable.end(),
+               [&](std::uint32_t machine) { return held_at(table.machine_at(machine), *entry); });
+}
+
+// Senders that got a HOLD.
+
+void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant now) {
+    const Connection* from = connections_.find(transit.from);
+    if (from == nullptr || !can_be_held(transit)) {
+        return;
+    }
+    Sender sender{.service = from->terminal.id(), .link = 0};
+    std::string address(transit.view.destination);  // a service gets the address that it wrote
+    if (from->neighbour != 0) {                     // a router always gets `service@machine`
+        sender = {.service = 0, .link = from->neighbour};
+        address = envelope::make_address(envelope::split_address(address).service,
+                                         transit.pin.empty()
+                                             ? std::string_view(destinations_.table().self().name)
+                                             : transit.pin);
+    }
+    SentHolds& sent = sent_holds_[sender];
+    if (const auto known = sent.addresses.find(address); known != sent.addresses.end()) {
+        known->second.insert(reason);
+    } else if (sent.addresses.size() < most_addresses) {
+        sent.addresses[address].insert(reason);
+        send(sender, Kind::hold, address, now);
+    }
+    if (sender.service != 0) {
+        // A service that obeys HOLD stops after the frames that it has already written. If more
+        // comes, we stop reading from it.
+        sent.bytes += transit.body.size();
+        if (sent.bytes > options_.low_mark() && !sent.paused) {
+            sent.paused = true;
+            pauses_.push_back({sender.service, true});
+        }
+    }
+}
+
+// A slow link that makes progress keeps its holds.
+void FlowControl::renew(Congestion& congestion, const Neighbour& link, base::Instant now) {
+    if (options_.fixed.hold_timeout || congestion.acknowledged == link.session.acknowledged()) {
+        return;
+    }
+    congestion.acknowledged = link.session.acknowledged();
+    if (now >= congestion.renewed + options_.hold_timeout / 2) {
+        congestion.renewed = now;
+        repeat_holds(congestion.reason, now);
+    }
+}
+
+// A router ends a hold after limits.hold_timeout, unless it gets the HOLD again.
+void FlowControl::repeat_holds(HoldReason reason, base::Instant now) {
+    for (const auto& [sender, sent] : sent_holds_) {
+        for (const auto& [address, reasons] : sent.addresses) {
+            if (sender.link != 0 && reasons.contains(reason)) {
+                send(sender, Kind::hold, address, now);
+            }
+        }
+    }
+}
+
+// Senders that were held only for this reason get a RESUME.
+void FlowControl::end_reason(HoldReason reason, base::Instant now) {
+    HoldList over;
+    for (auto& [sender, sent] : sent_holds_) {
+        for (auto& [address, reasons] : sent.addresses) {
+            if (reasons.erase(reason) > 0 && reasons.empty()) {
+                over.emplace_back(sender, address);
+            }
+        }
+    }
+    resume(over, now);
+    changed_ = true;
+}
+
+void FlowControl::resume(const HoldList& holds, base::Instant now) {
+    for (const auto& [sender, address] : holds) {
+        send(sender, Kind::resume, address, now);
+        const auto sent = sent_holds_.find(sender);
+        sent->second.addresses.erase(address);
+        if (sent->second.addresses.empty()) {
+            if (sent->second.paused) {
+                pauses_.push_back({sender.service, false});
+            }
+            sent_holds_.erase(sent);
+        }
+    }
+}
+
+void FlowControl::send(Sender to, Kind kind, std::string_view address, base::Instant now) {
+    TerminalId terminal = to.service;
+    if (to.link != 0) {
+        const Neighbour* neighbour = neighbours_.find(to.link);
+        terminal = neighbour != nullptr ? neighbour->terminal : 0;
+    }
+    Connection* connection = connections_.find(terminal);
+    if (connection == nullptr || !connection->terminal.up()) {
+        return;  // on_link_resumed() repeats it
+    }
+    counters_.holds_sent += kind == Kind::hold ? 1 : 0;
+    base::Bytes body;
+    envelope::append_hold(body, address);
+    connection->terminal.send_control(kind, body, now);
+    connections_.list_for_write(*connection);
+}
+
+void FlowControl::turn(base::Instant now, const GoOn& go_on) {
+    if (empty()) {
+        return;
+    }
+    for (const auto& [id, since] : congested_services()) {
+        const Connection* service = connections_.find(id);
+        if (service == nullptr || !service->terminal.up() || transmitter_.is_short(*service) ||
+            now >= since + options_.hold_timeout) {
+            end_congestion(services_, id, now);
+        }
+    }
+    for (const auto& [id, since] : congested_links()) {
+        const Neighbour* neighbour = neighbours_.find(id);
+        Congestion& congestion = links_.at(id);
+        if (neighbour != nullptr) {
+            renew(congestion, *neighbour, now);
+        }
+        if (neighbour == nullptr || transmitter_.is_short(*neighbour) ||
+            now >= congestion.renewed + options_.hold_timeout) {
+            end_congestion(links_, id, now);
+        }
+    }
+    std::vector<std::pair<std::string, std::string>> due;
+    for_each_held(
+        [&](const std::string& machine, const std::string& service, const HeldDestination& held) {
+            if ((held.ending ? held.next_slice : held.until) <= now) {
+                due.emplace_back(machine, service);
+            }
+        });
+    for (const auto& [machine, service] : due) {
+        release(machine, service, now, go_on);
+    }
+    if (std::exchange(changed_, false)) {
+        // A sender that names no machine must hold only while all instances are held.
+        HoldList over;
+        for (const auto& [sender, sent] : sent_holds_) {
+            for (const auto& [address, reasons] : sent.addresses) {
+                if (address.find('@') == std::string::npos && !held_everywhere(address)) {
+                    over.emplace_back(sender, address);
+                }
+            }
+        }
+        resume(over, now);
+    }
+}
+
+base::Instant FlowControl::next_deadline() const {
+    base::Instant next = base::never;
+    for (const Congestions* among : {&services_, &links_}) {
+        for (const auto& [id, congestion] : *among) {
+            next = std::min(next, congestion.renewed + options_.hold_timeout);
+        }
+    }
+    for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
+        next = std::min(next, held.ending ? held.next_slice : held.until);
+    });
+    return next;
+}
+
+bool FlowControl::paused(TerminalId service) const {
+    const auto sent = sent_holds_.find({.service = service, .link = 0});
+    return sent != sent_holds_.end() && sent->second.paused;
+}
+
+std::size_t FlowControl::destinations() const {
+    std::size_t sum = 0;
+    for (const auto& [machine, services] : held_) {
+        sum += services.size();
+    }
+    return sum;
+}
+
+std::size_t FlowControl::waiting() const {
+    std::size_t sum = 0;
+    for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
+        sum += held.waiting.size();
+    });
+    return sum;
+}
+
+std::size_t FlowControl::waiting_bytes() const {
+    std::size_t sum = 0;
+    for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
+        sum += held.waiting.bytes();
+    });
+    return sum;
+}
+
+std::size_t FlowControl::sent_holds() const {
+    std::size_t sum = 0;
+    for (const auto& [sender, sent] : sent_holds_) {
+        sum += sent.addresses.size();
+    }
+    return sum;
+}
+
+}  // namespace jetway::router

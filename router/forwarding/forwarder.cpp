@@ -1,0 +1,595 @@
+#include "router/forwarding/forwarder.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "envelope/address.h"
+#include "envelope/packer.h"
+#include "router/forwarding/handler_name.h"
+
+namespace jetway::router {
+
+using envelope::Address;
+using envelope::Kind;
+namespace flag = envelope::flag;
+
+namespace {
+// An original can wait on its suspect link for `dead_after`, and then in queues.
+constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
+}  // namespace
+
+Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
+                     NeighbourTable& neighbours, const RouteTable& table,
+                     const services::Attachments& attachments, OnRequest on_request)
+    : options_(options),
+      connections_(connections),
+      neighbours_(neighbours),
+      attachments_(attachments),
+      on_request_(std::move(on_request)),
+      destinations_(table),
+      transmitter_(options.terminal, connections),
+      flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
+      addresses_(options, table),
+      access_(options, connections),
+      pools_(options, connections, destinations_, returning_, *this) {}
+
+// Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
+// slower.
+
+// Where envelopes come from.
+
+void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now) {
+    ++counters_.received;
+    ++from.forwarding.envelopes_in;
+    Transit transit;
+    transit.from = from.terminal.id();
+    transit.flags = frame.flags & flag::all;
+    transit.hops = frame.hops;
+    transit.body = frame.body;
+    transit.owner = frame.owner;
+    transit.arrived = now;
+    if (from.terminal.is_router()) {
+        transit.origin = Origin::router;
+        transit.trust = Trust::link;
+        transit.pin = frame.pin;
+        std::shared_ptr<base::Bytes> sampled;
+        // An older router on the way clears the flag.
+        if (tracer_.is_on() &&
+            ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
+            begin_span(transit, nullptr, sampled, now);
+        }
+        from.is_tunnel ? from_tunnel(from, transit, now) : from_router(transit, now);
+    } else {
+        from.forwarding.last_envelope = now;
+        transit.flags &= flag::trace;  // only routers may set the other flags
+        transit.hops = frame.hops == 0 ? options_.hop_limit : frame.hops;
+        from_service(from, transit, now);
+    }
+}
+
+// Refuses the envelope if something is wrong with it. Returns true if nothing is.
+bool Forwarder::pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong,
+                     base::Instant now) {
+    if (wrong) {
+        refuse(transit, wrong->refusal, wrong->why, now);
+    }
+    return !wrong;
+}
+
+// Reads the body. If it is malformed, refuses the envelope and returns false. So call it before the
+// envelope is sent or delivered.
+bool Forwarder::parse(Transit& transit, base::Instant now) {
+    const char* wrong = transit.parse();
+    if (wrong != nullptr) {
+        refuse(transit, Refusal::bad_envelope, wrong, now);
+    }
+    return wrong == nullptr;
+}
+
+[[gnu::always_inline]] inline void Forwarder::from_service(Connection& from, Transit& transit,
+                                                           base::Instant now) {
+    if (!parse(transit, now) || !pass(transit, addresses_.check_source(from, transit), now) ||
+        (from.rules != nullptr && !check_destination(from, transit, now)) ||
+        (transit.view.destination.starts_with("router@") && !check_request(from, transit, now)) ||
+        (!transit.view.reply_to.empty() &&
+         !pass(transit, addresses_.check_reply_to(transit), now))) {
+        return;
+    }
+    if (from.forwarding.envelopes_in % AnswerWatch::every == 0) {
+        answer_watch_.begin(from.terminal.id(), transit.view, now - from.forwarding.watched, now);
+        from.forwarding.watched = now;
+    }
+    from.forwarding.open_requests.on_sent(transit.view, now);
+    if (const ProtectedCallers& callers = from.forwarding.protected_callers; !callers.empty()) {
+        transit.is_protected =
+            transit.view.is_answer() && callers.contains(transit.view.destination);
+    }
+    if (const envelope::EnvelopeView& view = transit.view; !view.in_reply_to.empty()) {
+        note_answer(request_key(view.destination, view.in_reply_to), view.source, view.error,
+                    transit.body.size(), now);
+    }
+    std::shared_ptr<base::Bytes> sampled;
+    if (tracer_.is_on()) {
+        begin_span(transit, &from.forwarding, sampled, now);
+    }
+    bind(transit, now);
+}
+
+void Forwarder::from_router(Transit& transit, base::Instant now) {
+    if (transit.pin == options_.machine) {
+        if (parse(transit, now) && pass(transit, addresses_.check_answer_address(transit), now)) {
+            deliver_here(transit, now);
+        }
+        return;
+    }
+    if (transit.pin.empty()) {
+        refuse(transit, Refusal::bad_envelope, "an envelope between routers must carry a pin", now);
+        return;
+    }
+    follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+}
+
+void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                          bool is_protected) {
+    const std::string own_address =
+        fields.source.empty() ? envelope::make_address("router", options_.machine) : std::string();
+    if (fields.source.empty()) {
+        fields.source = own_address;
+    }
+    auto body = std::make_shared<base::Bytes>();
+    envelope::append_envelope(*body, fields);
+    ++counters_.originated;
+    Transit transit;
+    transit.origin = Origin::self;
+    transit.flags = flags;
+    transit.hops = options_.hop_limit;
+    transit.body = *body;
+    transit.owner = &body;
+    transit.arrived = now;
+    transit.is_protected =
+        is_protected || (!transit.dry() && access_.own_callers().contains(fields.destination) &&
+                         envelope::split_address(fields.source).machine == options_.machine);
+    std::shared_ptr<base::Bytes> sampled;
+    if (tracer_.is_on()) {
+        const envelope::ErrorFields error =
+            fields.error != nullptr ? *fields.error : envelope::ErrorFields{};
+        tracer_.on_answer(request_key(fields.destination, fields.in_reply_to), error.code,
+                          error.message, now);
+        begin_span(transit, nullptr, sampled, now);
+    }
+    if (parse(transit, now)) {
+        bind(transit, now);
+    }
+}
+
+// Where they go.
+
+// Binds an envelope at its first router.
+void Forwarder::bind(Transit& transit, base::Instant now) {
+    in_flight_.note_answer(transit.view, now);
+    pools_.note_answer(transit);
+    const Destination to = find(transit);
+    const Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
+    if (!to.address.machine.empty()) {
+        transit.flags &= static_cast<std::uint8_t>(~flag::reroutable);
+        transit.pin = to.address.machine;
+        if (to.machine != nullptr && to.machine->stopping && to.service != nullptr &&
+            wait_for_return(transit, Refusal::no_instance, now)) {
+            return;
+        }
+    }
+    if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+        carry_out(transit, to, decision, now);
+    }
+}
+
+// Binds an envelope to another machine, because the one that it was bound to can't be reached.
+void Forwarder::bind_again(Transit& transit, base::Instant now) {
+    if (transit.hops <= 1) {
+        refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
+    } else if (parse(transit, now) &&
+               pass(transit, addresses_.check_answer_address(transit), now)) {
+        --transit.hops;
+        transit.origin = Origin::self;  // this is its first router now
+        const Destination to = find(transit);
+        carry_out(transit, to,
+                  decider(transit.view, now).among_machines(to, transit.view.destination, false, 0),
+                  now);
+    }
+}
+
+// Sends an envelope on to the machine that it is bound to. If that machine can't be reached and the
+// envelope can't be bound to another one, it is refused with `otherwise`.
+void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view message,
+                           base::Instant now) {
+    const MachineEntry* machine = destinations_.table().machine(transit.pin);
+    const Decision decision = decider(transit.view, now).on_the_way(machine, {});
+    if (decision.outcome == Decision::Outcome::forwarded &&
+        (machine->is_sound() || !has_sound_instance(transit, now))) {
+        forward(transit, decision.link, now);
+    } else if (decision.outcome == Decision::Outcome::waits) {
+        wait_for_route(transit, now);
+    } else if (transit.reroutable()) {
+        bind_again(transit, now);
+    } else if (parse(transit, now) && !wait_for_return(transit, otherwise, now)) {
+        refuse(transit, otherwise, message, now);
+    }
+}
+
+// Handles an envelope that is bound to this machine.
+void Forwarder::deliver_here(Transit& transit, base::Instant now) {
+    in_flight_.note_answer(transit.view, now);
+    pools_.note_answer(transit);
+    const Destination to = find(transit);
+    // Other routers don't see our breakers. If theirs are open, too, they send the envelope back.
+    // So stop early enough for the caller to learn that reason, and not `hop-limit`.
+    const bool has_instance = to.service != nullptr && !to.service->here.empty();
+    const int hops_reserved = has_instance ? std::max(1, options_.hop_limit / 2) : 1;
+    const bool may_rebind = transit.reroutable() && transit.hops > hops_reserved;
+    const Decision decision =
+        decider(transit.view, now).here(to, transit.view.destination, may_rebind, 0);
+    if (decision.bound) {  // no instance is up here, but one is elsewhere
+        --transit.hops;
+        transit.origin = Origin::self;
+    }
+    if (to.address.every_instance()) {
+        copy_to_instances(transit, to, decision, now);
+    } else if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+        carry_out(transit, to, decision, now);
+    }
+}
+
+Destination Forwarder::resolve(std::string_view destination,
+                               const envelope::EnvelopeView* envelope) const {
+    Destination to = destinations_.look_up(destination);
+    if (envelope != nullptr) {
+        destinations_.apply_rules(to, envelope->headers);
+    }
+    return to;
+}
+
+Decision Forwarder::decide(std::string_view destination, base::Instant now,
+                           const envelope::EnvelopeView* envelope) const {
+    const Decider decider(destinations_.table(), connections_, flow_, envelope, now);
+    return decider.at_first(resolve(destination, envelope), destination);
+}
+
+// `web@machine-b#2` is the second instance there.
+Decision Forwarder::decide_stream(std::string_view destination, Takes what,
+                                  const envelope::EnvelopeView& asker, base::Instant now,
+                                  const std::vector<std::uint64_t>& tried,
+                                  services::Wanted wanted) const {
+    const std::size_t end = std::min(destination.find('#'), destination.size());
+    const std::string_view number = destination.substr(std::min(end + 1, destination.size()));
+    destination = destination.substr(0, end);
+    Destination to = destinations_.look_up(destination, what);
+    to.wanted.version = wanted.version;
+    to.wanted.capability = wanted.capability != 0 ? wanted.capability : to.wanted.capability;
+    std::from_chars(number.data(), number.data() + number.size(), to.wanted.instance);
+    return decider(asker, now).for_stream(to, destination, what, tried);
+}
+
+void Forwarder::carry_out(Transit& transit, const Destination& to, const Decision& decision,
+                          base::Instant now) {
+    if ((transit.is_protected || !options_.access.empty()) &&
+        !pass_access(transit, to, decision, now)) {
+        return;
+    }
+    if ((!transit.view.stream.empty() || to.address.every_instance()) &&
+        !is_supported(transit, to, decision, now)) {
+        return;
+    }
+    if (decision.turns > 0) {
+        to.service->turn += decision.turns;
+    }
+    if (decision.picks != nullptr) {
+        for (const Pick& pick : *decision.picks) {
+            pick.chooser->took(pick.among, pick.chosen);
+        }
+    }
+    if (to.service != nullptr && to.service->balancing != nullptr) {
+        note_request(transit, to, decision, now);
+    }
+    if (decision.machine != nullptr) {
+        transit.pin = decision.machine->name;
+        transit.flags |= decision.bound ? flag::reroutable : std::uint8_t{0};
+    }
+    switch (decision.outcome) {
+        case Decision::Outcome::delivered:
+            if (to.service != nullptr && (transit.redirected || to.wanted.capability != 0)) {
+                deliver_to_handler(transit, *connections_.find(decision.terminal), *to.service,
+                                   now);
+            } else {
+                deliver(transit, *connections_.find(decision.terminal), to.service, now);
+            }
+            break;
+        case Decision::Outcome::forwarded:
+            forward(transit, decision.link, now);
+            break;
+        case Decision::Outcome::router:
+            deliver_to_router(transit, now);
+            break;
+        case Decision::Outcome::asked:
+            deliver_by_http(transit, to, now);
+            break;
+        case Decision::Outcome::echo:
+            deliver_to_echo(transit, now);
+            break;
+        case Decision::Outcome::copied:
+            copy_to_all(transit, to, now);
+            break;
+        case Decision::Outcome::waits:
+            wait_for_route(transit, now);
+            break;
+        case Decision::Outcome::refused:
+            if (!wait_for_return(transit, decision.refusal, now)) {
+                refuse(transit, decision.refusal, decision.message, now);
+            }
+            break;
+        case Decision::Outcome::connected:
+            break;  // only for byte streams
+    }
+}
+
+// Counts a request as in flight, for the policy `least-conn` and for breakers. Call it before the
+// request is sent: a refusal, which counts as an answer, can come at once.
+void Forwarder::note_request(const Transit& transit, const Destination& to,
+                             const Decision& decision, base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    const services::Policy& policy = *to.service->policy;
+    const bool goes = decision.outcome == Decision::Outcome::delivered ||
+                      decision.outcome == Decision::Outcome::forwarded;
+    if (!goes || !policy.counts_requests() || view.id.empty() || view.is_answer() ||
+        to.address.everywhere() || transit.dry() || view.answer_to().empty()) {
+        return;
+    }
+    const bool first = decision.machine != nullptr;  // this router bound it
+    const bool to_here = envelope::split_address(view.answer_to()).machine == options_.machine;
+    const bool comes_back = decision.terminal != 0 || to_here;
+    ServiceBalance& balance = *to.service->balancing;
+    if (first && !balance.breakers.empty()) {
+        balance.breakers.took(breaker_of(decision.machine->name), now);
+    }
+    balance.breakers_here.took(decision.terminal, now);
+    // The caller's own router tells it that the time is over.
+    const bool tells = policy.timeout > base::Duration{} && first && to_here;
+    InFlight::Late late = tells ? InFlight::Late::told : InFlight::Late::failed;
+    base::Duration timeout = tells ? policy.timeout : options_.request_timeout;
+    if (const std::chrono::milliseconds own(view.timeout_ms); own.count() > 0 && own < timeout) {
+        late = InFlight::Late::given_up;
+        timeout = own;
+    }
+    const Pick* pick = decision.picks != nullptr ? &decision.picks->front() : nullptr;
+    in_flight_.began(view.answer_to(), view.id, now + timeout,
+                     {.service = to.service->balancing,
+                      .machine = first ? decision.machine->name : std::string(),
+                      .terminal = decision.terminal,
+                      .caller = comes_back ? services::caller_number(view.source) : 0,
+                      .began = now,
+                      .late = late,
+                      .version = pick != nullptr ? pick->among[pick->chosen].version : 0});
+}
+
+// `service@*`: every machine that has the service gets a copy.
+void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
+    counters_.originated += to.service->reachable.size() - 1;
+    if (!transit.span.empty()) {
+        end_span(transit, "broadcast", {}, now);
+    }
+    for (const std::uint32_t index : to.service->reachable) {
+        const MachineEntry& machine = destinations_.table().machine_at(index);
+        Transit copy = transit;
+        copy.flags &= static_cast<std::uint8_t>(~flag::reroutable);
+        copy.pin = machine.name;
+        const std::string_view text = transit.view.destination;
+        const Decision decision = machine.self
+                                      ? decider(transit.view, now).here(to, text, false, 0)
+                                      : decider(transit.view, now).on_the_way(&machine, text);
+        if (to.address.every_instance()) {
+            copy_to_instances(copy, to, decision, now);
+        } else {
+            carry_out(copy, to, decision, now);
+        }
+    }
+}
+
+// Sends an envelope to the next router.
+void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
+    if (transit.hops <= 1) {
+        refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
+        return;
+    }
+    Neighbour* next = transit.is_protected ? tunnel_for(transit, now) : neighbours_.find(to);
+    if (next == nullptr && transit.is_protected) {
+        return;
+    }
+    const std::size_t length = envelope::least_length + transit.pin.size() + transit.body.size();
+    if (next != nullptr && next->max_frame != 0 && length > next->max_frame) {
+        refuse(transit, Refusal::too_large, "the next router takes no frame that long", now);
+        return;
+    }
+    if (!flow_.empty() && keep_if_held(transit, now)) {
+        return;
+    }
+    const envelope::Header header{.kind = Kind::envelope,
+                                  .flags = transit.flags,
+                                  .hops = static_cast<std::uint8_t>(transit.hops - 1),
+                                  .pin = transit.pin};
+    if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
+        refuse(transit, Refusal::overloaded, "the queue to the next router is full", now);
+        return;
+    }
+    ++counters_.forwarded;
+    ++next->forwarded;
+    if (transit.origin == Origin::router) {
+        passage_.last_transit = now;
+    }
+    flow_.on_queued(*next, transit, now);
+    if (!transit.span.empty()) {
+        end_span(transit, "forward", next->machine, now);
+    }
+    if (transit.traced()) {
+        report_trace(transit, next->name, "forwarded", now);
+    }
+}
+
+// Keeps or refuses an envelope whose destination is held. Returns false if the destination isn't
+// held: then send the envelope.
+bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
+    switch (flow_.keep(transit, now)) {
+        case FlowControl::Keeping::not_held:
+            return false;
+        case FlowControl::Keeping::waits:
+            break;
+        case FlowControl::Keeping::no_room:
+            refuse(transit, Refusal::overloaded, "too many envelopes wait for a held destination",
+                   now);
+            break;
+        case FlowControl::Keeping::malformed:
+            parse(transit, now);  // refuses it
+            break;
+    }
+    return true;
+}
+
+// Sends an envelope to a service or client of this machine.
+[[gnu::always_inline]] inline void Forwarder::deliver(Transit& transit, Connection& to,
+                                                      const ServiceEntry* service,
+                                                      base::Instant now) {
+    if (!transit.dry()) {
+        duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
+        const envelope::Header header{
+            .kind = Kind::envelope,
+            .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
+            .hops = transit.hops,
+            .pin = {}};
+        if (!transmitter_.send(to, header, transit, now)) {
+            refuse(transit, Refusal::overloaded, "the queue to the service is full", now);
+            return;
+        }
+        to.forwarding.last_envelope = now;
+        to.forwarding.open_requests.on_delivered(transit.view);
+        flow_.on_queued(to, transit, now);
+        if (answer_watch_.watches(to.terminal.id())) {
+            answer_watch_.on_delivered(transit.view, now);
+        }
+        if (service != nullptr) {
+            count_request(*service, transit.view, transit.view.answer_to(), transit.body.size(),
+                          now);
+        }
+        if (!transit.span.empty()) {
+            end_span_at_answer(transit, service, now);
+        }
+    }
+    ++to.forwarding.envelopes_out;
+    count_delivered(transit, to.terminal.name(), now);
+}
+
+// Only the client gets the new body. Holds and errors go on naming what the sender wrote.
+void Forwarder::deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+                                   base::Instant now) {
+    const base::ByteView body = transit.body;
+    const std::shared_ptr<base::Bytes>* owner = transit.owner;
+    const std::optional<base::Bytes> addressed =
+        addressed_to_handler(transit, attachments_, to.terminal.id(), service.name);
+    if (addressed) {
+        transit.body = *addressed;
+        transit.owner = nullptr;
+    }
+    deliver(transit, to, &service, now);
+    transit.body = body;
+    transit.owner = owner;
+}
+
+void Forwarder::deliver_to_router(Transit& transit, base::Instant now) {
+    if (!transit.dry() && !take_notice(transit, now)) {
+        if (const std::optional<NotTaken> refused = on_request_(transit.view, transit)) {
+            refuse(transit, refused->code, refused->why, now);
+            return;
+        }
+    }
+    ++counters_.by_router;
+    count_delivered(transit, "router", now);
+}
+
+void Forwarder::deliver_by_http(Transit& transit, const Destination& to, base::Instant now) {
+    if (!on_http_) {
+        refuse(transit, Refusal::no_instance, to.service->connecting->instead, now);
+        return;
+    }
+    if (!transit.dry()) {
+        const Connection* from = connections_.find(transit.from);
+        const std::string service =
+            to.address.machine.empty()
+                ? to.service->name
+                : envelope::make_address(to.service->name, to.address.machine);
+        if (const std::optional<NotTaken> refused = on_http_(
+                transit.view, service, from != nullptr ? from->owner : std::string_view())) {
+            refuse(transit, refused->code, refused->why, now);
+            return;
+        }
+    }
+    if (!transit.span.empty()) {
+        end_span_at_answer(transit, to.service, now);
+    }
+    ++counters_.by_router;
+    count_delivered(transit, "http", now);
+}
+
+// The loopback service sends the envelope's data to the address for answers.
+void Forwarder::deliver_to_echo(Transit& transit, base::Instant now) {
+    ++counters_.by_loopback;
+    count_delivered(transit, "lo", now);
+    const envelope::EnvelopeView& view = transit.view;
+    const Address to = envelope::split_address(view.answer_to());
+    if (transit.dry() || view.is_answer() || to.service.empty() || to.service == "echo" ||
+        to.service == "router" || to.everywhere()) {
+        return;
+    }
+    const std::string source = envelope::make_address("echo", options_.machine);
+    originate({.source = source,
+               .destination = view.answer_to(),
+               .reply_to = {},
+               .id = {},
+               .in_reply_to = view.answer_id(),
+               .headers = view.headers,
+               .error = nullptr,
+               .data = view.data},
+              0, now);
+}
+
+[[gnu::always_inline]] inline void Forwarder::count_delivered(Transit& transit, std::string_view to,
+                                                              base::Instant now) {
+    ++counters_.delivered;
+    const std::uint8_t limit = options_.hop_limit;
+    passage_.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);
+    if (!transit.span.empty()) {
+        end_span(transit, "deliver", {}, now);
+    }
+    if (transit.traced()) {
+        report_trace(transit, to, "delivered", now);
+    }
+}
+
+void Forwarder::turn_took(base::Duration time) {
+    const std::uint64_t handled = unmeasured();
+    passage_.forwarding.add(
+        static_cast<std::uint64_t>(std::max<std::int64_t>(0, base::to_microseconds(time))),
+        handled);
+    passage_.counted += handled;
+}
+
+void Forwarder::count_gone(const Connection& service) {
+    if (!service.terminal.is_router()) {
+        counters_.gone.received += service.forwarding.envelopes_in;
+        counters_.gone.delivered += service.forwarding.envelopes_out;
+    }
+}
+
+void Forwarder::count_gone(const Neighbour& link) {
+    counters_.gone.received += link.envelopes_in;
+    counters_.gone.sent += link.forwarded;
+}
+
+}  // namespace jetway::router

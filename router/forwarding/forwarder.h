@@ -1,0 +1,361 @@
+// Forwarder: handles every envelope. The first router binds the envelope to a machine: it writes
+// the machine's name into the frame, as the pin. The routers on the way follow the pin, and the
+// last one delivers the envelope.
+//
+//   from a service ─► checked ─► bound to a machine ─┬─► this machine: delivered
+//                                                    ├─► another one: sent to the next router
+//   from a router ─────────────► its pin is followed ┼─► no route, but one is expected: it waits
+//                                                    └─► otherwise: refused
+//
+// Promises: every envelope is sent on, delivered or refused in the end, and counted once. For a
+// refused envelope an error envelope goes back, unless limits.errors is reached.
+// Left to others: Decider chooses the way of an envelope, FlowControl decides who must hold, and
+// Transmitter queues the frames. AddressCheck checks the addresses that services write. The route
+// table is only read here, and never changed.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "envelope/call.h"
+#include "router/calls/service_meters.h"
+#include "router/calls/tracer.h"
+#include "router/calls/worker_pools.h"
+#include "router/connections/connection.h"
+#include "router/connections/counters.h"
+#include "router/connections/options.h"
+#include "router/forwarding/access_check.h"
+#include "router/forwarding/address_check.h"
+#include "router/forwarding/answer_watch.h"
+#include "router/forwarding/decision.h"
+#include "router/forwarding/duplicate_watch.h"
+#include "router/forwarding/flow_control.h"
+#include "router/forwarding/refusals.h"
+#include "router/forwarding/transit.h"
+#include "router/forwarding/transmitter.h"
+#include "router/links/neighbour.h"
+#include "router/table/returning.h"
+#include "router/table/route_table.h"
+
+namespace jetway::router {
+
+class Tunnels;
+
+class Forwarder final : private WorkerPools::Actions {
+public:
+    // Takes a request to `router@` this machine, which is answered later. Returns why it isn't
+    // taken, if it isn't.
+    struct NotTaken {
+        Refusal code{};
+        std::string why;
+    };
+    using OnRequest = std::function<std::optional<NotTaken>(const envelope::EnvelopeView& request,
+                                                            const Transit&)>;
+
+    // Makes an HTTP request from an envelope, and answers it later. `service` is the one to ask, which
+    // may have an @machine. `owner` has sent the envelope.
+    using OnHttp =
+        std::function<std::optional<NotTaken>(const envelope::EnvelopeView& envelope,
+                                              const std::string& service, std::string_view owner)>;
+
+    // All of these must outlive this object.
+    Forwarder(const Options& options, ConnectionTable& connections, NeighbourTable& neighbours,
+              const RouteTable& table, const services::Attachments& attachments,
+              OnRequest on_request);
+
+    // Handles an ENVELOPE frame from a terminal that is up.
+    void on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now);
+
+    // Does the same for the usual envelope, faster. Returns false if it has done nothing.
+    bool take_shortcut(Connection& from, const envelope::Frame& frame, base::Instant now);
+
+    // True if nothing waits here for the end of a turn.
+    bool is_idle() const {
+        return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 && pools_.empty() &&
+               !transmitter_.has_backlog() && !answer_watch_.has_reports() &&
+               !in_flight_.has_reports();
+    }
+
+    // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
+    // `flags` are those of a trace.
+    void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                   bool is_protected = false);
+
+    // Without this, envelopes to services at http:// addresses are refused.
+    void on_http(OnHttp callback) { on_http_ = std::move(callback); }
+
+    // Without this, protected envelopes to other machines are refused. `tunnels` is borrowed.
+    void set_tunnels(Tunnels& tunnels) { tunnels_ = &tunnels; }
+
+    // Call it when a link or a tunnel is dead. Envelopes that its neighbour hasn't acknowledged go another way,
+    // marked as possible duplicates, or are refused with `link-lost`.
+    void take_back(Neighbour& dead, base::Instant now);
+    // The same for a suspect link, whenever the table has changed. Envelopes without a sound route
+    // stay there.
+    void reroute(Neighbour& suspect, base::Instant now);
+    // For shutdown: refuses all envelopes that the neighbours haven't acknowledged.
+    void refuse_unacknowledged(base::Instant now);
+    // Call it at the end of every turn.
+    void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
+    bool has_pieces_due() const { return transmitter_.has_pieces_due(neighbours_); }
+
+    // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
+    // `service` is the one that it is about; empty if there are several.
+    void refuse_to(Connection& connection, Refusal refusal, std::string_view message,
+                   base::Instant now, std::string_view service = {});
+
+    // Call it whenever the route table has changed. It tries again to send the envelopes that wait
+    // for a route.
+    void on_table_changed(base::Instant now);
+    const RouteTable& table() const { return destinations_.table(); }
+
+    // Tells what would happen if a service here sent an envelope to `destination` now. It assumes
+    // that the envelope has enough hops left and that every queue has room. The result is valid
+    // until the table changes. Sticky policies read the source and the headers of `envelope`, which
+    // may be nullptr.
+    // Also says which service that is: a rule or a capability can choose it.
+    Destination resolve(std::string_view destination, const envelope::EnvelopeView* envelope) const;
+    Decision decide(std::string_view destination, base::Instant now,
+                    const envelope::EnvelopeView* envelope = nullptr) const;
+    // The same for a byte stream to an instance that takes `what`. Sticky policies read the source
+    // and the headers of `asker`. `tried`: see Decider.
+    Decision decide_stream(std::string_view destination, Takes what,
+                           const envelope::EnvelopeView& asker, base::Instant now,
+                           const std::vector<std::uint64_t>& tried = {},
+                           services::Wanted wanted = {}) const;
+
+    void on_deadline(base::Instant now);
+    base::Instant next_deadline() const {
+        return std::min({waiting_.next_expiry(), flow_.next_deadline(), in_flight_.next_deadline(),
+                         pools_.next_deadline()});
+    }
+
+    // A client no longer wants the answer to a request.
+    void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);
+
+    // Worker pools: see WorkerPools. While there are any, call pool_turn() at the end of each turn.
+    bool has_pools() const { return !pools_.empty(); }
+    void pool_turn(base::Instant now) { pools_.turn(now); }
+    void stop_pools(base::Instant now) { pools_.stop(now); }
+    void on_client_ended(const Connection& client) { pools_.on_client_ended(client); }
+    std::size_t waiting_jobs() const { return pools_.waiting(); }
+
+    // Flow control: see FlowControl.
+    void on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
+        flow_.on_hold(by, destination, now);
+    }
+    void on_resume(const Neighbour& by, std::string_view destination, base::Instant now) {
+        flow_.on_resume(by, destination, now);
+    }
+    void on_link_resumed(const Neighbour& neighbour, base::Instant now) {
+        flow_.on_link_resumed(neighbour, now);
+    }
+    void forget_sender(Sender sender) { flow_.forget(sender); }
+    void on_tunnel_down(base::Instant now) { flow_.on_table_changed(now); }
+    void flow_turn(base::Instant now);
+    using Pause = FlowControl::Pause;
+    std::vector<Pause> take_pauses() { return flow_.take_pauses(); }
+    const FlowControl& flow() const { return flow_; }
+
+    // Destinations that will probably come back soon: envelopes wait for them.
+    Returning& returning() { return returning_; }
+    const Returning& returning() const { return returning_; }
+    // Asks a client to send no more requests on this connection.
+    void hold_all(TerminalId client, base::Instant now) { flow_.hold_all(client, now); }
+
+    // Envelopes that wait for a route, a held destination or a worker.
+    std::size_t waiting() const { return waiting_.size() + flow_.waiting() + pools_.waiting(); }
+    const InFlight& in_flight() const { return in_flight_; }
+    std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
+    const Counters& counters() const { return counters_; }
+    const Passage& passage() const { return passage_; }
+    // When an envelope was last sent on from one neighbour to another.
+    base::Instant last_transit() const { return passage_.last_transit; }
+
+    // The number of envelopes that didn't wait, and whose time turn_took() hasn't counted yet.
+    std::uint64_t unmeasured() const { return counters_.done() - passage_.late - passage_.counted; }
+    void turn_took(base::Duration time);
+    // Trace reports say how long an envelope was here. For that they need a clock; without one they
+    // say 0.
+    void set_clock(std::function<base::Instant()> clock) {
+        tracer_.set_clock(clock);
+        clock_ = std::move(clock);
+    }
+
+    Tracer& tracer() { return tracer_; }
+    const Tracer& tracer() const { return tracer_; }
+    ServiceMeters& meters() { return meters_; }
+    const ServiceMeters& meters() const { return meters_; }
+
+    const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
+        return refusals_.by_service();
+    }
+    RefusalLog& refusal_log() { return refusals_.log(); }
+    const RefusalLog& refusal_log() const { return refusals_.log(); }
+
+    AnswerWatch& answer_watch() { return answer_watch_; }
+    const AnswerWatch& answer_watch() const { return answer_watch_; }
+
+    // Call it when a service's connection, or a link, ends. Its counts are kept.
+    void count_gone(const Connection& service);
+    void count_gone(const Neighbour& link);
+
+private:
+    void from_service(Connection& from, Transit& transit, base::Instant now);
+    bool pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong, base::Instant now);
+    bool parse(Transit& transit, base::Instant now);
+    void from_router(Transit& transit, base::Instant now);
+    void follow_pin(Transit& transit, Refusal otherwise, std::string_view message,
+                    base::Instant now);
+
+    Decider decider(const envelope::EnvelopeView& envelope, base::Instant now) const {
+        return {destinations_.table(), connections_, flow_, &envelope, now};
+    }
+    void bind(Transit& transit, base::Instant now);
+    void bind_again(Transit& transit, base::Instant now);
+    Destination find(Transit& transit) {
+        Destination to = destinations_.find(transit.view.destination);
+        transit.redirected =
+            !transit.view.headers.empty() && destinations_.apply_rules(to, transit.view.headers);
+        return to;
+    }
+    void carry_out(Transit& transit, const Destination& to, const Decision& decision,
+                   base::Instant now);
+    void note_request(const Transit& transit, const Destination& to, const Decision& decision,
+                      base::Instant now);
+    void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
+    void forward(Transit& transit, LinkId to, base::Instant now);
+    void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+                            base::Instant now);
+    bool keep_if_held(Transit& transit, base::Instant now);
+    void deliver_here(Transit& transit, base::Instant now);
+    void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::Instant now);
+    void deliver_to_router(Transit& transit, base::Instant now);
+    void deliver_by_http(Transit& transit, const Destination& to, base::Instant now);
+    void deliver_to_echo(Transit& transit, base::Instant now);
+    void count_delivered(Transit& transit, std::string_view to, base::Instant now);
+
+    // forwarder_shortcut.cpp
+    struct Shortcut;
+    bool shortcut_from_service(Connection& from, const envelope::Frame& frame,
+                               const envelope::EnvelopeView& view, base::Instant now);
+    bool shortcut_to_here(const envelope::Frame& frame, const envelope::EnvelopeView& view,
+                          base::Instant now);
+    bool shortcut_onward(const envelope::Frame& frame, base::Instant now);
+    bool shortcut_with_other_keys(Connection& from, const envelope::Frame& frame,
+                                  base::Instant now);
+    const Destinations::Slot* plain_destination(const envelope::EnvelopeView& view) const;
+    bool forward_quickly(Shortcut frame, const MachineEntry& machine, base::Instant now);
+    bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
+                         const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
+
+    // forwarder_calls.cpp
+    bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
+                      base::Instant now);
+    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                           base::Instant now);
+    bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
+                       base::Instant now);
+    bool take_notice(const Transit& transit, base::Instant now);
+    void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
+                     base::Instant now);
+    void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
+                  base::Instant now) override;
+    void refuse_job(Transit& job, Refusal refusal, std::string_view why,
+                    base::Instant now) override;
+    void send_notice(const PoolNotice& notice, base::Instant now) override;
+    void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
+    void cancel_job(const PoolJob& job, base::Instant now) override;
+    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
+                    base::Instant now);
+
+    // forwarder_tracing.cpp
+    // `body` then owns the changed envelope. Only an envelope with a `sender` can start a trace.
+    void begin_span(Transit& transit, ForwardingState* sender, std::shared_ptr<base::Bytes>& body,
+                    base::Instant now);
+    static tracing::Span span_of(const Transit& transit, std::string_view verb,
+                                 tracing::Span::Kind kind = tracing::Span::Kind::internal);
+    void end_span(Transit& transit, std::string_view verb, std::string_view next_hop,
+                  base::Instant now);
+    void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
+    // The shorter one of the caller's and the policy's; 0 if neither has one.
+    static std::uint32_t answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller);
+    // A service of this machine has answered.
+    void note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
+                     std::size_t size, base::Instant now);
+    // Listeners of `service@*` need not answer, and a streamed call answers by its stream.
+    static bool expects_answer(const envelope::EnvelopeView& view) {
+        return !view.id.empty() && !view.is_answer() && view.stream.empty() &&
+               !view.destination.ends_with('*');
+    }
+    void count_request(const ServiceEntry& service, const envelope::EnvelopeView& view,
+                       std::string_view answer_to, std::size_t size, base::Instant now) {
+        ServiceMeter& meter = *meters_.of(service);
+        meter.requests += view.error.empty() ? 1U : 0U;
+        meter.bytes_in += size;
+        if (expects_answer(view)) {
+            meters_.on_request(meter, request_key(answer_to, view.id),
+                               answer_timeout_ms(&service, view.timeout_ms), now);
+        }
+    }
+
+    // forwarder_failover.cpp
+    bool has_sound_instance(Transit& transit, base::Instant now);
+    void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+                    base::Instant now);
+
+    // forwarder_tunnels.cpp
+    void from_tunnel(const Connection& from, Transit& transit, base::Instant now);
+    bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
+                     base::Instant now);
+    Neighbour* tunnel_for(Transit& transit, base::Instant now);
+
+    // forwarder_waiting.cpp
+    base::Duration route_timeout() const;
+    bool somebody_waits(const Transit& transit, base::Instant now);
+    void wait_for_route(Transit& transit, base::Instant now);
+    bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
+    void count_waited(const Transit& transit, std::uint64_t done_before, base::Instant now);
+
+    // refusals.cpp
+    bool check_destination(Connection& from, const Transit& transit, base::Instant now);
+    bool check_request(const Connection& from, const Transit& transit, base::Instant now);
+    void refuse(const Transit& transit, Refusal refusal, std::string_view message,
+                base::Instant now);
+    bool may_answer(const Transit& transit, base::Instant now);
+    void report_trace(const Transit& transit, std::string_view to, std::string_view reason,
+                      base::Instant now);
+
+    const Options& options_;
+    ConnectionTable& connections_;
+    NeighbourTable& neighbours_;
+    const services::Attachments& attachments_;
+    OnRequest on_request_;
+    OnHttp on_http_;
+    Counters counters_;
+    Passage passage_;
+    Destinations destinations_;
+    Transmitter transmitter_;
+    FlowControl flow_;
+    InFlight in_flight_;
+    WaitingQueue waiting_;  // for a route
+    Returning returning_;
+    RefusalRecord refusals_;
+    AnswerWatch answer_watch_;
+    DuplicateWatch duplicates_;
+    AddressCheck addresses_;
+    AccessCheck access_;
+    WorkerPools pools_;
+    ServiceMeters meters_{options_.metered_services};
+    Tracer tracer_{options_.tracing};
+    base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
+    Tunnels* tunnels_ = nullptr;
+    std::function<base::Instant()> clock_;
+};
+
+}  // namespace jetway::router

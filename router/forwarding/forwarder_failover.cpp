@@ -1,0 +1,84 @@
+// The part of Forwarder that takes envelopes back from a suspect or dead link.
+#include "router/forwarding/forwarder.h"
+
+namespace jetway::router {
+
+namespace {
+
+Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
+    Transit transit;
+    transit.origin = Origin::router;
+    transit.trust = Trust::link;
+    transit.flags = frame.flags;
+    transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent
+    transit.pin = frame.pin;
+    transit.body = frame.body;
+    transit.owner = frame.owner;
+    transit.arrived = now;
+    return transit;
+}
+
+}  // namespace
+
+void Forwarder::take_back(Neighbour& dead, base::Instant now) {
+    send_again(dead.take_back([](const envelope::Frame&) { return true; }), dead.is_tunnel, now);
+}
+
+void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
+    const auto has_sound_route = [&](const envelope::Frame& frame) {
+        const MachineEntry* machine = table().machine(frame.pin);
+        if (machine != nullptr && machine->is_sound()) {
+            return machine->next != suspect.id && !suspect.is_tunnel;
+        }
+        Transit transit = returned_transit(frame, now);
+        return has_sound_instance(transit, now);
+    };
+    send_again(suspect.take_back(has_sound_route), suspect.is_tunnel, now);
+}
+
+void Forwarder::refuse_unacknowledged(base::Instant now) {
+    std::vector<OwnedEnvelope> all;  // first all of them, since the errors take these links, too
+    neighbours_.for_each([&all](Neighbour& neighbour) {
+        for (OwnedEnvelope& envelope :
+             neighbour.take_back([](const envelope::Frame&) { return true; })) {
+            all.push_back(std::move(envelope));
+        }
+    });
+    for (const OwnedEnvelope& envelope : all) {
+        ++counters_.returned;
+        Transit transit = returned_transit(envelope.frame(), now);
+        if (parse(transit, now)) {
+            refuse(transit, Refusal::link_lost,
+                   "this router stopped before the next one had it (shutdown_grace)", now);
+        }
+    }
+}
+
+// True if binding the envelope again would lead it around all suspect links.
+bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
+    if (!transit.reroutable() || transit.hops <= 2 || transit.parse() != nullptr) {
+        return false;
+    }
+    const Decision decision =
+        decider(transit.view, now)
+            .among_machines(find(transit), transit.view.destination, false, 0);
+    return decision.outcome == Decision::Outcome::delivered ||
+           (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound());
+}
+
+void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+                           base::Instant now) {
+    for (const OwnedEnvelope& envelope : envelopes) {
+        ++counters_.returned;
+        Transit transit = returned_transit(envelope.frame(), now);
+        if (is_from_tunnel) {
+            transit.trust = Trust::local;
+            transit.is_protected = true;
+            --transit.hops;  // so tunnels that keep breaking don't repeat it for ever
+        }
+        follow_pin(transit, Refusal::link_lost, "the link broke before the next router had it",
+                   now);
+    }
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,63 @@
+#include "router/forwarding/protected_calls.h"
+
+#include <charconv>
+
+#include "envelope/cursor.h"
+
+namespace jetway::router {
+
+namespace {
+
+// All ways to write an id that some client could take for the same one have the same key.
+std::uint64_t call_key(const Connection& client, base::ByteView id) {
+    envelope::Cursor cursor(id);
+    std::uint64_t number = 0;
+    std::string_view text;
+    base::ByteView bytes;
+    if (!cursor.read_unsigned(number)) {
+        if (!cursor.read_text(text) && cursor.read_binary(bytes)) {
+            text = base::as_text(bytes);
+        }
+        const char* end = text.data() + text.size();
+        if (const auto read = std::from_chars(text.data(), end, number);
+            read.ec != std::errc() || read.ptr != end) {
+            number = std::hash<std::string_view>{}(text);
+        }
+    }
+    return number + client.terminal.id() * 0x9e3779b97f4a7c15U;
+}
+
+}  // namespace
+
+std::size_t ProtectedCalls::shard_of(const Connection& client) {
+    return std::hash<std::string>{}(client.owner) % shards;
+}
+
+void ProtectedCalls::add(const Connection& client, base::ByteView id, Call call) {
+    Generations& calls = shards_[shard_of(client)];
+    if (calls.young.size() >= generation_size) {
+        calls.old = std::exchange(calls.young, {});
+    }
+    calls.young.insert_or_assign(call_key(client, id), std::move(call));
+}
+
+const ProtectedCalls::Call* ProtectedCalls::find(const Connection& client,
+                                                 base::ByteView id) const {
+    const Generations& calls = shards_[shard_of(client)];
+    const std::uint64_t key = call_key(client, id);
+    for (const Calls* generation : {&calls.young, &calls.old}) {
+        if (const auto found = generation->find(key); found != generation->end()) {
+            return &found->second;
+        }
+    }
+    return nullptr;
+}
+
+void ProtectedCalls::erase(const Connection& client, base::ByteView id) {
+    Generations& calls = shards_[shard_of(client)];
+    const std::uint64_t key = call_key(client, id);
+    calls.young.erase(key);
+    calls.old.erase(key);
+}
+
+}  // namespace jetway::router

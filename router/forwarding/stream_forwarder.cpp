@@ -1,0 +1,170 @@
+#include "router/forwarding/stream_forwarder.h"
+
+#include <algorithm>
+
+#include "router/streams/message.h"
+
+namespace jetway::router {
+
+namespace {
+
+// The end that dials replaces a silent second connection. But it doesn't notice the silence while it
+// sends nothing. Frames on the link's own connection make it answer.
+bool is_given_up(const terminal::Terminal& second, base::Instant now) {
+    return second.silent() && !second.dialled() &&
+           now - 2 * second.liveness().answer_timeout() >= second.liveness().suspect_at();
+}
+
+}  // namespace
+
+StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::ByteView head,
+                                            base::ByteView data,
+                                            const std::shared_ptr<base::Bytes>* owner,
+                                            base::Instant now) {
+    const Neighbour* next = next_to(machine);
+    const Outgoing frame{
+        .machine = machine, .hops = options_.hop_limit, .head = head, .data = data, .owner = owner};
+    const std::optional<Refusal> why = pass_on(frame, next, options_.terminal.low_mark(), now);
+    if (why) {
+        return *why == Refusal::overloaded ? Sent::full : Sent::no_way;
+    }
+    for (StreamCounters* counters : counters_with(next->machine)) {
+        counters->sent.add(frame.size());
+    }
+    return Sent::yes;
+}
+
+void StreamForwarder::on_frame(const Connection& from, const envelope::Frame& frame,
+                               base::Instant now) {
+    const Outgoing outgoing{.machine = frame.pin,
+                            .hops = frame.hops,
+                            .head = {},
+                            .data = frame.body,
+                            .owner = frame.owner};
+    if (frame.pin == options_.machine && handler_) {
+        for (StreamCounters* counters : counters_with(from.terminal.peer_machine())) {
+            counters->delivered.add(outgoing.size());
+        }
+        handler_(frame.body, frame.owner, now);
+        return;
+    }
+    const Neighbour* next = next_to(frame.pin);
+    const std::optional<Refusal> why = relay(outgoing, next, now);
+    if (next == nullptr) {
+        ++traffic_.streams().dropped[static_cast<std::size_t>(*why)];
+        return;
+    }
+    for (StreamCounters* counters : counters_with(next->machine)) {
+        if (why) {
+            ++counters->dropped[static_cast<std::size_t>(*why)];
+        } else {
+            counters->forwarded.add(outgoing.size());
+        }
+    }
+}
+
+// A relay doesn't know when a stream ends. So its span is that of the message that opens it.
+std::optional<Refusal> StreamForwarder::relay(const Outgoing& frame, const Neighbour* next,
+                                              base::Instant now) {
+    const std::size_t queue = options_.terminal.queue;
+    const std::optional<streams::Message> message = tracer_ != nullptr && tracer_->is_on()
+                                                        ? streams::read_message(frame.data, nullptr)
+                                                        : std::nullopt;
+    if (!message || message->kind != streams::Message::Kind::open) {
+        return pass_on(frame, next, queue, now);
+    }
+    const auto request = envelope::read_stream_request(message->bytes);
+    const std::string_view text = base::as_text(frame.data);
+    const tracing::SpanIds ids = request && text.ends_with(request->traceparent)
+                                     ? tracer_->continue_trace(request->traceparent)
+                                     : tracing::SpanIds{};
+    if (ids.empty()) {
+        return pass_on(frame, next, queue, now);
+    }
+    const base::Bytes body = tracing::with_span(
+        frame.data, text.substr(text.size() - request->traceparent.size()), ids.own.span);
+    const std::optional<Refusal> why = pass_on(
+        {.machine = frame.machine, .hops = frame.hops, .head = {}, .data = body}, next, queue, now);
+    tracing::Span span(ids, tracing::Span::Kind::internal, "relay", request->service, now);
+    why ? span.fail(refusal_code(*why), "the frame that opens the stream was dropped")
+        : span.set("jetway.next_hop", next->machine);
+    tracer_->end(span, now);
+    return why;
+}
+
+// Queues the frame for the next router, unless the queue would then have more than `most` bytes.
+// Returns the reason if that isn't possible.
+std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Neighbour* next,
+                                                std::size_t most, base::Instant now) {
+    if (next == nullptr || !next->streams) {
+        return Refusal::no_route;
+    }
+    if (frame.hops <= 1) {
+        return Refusal::hop_limit;
+    }
+    constexpr std::size_t length_size = 4;  // a frame's `length` doesn't count its own bytes
+    if (next->max_frame != 0 && frame.size() - length_size > next->max_frame) {
+        return Refusal::too_large;
+    }
+    Connection* carrier = connections_.find(next->stream_terminal);
+    if (carrier == nullptr || !carrier->terminal.up() || is_given_up(carrier->terminal, now)) {
+        // Envelopes use this connection. Below its low mark, nobody who sends them has to hold.
+        carrier = connections_.find(next->terminal);
+        most = std::min(most, options_.terminal.low_mark());
+    }
+    const envelope::Header header{.kind = envelope::Kind::stream,
+                                  .flags = 0,
+                                  .hops = static_cast<std::uint8_t>(frame.hops - 1),
+                                  .pin = frame.machine};
+    if (carrier == nullptr ||
+        !carrier->terminal.send_stream(header, frame.head, frame.data, frame.owner, most, now)) {
+        return Refusal::overloaded;
+    }
+    connections_.list_for_write(*carrier);
+    return std::nullopt;
+}
+
+const Neighbour* StreamForwarder::next_to(std::string_view machine) const {
+    const gossip::LearnedRoute* route = gossip_.selected(machine);
+    return route != nullptr ? neighbours_.find(route->link) : nullptr;
+}
+
+void StreamForwarder::note_loss(LinkId link, base::Instant now) {
+    for (const auto& [machine, way] : ways_) {
+        if (way.link == link) {
+            on_way_changed_(machine, now);
+        }
+    }
+}
+
+void StreamForwarder::note_changed(std::string_view machine, base::Instant now) {
+    if (!on_way_changed_) {
+        return;
+    }
+    Way way;
+    if (const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+        view && view->selected != nullptr) {
+        way = {view->selected->link, view->catalog != nullptr ? view->catalog->incarnation : 0,
+               gossip::is_suspect(view->selected->cost)};
+    }
+    const auto known = ways_.find(machine);
+    if (known != ways_.end() && known->second.link == way.link &&
+        known->second.incarnation == way.incarnation) {
+        if (!std::exchange(known->second.is_suspect, way.is_suspect) && way.is_suspect &&
+            on_way_suspect_) {
+            on_way_suspect_(machine, now);
+        }
+        return;
+    }
+    if (way == Way{} && known == ways_.end()) {
+        return;
+    }
+    if (way == Way{}) {
+        ways_.erase(known);
+    } else {
+        ways_.insert_or_assign(std::string(machine), way);
+    }
+    on_way_changed_(machine, now);
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,120 @@
+// StreamForwarder: forwards the frames of byte streams (STREAM) by the machine that they go to. It
+// doesn't know the streams.
+//
+//   from a neighbour ──┬──► for this machine: to the handler
+//                      └──► for another one ──┬──► to the next router, over the second connection
+//   from send() ──────────────────────────────┘    of the link (stream_connections.cpp)
+//
+// Promises: no frame waits for a route, and none is answered. A frame that can't be sent on is
+// dropped and counted. The ends of a stream notice that, and send it again.
+// Left to others: everything about a stream, and which frames belong to it.
+#pragma once
+
+#include <array>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "envelope/stream_request.h"
+#include "gossip/gossip.h"
+#include "router/calls/tracer.h"
+#include "router/connections/connection.h"
+#include "router/connections/counters.h"
+#include "router/connections/options.h"
+#include "router/links/neighbour.h"
+#include "router/links/traffic.h"
+
+namespace jetway::router {
+
+class StreamForwarder {
+public:
+    // All of these must outlive this object.
+    StreamForwarder(const Options& options, ConnectionTable& connections,
+                    const NeighbourTable& neighbours, const gossip::Gossip& gossip,
+                    Traffic& traffic)
+        : options_(options),
+          connections_(connections),
+          neighbours_(neighbours),
+          gossip_(gossip),
+          traffic_(traffic) {}
+
+    // Without this, a relay makes no spans. `tracer` is borrowed.
+    void set_tracer(Tracer& tracer) { tracer_ = &tracer; }
+
+    using Sent = envelope::StreamSent;
+    // Sends a frame to another machine. Its body is `head`, which is copied, and then `data`, which
+    // `*owner` owns. Without an owner, `data` is copied, too. Answers `full` while there is still
+    // room for frames that come from neighbours.
+    Sent send(std::string_view machine, base::ByteView head, base::ByteView data,
+              const std::shared_ptr<base::Bytes>* owner, base::Instant now);
+
+    bool has_sound_route(std::string_view machine) const {
+        const gossip::LearnedRoute* route = gossip_.selected(machine);
+        return route != nullptr && !gossip::is_suspect(route->cost);
+    }
+
+    // Sets who gets the frames for this machine. `owner`: see envelope::Frame.
+    using Handler = std::function<void(
+        base::ByteView body, const std::shared_ptr<base::Bytes>* owner, base::Instant now)>;
+    void on_message(Handler callback) { handler_ = std::move(callback); }
+
+    // Sets who is told when the way to another machine has changed, or when that machine has
+    // restarted. Frames may be sent from within the call.
+    using OnWayChanged = std::function<void(std::string_view machine, base::Instant now)>;
+    void on_way_changed(OnWayChanged callback) { on_way_changed_ = std::move(callback); }
+    // Sets who is told when the way stays, but has become suspect.
+    void on_way_suspect(OnWayChanged callback) { on_way_suspect_ = std::move(callback); }
+
+    // For Router. A STREAM frame has come from a neighbour.
+    void on_frame(const Connection& from, const envelope::Frame& frame, base::Instant now);
+    // For Router. The selected route or the catalog of that machine may have changed.
+    void note_changed(std::string_view machine, base::Instant now);
+    // For Router. Frames that were sent over this link may be lost.
+    void note_loss(LinkId link, base::Instant now);
+
+private:
+    // A frame for another machine. Its body is `head` and then `data`.
+    struct Outgoing {
+        std::string_view machine;
+        std::uint8_t hops = 0;  // hops left
+        base::ByteView head;
+        base::ByteView data;
+        const std::shared_ptr<base::Bytes>* owner = nullptr;  // of `data`
+
+        std::size_t size() const {
+            return envelope::header_size + machine.size() + head.size() + data.size();
+        }
+    };
+    // How a machine is reached.
+    struct Way {
+        LinkId link = 0;
+        std::uint64_t incarnation = 0;  // of the machine; 0 if unknown
+        bool is_suspect = false;
+        friend bool operator==(const Way&, const Way&) = default;
+    };
+
+    std::optional<Refusal> pass_on(const Outgoing& frame, const Neighbour* next, std::size_t most,
+                                   base::Instant now);
+    std::optional<Refusal> relay(const Outgoing& frame, const Neighbour* next, base::Instant now);
+    const Neighbour* next_to(std::string_view machine) const;
+    // The counters of all links, and those of the links to that neighbour.
+    std::array<StreamCounters*, 2> counters_with(std::string_view neighbour) {
+        return {&traffic_.streams(), &traffic_.link(neighbour).streams};
+    }
+
+    const Options& options_;
+    ConnectionTable& connections_;
+    const NeighbourTable& neighbours_;
+    const gossip::Gossip& gossip_;
+    Traffic& traffic_;
+    Tracer* tracer_ = nullptr;
+    Handler handler_;
+    OnWayChanged on_way_changed_;
+    OnWayChanged on_way_suspect_;
+    std::map<std::string, Way, std::less<>> ways_;  // to all machines with a route
+};
+
+}  // namespace jetway::router

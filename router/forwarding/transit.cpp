@@ -1,0 +1,91 @@
+#include "router/forwarding/transit.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace jetway::router {
+
+namespace {
+
+std::size_t cost_of(std::size_t body) {
+    return sizeof(WaitingQueue::Entry) + body;
+}
+
+}  // namespace
+
+bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant now) {
+    const std::size_t cost = cost_of(transit.body.size());
+    if (bytes_ + cost > most) {
+        return false;
+    }
+    bytes_ += cost;
+    if (next_expiry_) {
+        next_expiry_ = std::min(*next_expiry_, transit.expires);
+    }
+    Entry& entry = entries_.emplace_back();
+    entry.transit = transit;
+    entry.pin = transit.pin;
+    entry.body = std::make_shared<base::Bytes>(transit.body.begin(), transit.body.end());
+    entry.since = now;
+    entry.transit.parsed = false;
+    entry.transit.view = {};
+    entry.transit.body = *entry.body;
+    entry.transit.pin = {};
+    entry.transit.owner = nullptr;
+    return true;
+}
+
+std::deque<WaitingQueue::Entry> WaitingQueue::take_all() {
+    bytes_ = 0;
+    next_expiry_.reset();
+    return std::exchange(entries_, {});
+}
+
+std::deque<WaitingQueue::Entry> WaitingQueue::take_some(std::size_t bytes) {
+    std::deque<Entry> taken;
+    std::size_t size = 0;
+    while (!entries_.empty() && size < bytes) {
+        const std::size_t cost = cost_of(entries_.front().body->size());
+        size += cost;
+        bytes_ -= cost;
+        if (next_expiry_ == entries_.front().transit.expires) {
+            next_expiry_.reset();
+        }
+        taken.push_back(std::move(entries_.front()));
+        entries_.pop_front();
+    }
+    return taken;
+}
+
+std::deque<WaitingQueue::Entry> WaitingQueue::take_expired(base::Instant now) {
+    if (now < next_expiry()) {
+        return {};
+    }
+    return take_if([now](const Entry& entry) { return entry.transit.expires <= now; });
+}
+
+std::deque<WaitingQueue::Entry> WaitingQueue::take_if(
+    const std::function<bool(const Entry&)>& is_wanted) {
+    next_expiry_.reset();
+    std::deque<Entry> taken;
+    std::deque<Entry> rest;
+    for (Entry& entry : entries_) {
+        const bool wanted = is_wanted(entry);
+        bytes_ -= wanted ? cost_of(entry.body->size()) : 0;
+        (wanted ? taken : rest).push_back(std::move(entry));
+    }
+    entries_ = std::move(rest);
+    return taken;
+}
+
+base::Instant WaitingQueue::next_expiry() const {
+    if (!next_expiry_) {
+        next_expiry_ = base::never;
+        for (const Entry& entry : entries_) {
+            next_expiry_ = std::min(*next_expiry_, entry.transit.expires);
+        }
+    }
+    return *next_expiry_;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,106 @@
+#include "router/forwarding/transmitter.h"
+
+#include "envelope/address.h"
+
+namespace jetway::router {
+
+namespace {
+
+// A capability or a rule can lead to any service, so such an envelope may overtake none.
+FlowKey flow_of(Transit& transit, const RouteTable& table) {
+    if (transit.parse() != nullptr) {
+        return {};
+    }
+    const std::hash<std::string_view> hash;
+    const std::string_view name = envelope::split_address(transit.view.destination).service;
+    const ServiceEntry* service = table.service(name);
+    const bool is_indirect =
+        name.starts_with('?') || (service != nullptr && !service->policy->rules.empty());
+    return {.sender = hash(transit.view.source) * 31 + hash(transit.pin),
+            .service = is_indirect ? FlowKey::any_service : hash(name)};
+}
+
+}  // namespace
+
+// Inlined, because it runs for every envelope.
+[[gnu::always_inline]] inline bool Transmitter::send_whole(Neighbour& to,
+                                                           const envelope::Header& header,
+                                                           const Transit& transit, std::size_t size,
+                                                           base::Instant now) {
+    terminal::LinkSession& session = to.session;
+    if (kept(to) + size > options_.unacknowledged && kept(to) != 0) {
+        return false;
+    }
+    Connection* carrier = connections_.find(to.terminal);
+    if (carrier == nullptr || carrier->terminal.state() == terminal::State::closing) {
+        if (!session.numbered()) {
+            return false;
+        }
+        session.keep_apart(header, transit.body, transit.owner);
+        return true;
+    }
+    if (!carrier->terminal.send(header, transit.body, transit.owner, now, &session)) {
+        return false;
+    }
+    connections_.list_for_write(*carrier);
+    return true;
+}
+
+bool Transmitter::send(Neighbour& to, const envelope::Header& header, Transit& transit,
+                       const RouteTable& table, base::Instant now) {
+    const std::size_t size = envelope::header_size + header.pin.size() + transit.body.size();
+    if ((size >= FairQueue::large || to.fair_queue.has_flows()) && to.session.has_pieces()) {
+        return send_in_turn(to, header, transit, table, size, now);
+    }
+    return send_whole(to, header, transit, size, now);
+}
+
+bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
+                               const RouteTable& table, std::size_t size, base::Instant now) {
+    FairQueue& queue = to.fair_queue;
+    if (queue.has_window_for(size) && send_whole(to, header, transit, size, now)) {
+        queue.on_sent_whole(size, to.session);
+        return true;
+    }
+    const FlowKey key = flow_of(transit, table);
+    if (size < FairQueue::large && !queue.has_earlier(key)) {
+        return send_whole(to, header, transit, size, now);
+    }
+    const std::size_t largest = std::max(queue.largest(), size);
+    if (to.kept_bytes() + size > options_.unacknowledged + largest ||
+        queue.unsent_bytes() + size > 2 * options_.queue + largest) {
+        return false;
+    }
+    const envelope::Frame frame{.flags = header.flags,
+                                .hops = header.hops,
+                                .pin = header.pin,
+                                .body = transit.body,
+                                .owner = transit.owner};
+    transit.floods_link = queue.push(key, frame, options_.high_mark());
+    backlogged_.insert(to.id);
+    return true;
+}
+
+void Transmitter::send_pieces(NeighbourTable& neighbours, base::Instant now) {
+    std::erase_if(backlogged_, [&](LinkId link) {
+        Neighbour* to = neighbours.find(link);
+        Connection* carrier = to != nullptr ? connections_.find(to->terminal) : nullptr;
+        if (carrier != nullptr && to->fair_queue.can_send(carrier->terminal)) {
+            to->fair_queue.send(carrier->terminal, to->session,
+                                to->max_frame != 0 ? to->max_frame : UINT32_MAX,
+                                options_.low_mark() / 2, now);
+            connections_.list_for_write(*carrier);
+        }
+        return to == nullptr || !to->fair_queue.has_unsent();
+    });
+}
+
+bool Transmitter::has_pieces_due(const NeighbourTable& neighbours) const {
+    return std::any_of(backlogged_.begin(), backlogged_.end(), [&](LinkId link) {
+        const Neighbour* to = neighbours.find(link);
+        const Connection* carrier = to != nullptr ? connections_.find(to->terminal) : nullptr;
+        return carrier != nullptr && to->fair_queue.can_send(carrier->terminal);
+    });
+}
+
+}  // namespace jetway::router

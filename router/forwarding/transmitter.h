@@ -1,0 +1,102 @@
+// Transmitter: queues frames for services and neighbours.
+//
+//   to a service ────► the output queue of its connection
+//   to a neighbour ──► the output queue of the connection that carries the link, and the link's
+//                      session, which keeps the frame until the neighbour has acknowledged it;
+//                      only the session while the link is suspended;
+//                      first the link's FairQueue, if the frame is large or must follow one there
+//
+// A queue is congested above its high mark, and short below its low mark (terminal/options.h).
+// FlowControl decides what to do about it.
+#pragma once
+
+#include "router/connections/connection.h"
+#include "router/forwarding/transit.h"
+#include "router/links/neighbour.h"
+#include "router/table/route_table.h"
+
+namespace jetway::router {
+
+class Transmitter {
+public:
+    // Both must outlive this object.
+    Transmitter(const terminal::Options& options, ConnectionTable& connections)
+        : options_(options), connections_(connections) {}
+
+    // Queues an envelope. Returns false if the queue is full, or if the other end is gone.
+    bool send(Connection& to, const envelope::Header& header, const Transit& transit,
+              base::Instant now) {
+        if (!to.terminal.send(header, transit.body, transit.owner, now)) {
+            return false;
+        }
+        connections_.list_for_write(to);
+        return true;
+    }
+    bool send(Neighbour& to, const envelope::Header& header, Transit& transit,
+              const RouteTable& table, base::Instant now);
+
+    // The connection that takes a small frame for a link at once, without becoming congested. Or
+    // nullptr.
+    Connection* carrier_with_room(const Neighbour& to, std::size_t size) {
+        Connection* carrier = connections_.find(to.terminal);
+        return carrier != nullptr && has_room(*carrier, size) && !to.fair_queue.has_flows() &&
+                       kept(to) + size <= options_.unacknowledged / 2
+                   ? carrier
+                   : nullptr;
+    }
+    bool has_room(const Connection& to, std::size_t size) const {
+        return to.terminal.up() && to.terminal.output().size() + size <= options_.high_mark();
+    }
+
+    bool has_backlog() const { return !backlogged_.empty(); }
+    // Call it at the end of every turn. It moves pieces from the fair queues to the connections.
+    void send_pieces(NeighbourTable& neighbours, base::Instant now);
+    // True if send_pieces() would send more.
+    bool has_pieces_due(const NeighbourTable& neighbours) const;
+
+    bool congested(const Connection& to) const {
+        return to.terminal.output().size() > options_.high_mark();
+    }
+    bool congested(const Neighbour& to) const {
+        return is_backed_up(to) || unsent(to) > options_.high_mark();
+    }
+    // True if the sender of the envelope that was just queued has to hold.
+    bool must_hold(const Neighbour& to, const Transit& transit) const {
+        return transit.floods_link ? congested(to) : is_backed_up(to);
+    }
+    bool is_short(const Connection& to) const {
+        return to.terminal.output().size() <= options_.low_mark();
+    }
+    bool is_short(const Neighbour& to) const {
+        return kept(to) <= options_.unacknowledged / 4 && queued(to) <= options_.low_mark() &&
+               unsent(to) <= options_.low_mark();
+    }
+
+private:
+    // The largest envelope of a fair queue doesn't count, so that it alone holds up no other.
+    static std::size_t kept(const Neighbour& to) {
+        return to.kept_bytes() - to.fair_queue.largest();
+    }
+    static std::size_t unsent(const Neighbour& to) {
+        return to.fair_queue.unsent_bytes() -
+               std::min(to.fair_queue.unsent_bytes(), to.fair_queue.largest());
+    }
+    std::size_t queued(const Neighbour& to) const {
+        const Connection* carrier = connections_.find(to.terminal);
+        return carrier != nullptr ? carrier->terminal.output().size()
+                                  : to.session.kept_bytes() - to.fair_queue.piece_bytes();
+    }
+    bool is_backed_up(const Neighbour& to) const {
+        return kept(to) > options_.unacknowledged / 2 || queued(to) > options_.high_mark();
+    }
+    bool send_whole(Neighbour& to, const envelope::Header& header, const Transit& transit,
+                    std::size_t size, base::Instant now);
+    bool send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
+                      const RouteTable& table, std::size_t size, base::Instant now);
+
+    const terminal::Options& options_;
+    ConnectionTable& connections_;
+    std::set<LinkId> backlogged_;  // links whose fair queue may have something to send
+};
+
+}  // namespace jetway::router

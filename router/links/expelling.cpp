@@ -1,0 +1,73 @@
+// The part of Peering that ends connections which would no longer be let in.
+#include <algorithm>
+
+#include "router/links/peering.h"
+
+namespace jetway::router {
+
+void Peering::expel_forbidden(base::Instant now) {
+    of_.connections.for_each([&](Connection& connection) {
+        const terminal::Terminal& terminal = connection.terminal;
+        if (terminal.is_router() && terminal.up() && !connection.is_tunnel) {
+            if (const auto why = why_forbidden(connection, terminal.peer_machine())) {
+                expel(connection, *why, now);
+            }
+        }
+    });
+    for (const LinkId id : std::vector<LinkId>(suspended_)) {
+        Neighbour& neighbour = *neighbours_.find(id);
+        if (of_.options.known_neighbours &&
+            std::ranges::count(*of_.options.known_neighbours, neighbour.machine) == 0) {
+            end_link(neighbour, "forbidden", "the deployment has changed", now);
+        }
+    }
+}
+
+void Peering::expel(Connection& connection, const std::string& why, base::Instant now) {
+    const LinkId link = connection.neighbour;
+    refuse(connection, "forbidden", why);
+    if (Neighbour* neighbour = neighbours_.find(link);
+        neighbour != nullptr && neighbour->suspended()) {
+        end_link(*neighbour, "forbidden", why, now);
+    }
+}
+
+void Peering::reauthenticate(Connection& connection, const std::string& why, base::Instant now) {
+    constexpr base::Duration handshake_timeout_min = std::chrono::seconds(1);
+    constexpr int handshake_round_trips = 8;
+    const LinkId link = connection.neighbour;
+    if (connection.is_tunnel) {
+        return listener_.close(connection, "shutdown", why);
+    }
+    if (neighbours_.find(link) == nullptr || !connection.terminal.is_router()) {
+        return expel(connection, why, now);
+    }
+    connection.terminal.abandon(why);
+    listener_.close(connection, "forbidden", why);
+    if (Neighbour* neighbour = neighbours_.find(link);
+        neighbour != nullptr && neighbour->suspended()) {
+        neighbour->why_distrusted = why;
+        neighbour->dies = std::min(
+            neighbour->dies,
+            now + std::max(handshake_timeout_min, handshake_round_trips * neighbour->round_trip));
+    }
+}
+
+void Peering::expel_revoked(const envelope::Revocation& revocation, base::Instant now) {
+    const std::string why = "the certificate of " + revocation.machine + " is revoked";
+    of_.connections.for_each([&](Connection& connection) {
+        if (connection.arrival.by != Entry::local_listener &&
+            connection.terminal.state() != terminal::State::closing &&
+            covers(revocation, connection.arrival.certificate())) {
+            expel(connection, why, now);
+        }
+    });
+    for (const LinkId id : std::vector<LinkId>(suspended_)) {
+        Neighbour& neighbour = *neighbours_.find(id);
+        if (covers(revocation, neighbour.certificate)) {
+            end_link(neighbour, "forbidden", why, now);
+        }
+    }
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,238 @@
+#include "router/links/fair_queue.h"
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+#include "terminal/reassembly.h"
+
+namespace jetway::router {
+
+namespace {
+
+constexpr std::size_t whole_bytes_max = std::size_t{256} << 10U;
+// The receiver copies a piece once more if it lies across two reads. Few short ones do.
+constexpr std::size_t cut_bytes_max = std::size_t{32} << 10U;
+constexpr std::size_t cut_bytes_min = 512;  // the first piece has the header, with its pin
+constexpr std::size_t kernel_unsent_min = std::size_t{16} << 10U;
+constexpr std::size_t entry_overhead = 192;  // so that the limits hold for tiny envelopes, too
+
+}  // namespace
+
+OwnedEnvelope::OwnedEnvelope(const envelope::Frame& frame)
+    : flags(frame.flags), hops(frame.hops), pin(frame.pin), body(frame.body) {
+    if (body.size() >= FairQueue::large && frame.owner != nullptr && *frame.owner) {
+        owner = *frame.owner;
+    } else {
+        owner = std::make_shared<base::Bytes>(body.begin(), body.end());
+        body = *owner;
+    }
+}
+
+envelope::Frame OwnedEnvelope::frame() const {
+    return {.flags = flags, .hops = hops, .pin = pin, .body = body, .owner = &owner};
+}
+
+bool FairQueue::waits_for_other_flows(const FlowKey& key) const {
+    if (key.service != FlowKey::any_service) {
+        return false;
+    }
+    const auto next = flows_.upper_bound(key);
+    return next != flows_.end() && next->first.sender == key.sender;
+}
+
+bool FairQueue::has_earlier(const FlowKey& key) const {
+    return flows_.contains(key) || flows_.contains({.sender = key.sender}) ||
+           waits_for_other_flows(key);
+}
+
+bool FairQueue::has_window_for(std::size_t size) const {
+    return !has_flows() && size <= whole_bytes_max && budget_.allows_more(in_flight_bytes_) &&
+           in_flight_bytes_ + size <= budget_.bytes();
+}
+
+void FairQueue::on_sent_whole(std::size_t size, const terminal::LinkSession& session) {
+    in_flight_.push_back({.number = session.sent(), .bytes = size});
+    in_flight_bytes_ += size;
+}
+
+bool FairQueue::push(const FlowKey& key, const envelope::Frame& frame, std::size_t bytes) {
+    const FlowKey any{.sender = key.sender};
+    Flow& flow = flows_[flows_.contains(any) ? any : key];
+    const std::size_t size = flow.waiting.emplace_back(frame).size();
+    flow.bytes += size;
+    unsent_bytes_ += size;
+    kept_bytes_ += size + entry_overhead;
+    sizes_.insert(size);
+    return flow.bytes > bytes / flows_.size();
+}
+
+void FairQueue::forget(const OwnedEnvelope& envelope) {
+    kept_bytes_ -= envelope.size() + entry_overhead;
+    sizes_.erase(sizes_.find(envelope.size()));
+}
+
+bool FairQueue::can_send(const terminal::Terminal& carrier) const {
+    return has_unsent() && carrier.up() && carrier.pieces_written() &&
+           budget_.allows_more(in_flight_bytes_);
+}
+
+void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session,
+                     std::uint32_t max_frame, std::size_t batch_max, base::Instant now) {
+    for (const std::uint8_t lane : std::exchange(lanes_to_cancel_, {})) {
+        carrier.send_piece(terminal::piece_header(lane, envelope::piece_cancel),
+                           terminal::cancel_body, {}, nullptr, session, now);
+    }
+    if (!budget_.is_measured() && carrier.round_trip().samples() > 0) {
+        budget_.on_answer(carrier.round_trip().least());
+    }
+    const std::size_t batch = std::min(budget_.bytes() / 8, batch_max);
+    carrier.set_unsent_limit(std::max(kernel_unsent_min, std::bit_floor(batch)));
+    // This ends, because some flow can always go on: it has a lane, or finds all of them free.
+    for (std::size_t sent = 0;
+         has_flows() && sent <= batch && budget_.allows_more(in_flight_bytes_);) {
+        auto next = flows_.upper_bound(last_turn_);
+        next = next != flows_.end() ? next : flows_.begin();
+        last_turn_ = next->first;
+        sent += send_next(next->first, next->second, carrier, session, max_frame, batch_max, now);
+        if (next->second.waiting.empty()) {
+            flows_.erase(next);
+        }
+    }
+}
+
+// Sends one piece, and returns its size. Returns 0 if the flow has to wait.
+std::size_t FairQueue::send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
+                                 terminal::LinkSession& session, std::uint32_t max_frame,
+                                 std::size_t batch_max, base::Instant now) {
+    OwnedEnvelope& envelope = flow.waiting.front();
+    const std::size_t piece_max = std::max(
+        cut_bytes_min, std::min<std::size_t>(batch_max, max_frame - envelope::least_length));
+    const bool is_whole =
+        flow.sent == 0 &&
+        envelope.size() <= std::min({budget_.bytes() / 4, whole_bytes_max, piece_max});
+    if (flow.sent == 0 &&
+        (waits_for_other_flows(key) || (!is_whole && !take_lane(flow, max_frame)))) {
+        return 0;
+    }
+    const std::size_t size = is_whole ? envelope.size()
+                                      : std::min({budget_.piece_bytes(), cut_bytes_max, piece_max,
+                                                  envelope.size() - flow.sent});
+    base::Bytes head;
+    if (flow.sent == 0) {
+        envelope::append_header(
+            head, {.flags = envelope.flags, .hops = envelope.hops, .pin = envelope.pin},
+            envelope.body.size());
+    }
+    const std::size_t offset = flow.sent + head.size() - (envelope.size() - envelope.body.size());
+    carrier.send_piece(terminal::piece_header(is_whole ? terminal::whole_lane : flow.lane), head,
+                       envelope.body.subspan(offset, size - head.size()), &envelope.owner, session,
+                       now);
+    if (round_end_ == 0) {
+        round_end_ = session.sent();
+        budget_.begin_round(in_flight_bytes_, now);
+    }
+    const std::size_t frame_bytes = envelope::header_size + size;
+    in_flight_.push_back({.number = session.sent(), .bytes = frame_bytes, .is_piece = true});
+    in_flight_bytes_ += frame_bytes;
+    piece_bytes_ += frame_bytes;
+    unsent_bytes_ -= size;
+    flow.bytes -= size;
+    flow.sent += size;
+    if (flow.sent == envelope.size()) {
+        if (!is_whole) {
+            free_lane(flow);
+        }
+        flow.sent = 0;
+        envelope.last_frame = session.sent();
+        unacknowledged_.push_back(std::move(envelope));
+        flow.waiting.pop_front();
+    }
+    return size;
+}
+
+bool FairQueue::take_lane(Flow& flow, std::uint32_t max_frame) {
+    const std::size_t size = flow.waiting.front().size();
+    if (begun_bytes_ + size > terminal::Reassembly::bytes_max(max_frame)) {
+        return false;
+    }
+    for (std::size_t lane = terminal::whole_lane + 1; lane < lanes_max; ++lane) {
+        if (!used_lanes_[lane]) {
+            used_lanes_.set(lane);
+            flow.lane = static_cast<std::uint8_t>(lane);
+            begun_bytes_ += size;
+            return true;
+        }
+    }
+    return false;
+}
+
+void FairQueue::free_lane(Flow& flow) {
+    used_lanes_.reset(flow.lane);
+    begun_bytes_ -= flow.waiting.front().size();
+}
+
+void FairQueue::on_ack(std::uint64_t count, base::Instant now) {
+    std::size_t bytes = 0;
+    for (; !in_flight_.empty() && in_flight_.front().number <= count; in_flight_.pop_front()) {
+        bytes += in_flight_.front().bytes;
+        piece_bytes_ -= in_flight_.front().is_piece ? in_flight_.front().bytes : 0;
+    }
+    if (bytes == 0) {
+        return;
+    }
+    while (!unacknowledged_.empty() && unacknowledged_.front().last_frame <= count) {
+        forget(unacknowledged_.front());
+        unacknowledged_.pop_front();
+    }
+    budget_.on_received(bytes, in_flight_bytes_, now);
+    in_flight_bytes_ -= bytes;
+    if (round_end_ != 0 && count >= round_end_) {
+        round_end_ = 0;
+        budget_.end_round(in_flight_bytes_, now);
+    }
+}
+
+void FairQueue::on_new_connection() {
+    budget_.cancel_round();
+    round_end_ = 0;
+}
+
+std::vector<OwnedEnvelope> FairQueue::take(const Filter& is_wanted) {
+    std::vector<OwnedEnvelope> taken;
+    for (OwnedEnvelope& envelope : std::exchange(unacknowledged_, {})) {
+        if (is_wanted(envelope.frame())) {
+            taken.push_back(std::move(envelope));
+        } else {
+            unacknowledged_.push_back(std::move(envelope));
+        }
+    }
+    // Backwards, because a sender's flow to any service has its latest envelopes.
+    for (auto entry = flows_.rbegin(); entry != flows_.rend(); ++entry) {
+        Flow& flow = entry->second;
+        std::deque<OwnedEnvelope> staying;
+        for (OwnedEnvelope& envelope : flow.waiting) {
+            if (!is_wanted(envelope.frame())) {
+                staying.push_back(std::move(envelope));
+                continue;
+            }
+            std::size_t unsent = envelope.size();
+            if (&envelope == &flow.waiting.front() && flow.sent > 0) {
+                unsent -= std::exchange(flow.sent, 0);
+                lanes_to_cancel_.push_back(flow.lane);
+                free_lane(flow);
+            }
+            flow.bytes -= unsent;
+            unsent_bytes_ -= unsent;
+            taken.push_back(std::move(envelope));
+        }
+        flow.waiting = std::move(staying);
+    }
+    std::erase_if(flows_, [](const auto& flow) { return flow.second.waiting.empty(); });
+    for (const OwnedEnvelope& envelope : taken) {
+        forget(envelope);
+    }
+    return taken;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,161 @@
+// The part of Peering that judges links: whether one is suspect, and its penalty (docs/wide-area.md).
+//
+//     a connection is silent ──► the end that dialled it dials again, beside it
+//        │                          │ connected, and the old one is still silent
+//        │                          └──► the old one is abandoned, and the new one resumes the link
+//        └── the other one is not heard either ──► suspect, until the link is heard or resumed
+#include "router/links/peering.h"
+
+namespace jetway::router {
+
+bool Peering::is_silent(TerminalId id) const {
+    const Connection* connection = of_.connections.find(id);
+    return connection != nullptr && connection->terminal.silent();
+}
+
+// Only one end dials, since the address that the other one has may lead elsewhere.
+bool Peering::wants_replacement(const Neighbour& neighbour) const {
+    return is_silent(neighbour.terminal) && neighbour.session.numbered() &&
+           of_.connections.find(neighbour.terminal)->terminal.dialled();
+}
+
+void Peering::abandon(TerminalId id, std::string_view why) {
+    if (Connection* connection = of_.connections.find(id)) {
+        connection->terminal.abandon(why);
+        listener_.close(*connection, "", why);
+    }
+}
+
+// The second connection has most likely failed in the same way, unless it is heard.
+void Peering::abandon_silent(Neighbour& neighbour, base::Instant now) {
+    constexpr std::string_view why = "it is silent, and a new connection has come up";
+    abandon(neighbour.terminal, why);
+    const Connection* second = of_.connections.find(neighbour.stream_terminal);
+    if (second != nullptr &&
+        now >= second->terminal.last_heard() + second->terminal.liveness().answer_timeout()) {
+        abandon(neighbour.stream_terminal, why);
+    }
+}
+
+void Peering::review(Connection& connection, base::Instant now) {
+    Neighbour* neighbour = neighbours_.find(connection.neighbour);
+    if (neighbour == nullptr || connection.is_tunnel || !connection.terminal.up()) {
+        return;
+    }
+    const terminal::Options& options = of_.options.terminal;
+    Connection* carrier = of_.connections.find(neighbour->terminal);
+    if (carrier == &connection && neighbour->reassembly.bytes() > 0 &&
+        now >= std::max(neighbour->since, neighbour->session.last_received()) +
+                   std::max(options.frame_timeout, 2 * options.dead_after)) {
+        listener_.close(connection, "bad-frame",
+                        "a frame in pieces did not go on in time (limits.frame_timeout)");
+        return;
+    }
+    // If only streams use the link, they notice its failure first.
+    const terminal::Liveness& liveness = connection.terminal.liveness();
+    if (carrier != nullptr && carrier != &connection && liveness.is_waiting() &&
+        liveness.is_in_use(now) && now >= liveness.last_heard() + options.hello) {
+        carrier->terminal.hurry(now);
+        of_.connections.list_for_write(*carrier);
+    }
+    measure(*neighbour, connection, now);
+    review(*neighbour, now);
+}
+
+void Peering::measure(Neighbour& neighbour, Connection& connection, base::Instant now) {
+    const terminal::RoundTrip& round_trip = connection.terminal.round_trip();
+    if (connection.terminal.silent()) {
+        connection.tcp.reset();  // an outage is not loss
+    }
+    if (std::exchange(connection.round_trips_seen, round_trip.samples()) == round_trip.samples()) {
+        return;
+    }
+    std::uint64_t bytes = 0;
+    std::size_t queued = neighbour.kept_bytes();
+    for (const TerminalId id : {neighbour.terminal, neighbour.stream_terminal}) {
+        if (const Connection* one = of_.connections.find(id)) {
+            bytes += one->terminal.counters().bytes_in + one->terminal.counters().bytes_out;
+            queued += one->terminal.output().size();
+        }
+    }
+    neighbour.quality.on_traffic(bytes, queued >= FairQueue::large, now);
+    if (connection.terminal.id() == neighbour.terminal) {
+        neighbour.round_trip = round_trip.smoothed();
+        neighbour.quality.on_round_trip(round_trip.last());
+    }
+    if (sample_tcp_) {
+        const base::TcpStatistics sample = sample_tcp_(connection.terminal.id());
+        neighbour.quality.on_tcp(connection.tcp.value_or(sample), sample);
+        connection.tcp = sample;
+    }
+}
+
+void Peering::review(Neighbour& neighbour, base::Instant now) {
+    const auto has_begun = [this](bool& was_silent, TerminalId id) {
+        return !std::exchange(was_silent, is_silent(id)) && was_silent;
+    };
+    const bool link_fell_silent = has_begun(neighbour.was_silent, neighbour.terminal);
+    const bool streams_fell_silent =
+        has_begun(neighbour.streams_were_silent, neighbour.stream_terminal);
+    if ((link_fell_silent && wants_replacement(neighbour)) ||
+        (streams_fell_silent && lacks_streams(neighbour))) {
+        dials_.resume_at(neighbour.machine, now);
+    }
+
+    const bool is_suspect = judge_suspect(neighbour, now);
+    const std::uint16_t penalty = penalty_of(neighbour);
+    if (is_suspect == neighbour.is_suspect && penalty == neighbour.penalty) {
+        return;
+    }
+    if (std::exchange(neighbour.is_suspect, is_suspect) != is_suspect) {
+        if (is_suspect) {
+            suspects_.insert(neighbour.id);
+            ++of_.traffic.link(neighbour.machine).suspect;
+        } else {
+            suspects_.erase(neighbour.id);
+        }
+        report(base::Report::Level::info, is_suspect ? "link suspect" : "link recovered",
+               {{"peer", neighbour.machine}, {"terminal", neighbour.name}});
+    }
+    if (std::exchange(neighbour.penalty, penalty) != penalty) {
+        report(base::Report::Level::info, "link penalty",
+               {{"peer", neighbour.machine},
+                {"terminal", neighbour.name},
+                {"penalty", std::to_string(penalty)}});
+    }
+    listener_.on_link_quality(neighbour);
+}
+
+// Also sets when to judge again.
+bool Peering::judge_suspect(Neighbour& neighbour, base::Instant now) {
+    base::Instant from = neighbour.suspended()  ? neighbour.suspect_at
+                         : neighbour.was_silent ? now
+                                                : base::never;
+    // Our own streams can crowd out the link's connection. While they are heard, the path works.
+    const Connection* second = of_.connections.find(neighbour.stream_terminal);
+    if (!neighbour.is_suspect && second != nullptr && second->terminal.up() &&
+        !second->terminal.silent()) {
+        from = std::max(
+            from, second->terminal.last_heard() + second->terminal.liveness().answer_timeout());
+    }
+    const bool is_suspect = from <= now;
+    neighbour.review_at = is_suspect ? base::never : from;
+    if (neighbour.review_at == base::never) {
+        to_review_.erase(neighbour.id);
+    } else {
+        to_review_.insert(neighbour.id);
+    }
+    return is_suspect;
+}
+
+std::uint16_t Peering::penalty_of(const Neighbour& neighbour) const {
+    if (neighbour.quality.penalty() == 0 || !of_.options.gossip.link_quality) {
+        return 0;
+    }
+    const std::optional<std::size_t> link = dials_.to(neighbour.machine);
+    const bool is_fixed =
+        link && (dials_.configured()[*link].is_cost_fixed || dials_.configured()[*link].cost != 1);
+    return is_fixed ? std::uint16_t{0} : neighbour.quality.penalty();
+}
+
+}  // namespace jetway::router

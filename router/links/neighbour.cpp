@@ -1,0 +1,100 @@
+#include "router/links/neighbour.h"
+
+#include <algorithm>
+
+#include "base/ensure.h"
+#include "base/hex.h"
+
+namespace jetway::router {
+
+std::string session_text(const base::Bytes& id) {
+    return base::to_hex(id);
+}
+
+std::uint64_t Neighbour::acknowledged_envelopes() const {
+    std::uint64_t doubtful = taken_back + fair_queue.envelopes();
+    session.for_each_envelope([&doubtful](std::uint64_t, const envelope::Frame&) { ++doubtful; });
+    return session.numbered() ? forwarded - doubtful : 0;
+}
+
+std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_wanted) {
+    std::vector<OwnedEnvelope> taken = fair_queue.take(is_wanted);
+    session.for_each_envelope([&](std::uint64_t number, const envelope::Frame& frame) {
+        if (is_wanted(frame)) {
+            taken.emplace_back(frame).last_frame = number;
+        }
+    });
+    std::stable_sort(taken.begin(), taken.end(), [](const auto& a, const auto& b) {
+        return a.last_frame != 0 && (b.last_frame == 0 || a.last_frame < b.last_frame);
+    });
+    for (OwnedEnvelope& envelope : taken) {
+        if (envelope.last_frame != 0) {
+            session.withdraw(envelope.last_frame);
+            envelope.flags |= is_opening ? std::uint8_t{0} : envelope::flag::possible_duplicate;
+        }
+    }
+    taken_back += taken.size();
+    return taken;
+}
+
+Neighbour& NeighbourTable::add(std::string machine, base::Bytes session, bool takes_pieces) {
+    ensure(to(machine) == nullptr, "one link to a machine");
+    Neighbour& neighbour = add_slot(std::move(machine), std::move(session), takes_pieces);
+    by_machine_.emplace(neighbour.machine, neighbour.id);
+    return neighbour;
+}
+
+// A tunnel is never resumed, so its session needs no id of its own.
+Neighbour& NeighbourTable::add_tunnel(std::string machine) {
+    Neighbour& tunnel = add_slot(std::move(machine), base::Bytes(1), true);
+    tunnel.is_tunnel = true;
+    tunnels_.emplace(tunnel.machine, tunnel.id);
+    return tunnel;
+}
+
+Neighbour* NeighbourTable::tunnel_to(std::string_view machine) {
+    const auto oldest = tunnels_.lower_bound(machine);
+    return oldest != tunnels_.end() && oldest->first == machine ? all_.find(oldest->second)
+                                                                : nullptr;
+}
+
+std::vector<LinkId> NeighbourTable::tunnels(std::string_view machine) const {
+    auto [tunnel, end] = machine.empty() ? std::pair(tunnels_.begin(), tunnels_.end())
+                                         : tunnels_.equal_range(machine);
+    std::vector<LinkId> ids;
+    for (; tunnel != end; ++tunnel) {
+        ids.push_back(tunnel->second);
+    }
+    return ids;
+}
+
+Neighbour& NeighbourTable::add_slot(std::string machine, base::Bytes session, bool takes_pieces) {
+    Neighbour& neighbour = all_.add([&](LinkId id) {
+        auto fresh = std::make_unique<Neighbour>();
+        fresh->id = id;
+        fresh->session = terminal::LinkSession(std::move(session), takes_pieces);
+        return fresh;
+    });
+    neighbour.machine = std::move(machine);
+    return neighbour;
+}
+
+Neighbour* NeighbourTable::to(std::string_view machine) {
+    const auto found = by_machine_.find(machine);
+    return found == by_machine_.end() ? nullptr : all_.find(found->second);
+}
+
+Neighbour NeighbourTable::remove(LinkId id) {
+    Neighbour* found = find(id);
+    ensure(found != nullptr, "a link that ends is in the table");
+    Neighbour neighbour = std::move(*found);
+    all_.erase(id);
+    if (neighbour.is_tunnel) {
+        std::erase_if(tunnels_, [id](const auto& tunnel) { return tunnel.second == id; });
+    } else {
+        by_machine_.erase(neighbour.machine);
+    }
+    return neighbour;
+}
+
+}  // namespace jetway::router

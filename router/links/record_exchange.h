@@ -1,0 +1,74 @@
+// RecordExchange: floods revocations and policy records to all routers (docs/protocol.md, "RECORDS").
+//
+//   a link comes up or resumes ──► each end sends its digest ──► they differ: each sends all it has
+//   a record is news here ───────► it goes to all neighbours
+//
+// Promises: routers that are connected end up with the same records. A link has at most one frame
+// of records in its queue. Left to others: which record wins, and what follows from it.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "router/connections/connection.h"
+#include "router/links/neighbour.h"
+#include "router/links/revocations.h"
+#include "router/services/policy_settings.h"
+
+namespace jetway::router {
+
+class RecordExchange {
+public:
+    // All of these must outlive this object.
+    RecordExchange(ConnectionTable& connections, const NeighbourTable& neighbours,
+                   const Revocations& revocations, const services::PolicySettings& policies)
+        : connections_(connections),
+          neighbours_(neighbours),
+          revocations_(revocations),
+          policies_(policies) {}
+
+    // Compares the records with a neighbour's. Call it for each new connection of a link.
+    void compare(const Neighbour& neighbour);
+    void on_link_down(LinkId link) { outboxes_.erase(link); }
+    void on_digest(LinkId link, std::uint64_t theirs);
+
+    // Call these when a record was added or replaced here.
+    void spread(const envelope::Revocation& revocation);
+    void spread_policy(const std::string& service);
+
+    void end_turn(base::Instant now) {
+        if (!outboxes_.empty()) {
+            send(now);
+        }
+    }
+    bool has_unsent() const { return !outboxes_.empty(); }
+
+private:
+    struct Outbox {
+        bool owes_digest = false;
+        bool owes_all = false;
+        std::set<base::Bytes> revocations;  // their statements
+        std::set<std::string> policies;     // their services
+        std::uint64_t sent_until = 0;       // the connection's `bytes_out` after the last frame
+
+        bool has_records() const { return !revocations.empty() || !policies.empty(); }
+    };
+
+    template <typename Add>
+    void add_to_all(const Add& add);
+    std::uint64_t digest();
+    void send(base::Instant now);
+    bool send_next(const Neighbour& to, Outbox& outbox, base::Instant now);
+    envelope::Records take_records(Outbox& outbox, std::size_t frame_bytes_max);
+
+    ConnectionTable& connections_;
+    const NeighbourTable& neighbours_;
+    const Revocations& revocations_;
+    const services::PolicySettings& policies_;
+    std::map<LinkId, Outbox> outboxes_;  // only of links with something to send
+    std::optional<std::uint64_t> digest_;
+};
+
+}  // namespace jetway::router

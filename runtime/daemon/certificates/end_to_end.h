@@ -1,0 +1,56 @@
+// EndToEnd: mutual TLS with the router of any machine, inside a byte stream of the mesh. It opens
+// and accepts the router's tunnels, and the connections for renewals.
+//
+// A stream to the service `router` asks for this. Its `address` is the purpose: `tunnel` or `issuer`.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+
+#include "runtime/daemon/carriers.h"
+#include "runtime/daemon/streams/byte_streams.h"
+#include "runtime/io/tls_context.h"
+
+namespace jetway::daemon {
+
+class EndToEnd {
+public:
+    static constexpr std::string_view for_tunnel = "tunnel";
+    static constexpr std::string_view for_issuer = "issuer";
+    // Until TLS is done, nothing is known about who asks.
+    static constexpr std::size_t accepted_handshakes_max = 1'024;
+
+    using Connected = base::Result<std::unique_ptr<io::Stream>>;
+    // `on_issuer_client` gets the connections that others have opened `for_issuer`. Both references
+    // are borrowed.
+    EndToEnd(Carriers& carriers, ByteStreams& streams,
+             std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client);
+    ~EndToEnd();
+    EndToEnd(const EndToEnd&) = delete;
+    EndToEnd& operator=(const EndToEnd&) = delete;
+
+    // Without certificates, all connections fail.
+    void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+    // `done` is called once, perhaps from here.
+    void connect(const std::string& machine, std::string_view purpose,
+                 const std::function<void(Connected)>& done);
+
+private:
+    struct Handshake;
+
+    void open_tunnel(const router::Tunnels::Open& wanted);
+    void accept(streams::StreamId stream, const std::string& machine, const std::string& purpose);
+    void shake_hands(std::unique_ptr<io::Stream> socket, bool is_client,
+                     const std::function<void(Connected)>& done);
+
+    Carriers& carriers_;
+    ByteStreams& streams_;
+    std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client_;
+    std::shared_ptr<const io::TlsContext> tls_;
+    std::list<std::unique_ptr<Handshake>> handshakes_;
+    std::size_t accepting_ = 0;  // of `handshakes_`
+};
+
+}  // namespace jetway::daemon

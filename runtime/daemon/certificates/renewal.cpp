@@ -1,0 +1,121 @@
+#include "runtime/daemon/certificates/renewal.h"
+
+#include "protocols/enrollment/validity.h"
+#include "runtime/io/file.h"
+
+namespace jetway::daemon {
+
+namespace {
+
+// Timers stand still while a laptop sleeps, and the wall clock can be set.
+constexpr base::Duration renewal_check_interval = std::chrono::seconds(1);
+
+enrollment::Validity validity_of(const io::TlsContext& tls) {
+    return {.from = tls.own()->not_before, .until = tls.own()->not_after};
+}
+
+}  // namespace
+
+Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing,
+                 std::function<base::Result<void>()> on_renewed)
+    : carriers_(carriers),
+      end_to_end_(end_to_end),
+      issuing_(issuing),
+      on_renewed_(std::move(on_renewed)),
+      timer_(carriers.loop(), [this] { on_time(); }) {}
+
+void Renewal::configure(std::string issuer, io::TlsFiles files,
+                        std::shared_ptr<const io::TlsContext> tls) {
+    issuer_ = std::move(issuer);
+    files_ = std::move(files);
+    tls_ = issuer_.empty() ? nullptr : std::move(tls);
+    is_from_newest_ca_ = tls_ && tls_->is_from_newest_ca();
+    timer_.set(tls_ ? carriers_.loop().now() : base::never);
+}
+
+bool Renewal::is_overdue() const {
+    return tls_ && unix_seconds() >= validity_of(*tls_).overdue_at();
+}
+
+// An issuer whose clock was ahead replaces its certificate as soon as the clock is right. A member
+// can't: with such a certificate it doesn't reach the issuer.
+bool Renewal::is_due() const {
+    const std::int64_t now = unix_seconds();
+    const enrollment::Validity validity = validity_of(*tls_);
+    return now >= validity.renew_at() || !is_from_newest_ca_ ||
+           (issuing_.is_on() && validity.from > now + enrollment::clock_skew_max);
+}
+
+void Renewal::on_time() {
+    constexpr std::size_t key_bytes_max = std::size_t{1} << 20U;
+    if (is_asking_) {
+        return;
+    }
+    if (!is_due()) {
+        timer_.set(carriers_.loop().now() + renewal_check_interval);
+        return;
+    }
+    const base::Result<std::string> key = io::read_regular_file(files_.key, key_bytes_max);
+    const base::Result<std::string> csr = key ? io::signing_request(*key) : key;
+    if (!csr) {
+        finish(csr);
+    } else if (issuing_.is_on()) {
+        finish(issuing_.renew(*tls_->own(), *csr));
+    } else {
+        ask_issuer(*csr);
+    }
+}
+
+void Renewal::ask_issuer(const std::string& csr) {
+    is_asking_ = true;
+    end_to_end_.connect(issuer_, EndToEnd::for_issuer, [this, csr](EndToEnd::Connected stream) {
+        if (!stream) {
+            return finish(stream.error());
+        }
+        channel_ = std::make_unique<EnrollChannel>(
+            carriers_.loop(), std::move(*stream),
+            [this](const base::Result<enrollment::Message>& answer) {
+                finish(answer ? base::Result<std::string>(answer->certificate) : answer.error());
+            });
+        channel_->send({.request = "renew", .csr = csr});
+    });
+}
+
+base::Result<void> Renewal::install(const std::string& certificate) {
+    const base::Result<io::Certificate> parsed = io::parse_certificate(certificate);
+    if (!parsed || parsed->key != tls_->own()->key || parsed->names != tls_->own()->names ||
+        !tls_->has_issuer_of(certificate)) {
+        return base::Error{"certificate",
+                           "the new certificate is not for this machine, or its CA "
+                           "is not in " +
+                               files_.ca};
+    }
+    const base::Result<void> written = io::write_file(files_.certificate, certificate, 0644);
+    return written ? on_renewed_() : written;
+}
+
+void Renewal::finish(const base::Result<std::string>& certificate) {
+    using Level = base::Report::Level;
+    const std::unique_ptr<EnrollChannel> ended = std::move(channel_);  // it may own `certificate`
+    is_asking_ = false;
+    if (!tls_) {
+        return;
+    }
+    const base::Result<void> installed = certificate ? install(*certificate) : certificate.error();
+    const base::Instant now = carriers_.loop().now();
+    if (installed) {
+        carriers_.report({Level::info,
+                          "certificate renewed",
+                          {{"valid_until", io::date_of(tls_->own()->not_after)}}});
+    } else if (const auto report =
+                   failures_.note(installed.error().code,
+                                  {is_overdue() ? Level::warning : Level::info,
+                                   "renewal failed",
+                                   {{"issuer", issuer_}, {"why", installed.error().detail}}},
+                                  now)) {
+        carriers_.report(*report);
+    }
+    timer_.set(now + (is_due() ? validity_of(*tls_).retry_delay() : renewal_check_interval));
+}
+
+}  // namespace jetway::daemon

@@ -1,0 +1,239 @@
+#include "runtime/daemon/discovery/discovery.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/io/interface_hosts.h"
+
+namespace jetway::daemon {
+
+namespace {
+constexpr base::Duration interface_check_interval = std::chrono::seconds(2);
+// The next lookup of the seed gets an answer that comes later.
+constexpr base::Duration seed_lookup_timeout = std::chrono::seconds(3);
+}  // namespace
+
+Discovery::Discovery(Carriers& carriers)
+    : carriers_(carriers), timer_(carriers.loop(), [this] { on_time(); }) {}
+
+Discovery::~Discovery() = default;
+
+std::vector<router::ConfiguredLink> Discovery::all_links(
+    std::vector<router::ConfiguredLink> fixed) const {
+    return membership_.all_links(std::move(fixed));
+}
+
+void Discovery::update(const config::MachineConfig& machine) {
+    const base::Instant now = carriers_.loop().now();
+    follow_etcd(machine);
+    lookups_.clear();
+    listed_.clear();
+    membership_.set_listed({});
+    if (machine.seeds.empty() && etcd_ == nullptr) {
+        timer_.cancel();
+        probes_.clear();
+        listen_.clear();
+        announce();
+        if (!std::exchange(membership_, {}).links().empty()) {
+            carriers_.router().set_links(machine.router.links, now);
+        }
+        return;
+    }
+    discovery::Options options{.neighbours = machine.neighbours,
+                               .fixed = machine.router.links,
+                               .encrypted_only = tls_ != nullptr};
+    for (const config::Address& seed : machine.seeds) {
+        options.seeds.push_back(seed.text());
+    }
+    std::erase_if(seeds_by_address_, [&options](const auto& one) {
+        return std::ranges::count(options.seeds, one.second) == 0;
+    });
+    membership_.set_options(std::move(options));
+    listen_ = machine.listen;
+    announce();
+    timer_.set(now);
+}
+
+void Discovery::follow_etcd(const config::MachineConfig& machine) {
+    const bool other_members = std::exchange(etcd_members_, machine.etcd) != machine.etcd;
+    const bool other_prefix =
+        std::exchange(etcd_prefix_, machine.etcd_prefix) != machine.etcd_prefix;
+    if (other_members || other_prefix) {
+        etcd_ = nullptr;
+    }
+    if (!etcd_members_.empty() && etcd_ == nullptr) {
+        etcd_ = std::make_unique<Etcd>(
+            carriers_.loop(), Etcd::Options{etcd_members_, etcd_prefix_, machine.name},
+            [this](const std::string& member, const base::Error& why) {
+                const auto report = failures_.note(
+                    member + why.code,
+                    {base::Report::Level::warning,
+                     why.code == "duplicate-machine" ? "name taken in etcd" : "etcd doesn't answer",
+                     {{"member", member}, {"why", why.detail}}},
+                    carriers_.loop().now());
+                if (report) {
+                    carriers_.report(*report);
+                }
+            });
+    }
+}
+
+void Discovery::announce() {
+    announced_ = own_address_.announced(listen_);
+    if (etcd_ != nullptr) {
+        etcd_->set_address(announced_.empty() ? std::string() : announced_.front());
+    }
+    carriers_.router().set_addresses(announced_, carriers_.loop().now());
+}
+
+void Discovery::on_time() {
+    const base::Instant now = carriers_.loop().now();
+    timer_.set(now + discovery::Membership::tick);
+    if (now >= next_interface_check_) {
+        next_interface_check_ = now + interface_check_interval;
+        own_address_.set_interfaces(io::interface_hosts());
+    }
+    if (etcd_ != nullptr) {
+        own_address_.note_source(etcd_->own_host(), membership_.is_alone());
+        if (membership_.is_alone()) {
+            etcd_->hurry();
+        }
+        if (etcd_->machines() != listed_) {
+            listed_ = etcd_->machines();
+            membership_.set_listed(listed_);
+        }
+    }
+    if (own_address_.announced(listen_) != announced_) {
+        announce();
+    }
+    const discovery::Membership::Effects effects = membership_.update(carriers_.router(), now);
+    for (const std::string& seed : effects.lookups) {
+        look_up(seed);
+    }
+    for (const discovery::Probe& one : effects.probes) {
+        probe(one);
+    }
+    if (effects.links_changed) {
+        apply_links();
+    }
+}
+
+void Discovery::apply_links() {
+    for (const KnownMachine& machine : membership_.links()) {
+        carriers_.set_target(machine.name, target_of(*base::parse_address(machine.address)));
+    }
+    carriers_.router().set_links(membership_.all_links(), carriers_.loop().now());
+    carriers_.turn();
+}
+
+// An address of a seed keeps the seed's name, also when the mesh or etcd has told us that address.
+transport::Target Discovery::target_of(const base::Address& address) const {
+    transport::Target target(address);
+    if (const auto seed = seeds_by_address_.find(target.text()); seed != seeds_by_address_.end()) {
+        target.host_name = base::parse_address(seed->second)->host;
+    }
+    return target;
+}
+
+void Discovery::look_up(const std::string& seed) {
+    const transport::Target named(*base::parse_address(seed));
+    if (transport::dial_routes(named, carriers_.proxy()).front()) {  // the proxy resolves it
+        std::erase_if(seeds_by_address_, [&seed](const auto& one) { return one.second == seed; });
+        membership_.on_resolved(seed, {seed});
+        timer_.set(carriers_.loop().now());
+        return;
+    }
+    lookups_[seed] = std::make_unique<io::Lookup>(
+        carriers_.loop(), named.endpoint,
+        [this, seed](const io::Lookup::Found& found) {
+            on_resolved(seed, found);
+            lookups_.erase(lookups_.find(seed));
+        },
+        seed_lookup_timeout);
+}
+
+void Discovery::on_resolved(const std::string& seed, const io::Lookup::Found& found) {
+    const transport::Target named(*base::parse_address(seed));
+    if (!found) {
+        if (transport::dial_routes(named, carriers_.proxy()).back()) {
+            membership_.on_resolved(seed, {seed});  // the proxy may know the name
+        } else {
+            report_failure(seed, found.error(), true);
+            membership_.on_resolved(seed, {});
+        }
+        return;
+    }
+    std::erase_if(seeds_by_address_, [&seed](const auto& one) { return one.second == seed; });
+    const bool has_name = io::numeric_addresses(named.endpoint).empty();
+    const bool is_site = has_name && named.scheme == transport::Scheme::wss;
+    bool dials_name = is_site;
+    std::vector<std::string> addresses;
+    for (const io::SocketAddress& one : *found) {
+        std::string address = transport::Target(named.scheme, one.endpoint(), named.path).text();
+        if (has_name && !seeds_by_address_.emplace(address, seed).second) {
+            dials_name = true;  // another seed has this address, and SNI may tell them apart
+        } else if (!is_site || found->size() > 1) {
+            addresses.push_back(std::move(address));
+        }
+    }
+    if (dials_name) {
+        addresses.insert(addresses.begin(), seed);
+    }
+    membership_.on_resolved(seed, std::move(addresses));
+    timer_.set(carriers_.loop().now());
+}
+
+void Discovery::probe(const discovery::Probe& probe) {
+    const base::Result<base::Address> address = base::parse_address(probe.address);
+    if (!address) {
+        return on_met(probe, address.error());
+    }
+    const auto slot = probes_.emplace(probes_.end());
+    *slot = std::make_unique<Introduction>(
+        carriers_.loop(), target_of(*address), tls_,
+        router::our_hello(carriers_.router().options()),
+        [this, probe, slot](const base::Result<Introduction::Met>& met) {
+            on_met(probe, met);
+            probes_.erase(slot);
+        },
+        carriers_.proxy());
+}
+
+void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met) {
+    const base::Instant now = carriers_.loop().now();
+    const bool is_seed = probe.expected.empty();
+    if (!met) {
+        membership_.on_probed(probe, {}, now);
+        report_failure(probe.address, met.error(), is_seed);
+        return;
+    }
+    const router::Options& ours = carriers_.router().options();
+    if (is_seed && met->machine == ours.machine && met->incarnation != ours.incarnation) {
+        carriers_.report({base::Report::Level::error,
+                          "duplicate-machine",
+                          {{"machine", ours.machine}, {"neighbour", "the seed " + probe.address}}});
+    }
+    own_address_.note_source(met->own_host, membership_.is_alone());
+    if (membership_.on_probed(probe, met->machine, now)) {
+        carriers_.report(
+            {base::Report::Level::info,
+             is_seed ? "seed met" : "machine met",
+             {{"machine", met->machine}, {is_seed ? "seed" : "address", probe.address}}});
+        timer_.set(now);
+    }
+}
+
+// A machine that has links needs no particular other one.
+void Discovery::report_failure(const std::string& address, const base::Error& why, bool is_seed) {
+    const auto report = failures_.note(
+        address + why.code,
+        {membership_.is_alone() ? base::Report::Level::warning : base::Report::Level::debug,
+         is_seed ? "seed doesn't answer" : "machine doesn't answer",
+         {{is_seed ? "seed" : "address", address}, {"code", why.code}, {"why", why.detail}}},
+        carriers_.loop().now());
+    if (report) {
+        carriers_.report(*report);
+    }
+}
+
+}  // namespace jetway::daemon

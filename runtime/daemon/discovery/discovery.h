@@ -1,0 +1,67 @@
+// Discovery: does the lookups, probes and dials that discovery::Membership asks for, talks to etcd,
+// and tells the mesh this machine's address (docs/discovery.md).
+#pragma once
+
+#include <list>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "config/deployment.h"
+#include "router/discovery/membership.h"
+#include "router/discovery/own_address.h"
+#include "runtime/daemon/carriers.h"
+#include "runtime/daemon/discovery/etcd.h"
+#include "runtime/daemon/discovery/introduction.h"
+#include "runtime/io/lookup.h"
+
+namespace jetway::daemon {
+
+using discovery::chosen_neighbours;
+
+class Discovery {
+public:
+    explicit Discovery(Carriers& carriers);
+    ~Discovery();
+    Discovery(const Discovery&) = delete;
+    Discovery& operator=(const Discovery&) = delete;
+
+    // Does what the deployment says now. Call it after Router::reconfigure(), which needs all_links().
+    void update(const config::MachineConfig& machine);
+    // These links, and those that were chosen here.
+    std::vector<router::ConfiguredLink> all_links(std::vector<router::ConfiguredLink> fixed) const;
+    void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+
+private:
+    void follow_etcd(const config::MachineConfig& machine);
+    void on_time();
+    void announce();
+    void apply_links();
+    void look_up(const std::string& seed);
+    void on_resolved(const std::string& seed, const io::Lookup::Found& found);
+    transport::Target target_of(const base::Address& address) const;
+    void probe(const discovery::Probe& probe);
+    void on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met);
+    void report_failure(const std::string& address, const base::Error& why, bool is_seed);
+
+    Carriers& carriers_;
+    std::shared_ptr<const io::TlsContext> tls_;
+    discovery::Membership membership_;
+    discovery::OwnAddress own_address_;
+    std::vector<config::Address> listen_;
+    std::vector<std::string> announced_;
+    base::Instant next_interface_check_{};
+    std::vector<std::string> etcd_members_;
+    std::string etcd_prefix_;
+    std::unique_ptr<Etcd> etcd_;
+    std::vector<KnownMachine> listed_;                            // by etcd
+    std::map<std::string, std::unique_ptr<io::Lookup>> lookups_;  // by seed
+    // For each address that a seed's name has led to, that seed.
+    std::map<std::string, std::string> seeds_by_address_;
+    std::list<std::unique_ptr<Introduction>> probes_;
+    base::FailureLog failures_;
+    io::Timer timer_;
+};
+
+}  // namespace jetway::daemon

@@ -1,0 +1,96 @@
+#include "runtime/daemon/dns/domain_keeper.h"
+
+#include "protocols/names/resolv_conf.h"
+#include "runtime/io/file.h"
+#include "runtime/io/process.h"
+
+namespace jetway::daemon {
+
+namespace {
+
+constexpr std::size_t domains_file_bytes_max = std::size_t{32} << 20U;
+
+std::vector<std::string> search_list_of_machine() {
+    const base::Result<std::string> text =
+        io::read_regular_file("/etc/resolv.conf", domains_file_bytes_max);
+    const std::string resolv_conf = text ? *text : "";
+    const std::string host_name = io::host_name();
+    std::vector<std::string> domains = names::search_domains({resolv_conf, host_name});
+    for (std::string& domain : domains) {
+        domain = names::lower_case(domain.substr(0, domain.find_last_not_of('.') + 1));
+    }
+    return domains;
+}
+
+}  // namespace
+
+DomainKeeper::DomainKeeper(Carriers& carriers, names::ProtectedNames& names)
+    : carriers_(carriers), names_(names), timer_(carriers.loop(), [this] { follow_table(); }) {}
+
+void DomainKeeper::configure(const config::MachineConfig& machine, const StateFolders& state) {
+    is_on_ = !machine.names.listen.empty() && !machine.router.access.rules.empty();
+    names::ProtectedNames::Settings settings{.access = machine.router.access,
+                                             .domain = names::lower_case(machine.names.domain)};
+    if (is_on_) {
+        settings.search = search_list_of_machine();
+    }
+    if (machine.listed_domains != nullptr) {
+        for (const auto& [domain, service] : *machine.listed_domains) {
+            settings.listed.push_back({domain, service});
+        }
+    }
+    names_.configure(std::move(settings));
+    const std::string name = machine.name + ".domains";
+    const std::vector<std::string> earlier = state.existing(name);
+    if (std::exchange(path_, state.path(name)) != path_) {
+        const auto text = earlier.empty()
+                              ? std::string()
+                              : io::read_regular_file(earlier.front(), domains_file_bytes_max);
+        const auto report = [this](const base::Error& why) {
+            carriers_.report({base::Report::Level::warning,
+                              "can't keep the domains of services",
+                              {{"why", why.detail}}});
+        };
+        text ? names_.read_holders(*text) : report(text.error());
+        file_ =
+            path_.empty() || !text
+                ? nullptr
+                : std::make_unique<io::StateFile>(
+                      carriers_.loop(),
+                      io::StateFile::Options{.path = path_, .durable = io::Durable::yes}, report);
+    }
+    if (file_ && (!earlier.empty() || !names_.holders_text().empty())) {
+        file_->save(names_.holders_text());
+    }
+    computed_.reset();
+    follow_soon();
+}
+
+void DomainKeeper::follow_table() {
+    constexpr base::Duration follow_interval = std::chrono::seconds(1);
+    const router::RouteTable& table = carriers_.router().table();
+    timer_.set(is_on_ ? carriers_.loop().now() + follow_interval : base::never);
+    if (!is_on_ || std::exchange(computed_, table.computed()) == table.computed()) {
+        return;
+    }
+    std::vector<names::DomainClaim> claims;
+    table.for_each_domain(
+        [&claims](const std::string& domain, const std::string& service, const std::string& at) {
+            claims.push_back({domain, service, at});
+        });
+    if (names_.follow(claims, std::bind_front(&DomainKeeper::has_given_up, this)) && file_) {
+        static_cast<void>(io::make_folders(io::folder_of(path_)));  // the writer will report it
+        file_->save(names_.holders_text());
+    }
+}
+
+// A domain also vanishes while the machine whose file has it is down. That doesn't count.
+bool DomainKeeper::has_given_up(const names::DomainClaim& holder) const {
+    const router::RouteTable& table = carriers_.router().table();
+    const router::MachineEntry* setter = table.machine(holder.set_at);
+    return table.has_commanded_policy(holder.service) ||
+           (setter != nullptr && setter->reachable() &&
+            (setter->self || setter->catalog != nullptr));
+}
+
+}  // namespace jetway::daemon

@@ -1,0 +1,187 @@
+#include "runtime/daemon/dns/doors.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/address.h"
+#include "envelope/address.h"
+#include "runtime/io/file.h"
+
+namespace jetway::daemon {
+
+namespace {
+
+constexpr base::Duration save_delay = std::chrono::seconds(1);  // so that many names are saved once
+constexpr base::Duration between_reports = std::chrono::minutes(4);
+constexpr std::size_t longest_file = std::size_t{32} << 20U;
+
+}  // namespace
+
+Doors::Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& range,
+             const Files& files)
+    : carriers_(carriers),
+      streams_(streams),
+      book_(range),
+      file_(files.current),
+      state_(carriers.loop(), {.path = file_, .mode = 0644},
+             [this](const base::Error& why) { report_unsaved(why); }),
+      save_timer_(carriers.loop(), [this] { save(); }),
+      open_timer_(carriers.loop(), [this] { keep_open(); }) {
+    if (!files.legacy.empty() && io::is_missing(file_)) {
+        if (const auto text = io::read_regular_file(files.legacy, longest_file)) {
+            book_.read(*text);
+        }
+    }
+    save();
+    keep_open();
+    if (!why_not_.empty()) {
+        report_none();
+    }
+}
+
+Doors::~Doors() {
+    save();
+}
+
+void Doors::keep_open() {
+    constexpr base::Duration check_interval = std::chrono::seconds(2);
+    open_timer_.set(carriers_.loop().now() + check_interval);
+    if (!steering_) {
+        open();
+    } else if (const base::Result<void> routed = steering_->keep_route(); !routed) {
+        why_not_ = routed.error().detail;
+        report_none();
+    }
+    if (steering_ && (!ipv6_steering_ || !ipv6_steering_->keep_route())) {
+        open_ipv6();
+    }
+}
+
+// A host may have no IPv6, so a failure is no news.
+void Doors::open_ipv6() {
+    ipv6_steering_ = nullptr;
+    auto listener = io::Listener::open(
+        carriers_.loop(), io::Endpoint::tcp("::1", 0),
+        [this](std::unique_ptr<io::Stream> program) { accept(std::move(program)); });
+    auto steering = listener ? io::Steering::start((*listener)->descriptor(), book_.range(),
+                                                   io::Steering::Family::ipv6)
+                             : listener.error();
+    if (steering) {
+        ipv6_listener_ = std::move(*listener);
+        ipv6_steering_ = std::move(*steering);
+    }
+}
+
+std::optional<io::Ipv6> Doors::ipv6_address_of(const std::string& destination) {
+    const std::optional<std::uint32_t> address =
+        ipv6_steering_ ? address_of(destination) : std::nullopt;
+    return address ? std::optional(io::Steering::ipv6_of(*address)) : std::nullopt;
+}
+
+void Doors::open() {
+    auto listener = io::Listener::open(
+        carriers_.loop(), io::Endpoint::tcp("127.0.0.1", 0),
+        [this](std::unique_ptr<io::Stream> program) { accept(std::move(program)); });
+    if (!listener) {
+        why_not_ = listener.error().detail;
+        return;
+    }
+    auto steering = io::Steering::start((*listener)->descriptor(), book_.range());
+    if (!steering) {
+        why_not_ = steering.error().detail;
+        if (steering.error().code == "EPERM") {  // a process gains no capabilities
+            open_timer_.cancel();
+        }
+        return;
+    }
+    listener_ = std::move(*listener);
+    steering_ = std::move(*steering);
+}
+
+// `jetway doctor` shows the report for some minutes. So it comes again while programs ask for names.
+void Doors::report_none() {
+    const base::Instant now = carriers_.loop().now();
+    if (now < report_at_) {
+        return;
+    }
+    report_at_ = now + between_reports;
+    carriers_.report(
+        {base::Report::Level::warning,
+         "no doors",
+         {{"why", why_not_},
+          {"do",
+           "start the router as root or with the capabilities BPF and NET_ADMIN, or open a port "
+           "for each service with `forwards`"}}});
+}
+
+std::optional<std::uint32_t> Doors::address_of(const std::string& destination) {
+    if (!steering_) {
+        report_none();
+        return std::nullopt;
+    }
+    const std::optional<std::uint32_t> address = book_.address_of(destination);
+    if (!address) {
+        carriers_.router().note_limit("doors", "this router",
+                                      "too many names have an address here, so new ones get none: "
+                                      "stop the router, remove the file `doors` in the folder "
+                                      "`state`, and start it again",
+                                      carriers_.loop().now());
+    }
+    if (book_.size() != saved_ && !save_timer_.is_set()) {
+        save_timer_.set(carriers_.loop().now() + save_delay);
+    }
+    return address;
+}
+
+void Doors::accept(std::unique_ptr<io::Stream> program) {
+    const base::Result<base::Address> at = base::parse_address(program->local_name());
+    const std::optional<std::uint32_t> address =
+        at ? io::Steering::ipv4_of(at->host) : std::nullopt;
+    const std::string* to = address ? book_.name_at(*address) : nullptr;
+    const router::ServiceEntry* service =
+        to == nullptr ? nullptr
+                      : carriers_.router().table().service(envelope::split_address(*to).service);
+    const bool is_further = service != nullptr && service->has_further_port(at->port);
+    if (service == nullptr || (!is_further && !service->has_main_port(at->port))) {
+        program->reset({"ECONNREFUSED", "no service is at " + program->local_name()});
+        return;
+    }
+    streams_.forward(std::move(program), is_further ? *to + ":" + std::to_string(at->port) : *to);
+}
+
+base::Result<void> Doors::load() {
+    if (loaded_ || io::is_missing(file_)) {
+        return {};
+    }
+    const base::Result<std::string> text = io::read_regular_file(file_, longest_file);
+    if (!text) {
+        return text.error();
+    }
+    book_.read(*text);
+    loaded_ = true;
+    return {};
+}
+
+// A file that can't be read now is not replaced: its addresses would be lost.
+void Doors::save() {
+    if (file_.empty()) {
+        return;
+    }
+    if (const base::Result<void> loaded = load(); !loaded) {
+        report_unsaved(loaded.error());
+        save_timer_.set(carriers_.loop().now() + save_delay);
+    } else if (std::exchange(saved_, book_.size()) != book_.size()) {
+        state_.save(book_.text());
+    }
+}
+
+void Doors::report_unsaved(const base::Error& why) {
+    const base::Report report{base::Report::Level::warning,
+                              "can't save the addresses of services",
+                              {{"why", why.detail}}};
+    if (const auto due = failures_.note(why.code, report, carriers_.loop().now())) {
+        carriers_.report(*due);
+    }
+}
+
+}  // namespace jetway::daemon

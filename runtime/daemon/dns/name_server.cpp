@@ -1,0 +1,361 @@
+#include "runtime/daemon/dns/name_server.h"
+
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <set>
+#include <utility>
+
+#include "base/address.h"
+#include "runtime/io/file.h"
+
+namespace jetway::daemon {
+
+namespace {
+
+constexpr std::size_t longest_query = 4'096;
+constexpr std::size_t longest_answer = 65'535;
+// After this time the router has heard of everything that can be reached.
+constexpr base::Duration learning = std::chrono::seconds(10);
+constexpr base::Duration between_checks = std::chrono::minutes(4);
+
+names::Options options_of(const config::NamesConfig& config) {
+    names::Options options{.domain = names::lower_case(config.domain),
+                           .ttl = static_cast<std::uint32_t>(config.ttl / std::chrono::seconds(1)),
+                           .endpoints = config.endpoints};
+    if (!config.listen.empty() && !base::is_wildcard_host(config.listen.front().host)) {
+        options.server = base::parse_ipv4(config.listen.front().host).value_or(options.server);
+    }
+    return options;
+}
+
+base::Result<std::vector<io::Endpoint>> upstream_servers(const config::NamesConfig& config) {
+    std::vector<io::Endpoint> servers;
+    for (const config::Address& address : config.upstream) {
+        servers.push_back(io::Endpoint::tcp(address.host, address.port));
+        if (io::numeric_addresses(servers.back()).empty()) {
+            return base::Error{"EINVAL", "can't ask the DNS server " + address.place() +
+                                             ": expected an IP address"};
+        }
+    }
+    return servers;
+}
+
+Doors::Files door_files(const config::MachineConfig& machine, const std::string& folder) {
+    if (machine.state.empty()) {
+        return {};
+    }
+    const StateFolders state = state_folders(machine.state, folder);
+    const std::vector<std::string> earlier = state.existing("doors");
+    // Doors tries again until a file that is in the folder's way has gone.
+    const base::Result<void> writable = check_writable(state.wanted());
+    const bool is_blocked = !writable && writable.error().code == "ENOTDIR";
+    // Earlier releases started a relative path at / if the deployment was in the working directory.
+    return {.current = is_blocked ? state.wanted() + "/doors" : state.path("doors"),
+            .legacy = !earlier.empty() ? earlier.front()
+                      : folder.empty() ? "/" + machine.state + "/doors"
+                                       : ""};
+}
+
+base::Report listening_for_dns(const std::string& at) {
+    return {base::Report::Level::info, "listening", {{"for", "DNS"}, {"at", at}}};
+}
+
+}  // namespace
+
+NameServer::NameServer(Carriers& carriers, ByteStreams& streams)
+    : carriers_(carriers),
+      streams_(streams),
+      started_(carriers.loop().now()),
+      forwarder_(carriers.loop()),
+      responder_({}, *this),
+      domains_(carriers, responder_.protected_names()),
+      listen_timer_(carriers.loop(), [this] { open_missing(); }),
+      check_timer_(carriers.loop(), [this] { check_setup(); }),
+      clients_(carriers.loop(), client_limit) {}
+
+NameServer::~NameServer() = default;
+
+base::Result<void> NameServer::update(const config::MachineConfig& machine,
+                                      const std::string& folder, ListenPhase phase) {
+    const config::NamesConfig& fresh = machine.names;
+    const auto servers = upstream_servers(fresh);
+    if (!servers) {
+        return servers.error();
+    }
+    std::map<std::string, Sockets> opened;
+    for (const config::Address& address : fresh.listen) {
+        const std::string at = address.place();
+        if (sockets_.contains(at) ||
+            std::count(config_.listen.begin(), config_.listen.end(), address) > 0) {
+            continue;
+        }
+        base::Result<Sockets> sockets = open_when_free(phase, [&] { return listen(address); });
+        if (sockets) {
+            opened.emplace(at, std::move(*sockets));
+        } else if (!can_listen_later(sockets.error(), phase)) {
+            return sockets.error();
+        }
+    }
+
+    for (const auto& [at, sockets] : opened) {
+        carriers_.report(listening_for_dns(at));
+    }
+    sockets_.merge(opened);
+    std::erase_if(sockets_, [&](const auto& one) {
+        return std::none_of(fresh.listen.begin(), fresh.listen.end(),
+                            [&](const auto& address) { return address.place() == one.first; });
+    });
+    forwarder_.set_servers(*servers);
+    discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
+                 (machine.links.empty() && !machine.listen.empty());
+    responder_.set_options(options_of(fresh));
+    domains_.configure(machine, state_folders(machine.state, folder));
+    clashes_computed_.reset();
+    const bool listens = !fresh.listen.empty();
+    if (!listens || fresh.endpoints) {
+        doors_ = nullptr;
+    } else if (!doors_ || config_.doors != fresh.doors || state_ != machine.state) {
+        doors_ = nullptr;  // the old ones must be closed first
+        doors_ = std::make_unique<Doors>(carriers_, streams_, *base::parse_ipv4_range(fresh.doors),
+                                         door_files(machine, folder));
+    }
+    config_ = fresh;
+    state_ = machine.state;
+    open_missing();
+    if (listens) {
+        check_timer_.set(carriers_.loop().now() + learning);
+    }
+    if (listens && fresh.domain.ends_with(".local")) {
+        carriers_.report({base::Report::Level::warning,
+                          "names in .local",
+                          {{"domain", fresh.domain},
+                           {"why", "many programs look for such names by multicast DNS only"},
+                           {"do", "choose another `names.domain`, such as mesh.internal"}}});
+    }
+    return {};
+}
+
+void NameServer::check_setup() {
+    if (config_.listen.empty()) {
+        return;
+    }
+    check_timer_.set(carriers_.loop().now() + between_checks);
+    check_ = std::make_unique<io::Lookup>(
+        carriers_.loop(), io::Endpoint::tcp("ns." + config_.domain, 0),
+        [this](const io::Lookup::Found& found) {
+            if (!found) {
+                carriers_.report(
+                    {base::Report::Level::warning,
+                     "names don't reach the mesh",
+                     {{"why", "the DNS server of this machine does not know ns." + config_.domain},
+                      {"do", "run `jetway names` with the deployment file and --apply"}}});
+            }
+        });
+}
+
+void NameServer::open_missing() {
+    const base::Instant now = carriers_.loop().now();
+    for (const config::Address& address : config_.listen) {
+        const std::string at = address.place();
+        if (sockets_.contains(at)) {
+            continue;
+        }
+        base::Result<Sockets> sockets = listen(address);
+        if (sockets) {
+            sockets_.emplace(at, std::move(*sockets));
+            carriers_.report(listening_for_dns(at));
+            continue;
+        }
+        listen_timer_.set(now + listen_retry_interval);
+        if (const auto report = failures_.note(at, not_listening("DNS", sockets.error()), now)) {
+            carriers_.report(*report);
+        }
+    }
+}
+
+base::Result<NameServer::Sockets> NameServer::listen(const config::Address& address) {
+    const io::Endpoint at = io::Endpoint::tcp(address.host, address.port);
+    auto udp = io::Datagrams::open(
+        carriers_.loop(), at,
+        [this, place = address.place()](base::ByteView query, const io::Datagrams::Path& from) {
+            ask(query, false, [this, place, from](const base::Bytes& answer) {
+                const auto found = sockets_.find(place);
+                if (found != sockets_.end() && !answer.empty()) {
+                    found->second.udp->send(answer, from);
+                }
+            });
+        });
+    if (!udp) {
+        return udp.error();
+    }
+    auto tcp = io::Listener::open(carriers_.loop(), at, [this](std::unique_ptr<io::Stream> client) {
+        accept(std::move(client));
+    });
+    if (!tcp) {
+        return tcp.error();
+    }
+    return Sockets{.udp = std::move(*udp), .tcp = std::move(*tcp)};
+}
+
+void NameServer::accept(std::unique_ptr<io::Stream> client) {
+    const std::string owner = router::owner_of(arrival_of(router::Entry::local_listener, *client));
+    if (clients_.make_room(owner, carriers_.router(), "dnsClients", "DNS connections")) {
+        clients_.add(std::make_unique<DnsConnection>(
+            carriers_.loop(), clients_, std::move(client),
+            [this](base::ByteView query, const Reply& reply) { ask(query, true, reply); }));
+    }
+}
+
+void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) {
+    const std::optional<names::Query> query = names::read_query(message);
+    if (!query || message.size() > longest_query) {
+        reply({});
+        return;
+    }
+    domains_.follow_table();
+    const std::size_t room = over_tcp ? longest_answer : query->longest;
+    resolved_upstream_.update(config_, forwarder_, carriers_.loop().now());
+    const bool recursive = forwarder_.has_servers();
+    const auto answer = [=, query = *query](const names::Answer& what) {
+        reply(names::write_answer(query, what, room, recursive));
+    };
+    if (query->problem != names::Code::ok) {
+        answer({.code = query->problem});
+    } else if (responder_.owns(query->name)) {
+        answer(responder_.ask(*query));
+    } else if (!recursive) {
+        answer({.code = names::Code::refused});
+    } else if (forwarder_.is_full()) {
+        carriers_.router().note_limit(
+            "dnsQuestions", "this router",
+            "too many DNS questions wait for the servers in `names.upstream`: check that they "
+            "answer, and don't ask this router in turn",
+            carriers_.loop().now());
+        answer({.code = names::Code::failed});
+    } else {
+        // It may be the domain of a service that this router has not heard of yet.
+        const bool may_appear = !is_complete() && may_be_ours(query->name);
+        forwarder_.ask({*query, {message.begin(), message.end()}, over_tcp}, [=](DnsReply found) {
+            if (found.message.empty() || (may_appear && found.code == names::Code::unknown_name)) {
+                answer({.code = names::Code::failed});
+            } else if (found.message.size() > room) {
+                answer({.cut = true});
+            } else {
+                reply(std::move(found.message));
+            }
+        });
+    }
+}
+
+bool NameServer::is_complete() const {
+    router::Router& router = carriers_.router();
+    const auto& links = router.options().links;
+    const auto has_announced = [&](const router::ConfiguredLink& link) {
+        const router::MachineEntry* peer = router.table().machine(link.peer);
+        return peer != nullptr && peer->reachable();
+    };
+    return carriers_.loop().now() >= started_ + learning ||
+           (!discovers_ && std::all_of(links.begin(), links.end(), has_announced));
+}
+
+// Whoever may set a policy anywhere in the mesh can give a service a domain. It must not be one of
+// somebody else's on the Internet.
+bool NameServer::may_be_ours(std::string_view domain) const {
+    constexpr std::array<std::string_view, 6> nobodys = {"local",     "internal", "lan",
+                                                         "home.arpa", "test",     "example"};
+    const auto is_below = [domain](std::string_view parent) {
+        const std::string lower = names::lower_case(parent);
+        return domain == lower || names::is_subdomain(domain, lower);
+    };
+    return std::any_of(nobodys.begin(), nobodys.end(), is_below) ||
+           std::any_of(config_.domains.begin(), config_.domains.end(), is_below);
+}
+
+std::vector<std::string> NameServer::claimants_of(std::string_view domain) const {
+    return may_be_ours(domain) ? carriers_.router().table().claimants_of(domain)
+                               : std::vector<std::string>();
+}
+
+std::vector<std::string> NameServer::clashes() {
+    constexpr std::size_t clashes_max = 20;
+    const router::RouteTable& table = carriers_.router().table();
+    if (config_.listen.empty()) {
+        return {};
+    }
+    if (std::exchange(clashes_computed_, table.computed()) == table.computed()) {
+        return clashes_;
+    }
+    domains_.follow_table();
+    std::set<std::string> found;
+    const auto check = [&](const std::string& name, const std::string& service) {
+        const std::string reached = responder_.service_at(name);
+        if (reached != service) {
+            found.insert("the DNS name " + name + " doesn't lead to service " + service +
+                         ", because " +
+                         (reached.empty() ? "it is kept for another, protected service"
+                                          : "service " + reached + " has it") +
+                         ": give one of them another name or domain");
+        }
+    };
+    const std::string suffix = "." + names::lower_case(config_.domain);
+    table.for_each_service([&](const router::ServiceEntry& service) {
+        const std::string& domain = service.policy->domain;
+        if (!domain.empty() && may_be_ours(domain)) {
+            check(domain, service.name);
+        }
+        if (service.streams) {  // no other has an address
+            check(names::lower_case(service.name) + suffix, service.name);
+        }
+    });
+    clashes_.assign(found.begin(), found.end());
+    clashes_.resize(std::min(clashes_.size(), clashes_max));
+    return clashes_;
+}
+
+std::optional<std::vector<names::Instance>> NameServer::find(std::string_view name) const {
+    const router::RouteTable& table = carriers_.router().table();
+    const router::ServiceEntry* service = table.service(name);
+    if (service == nullptr) {
+        return std::nullopt;
+    }
+    std::vector<names::Instance> instances;
+    for (const router::Offer& offer : service->offers) {
+        if (offer.takes != router::Takes::streams || !offer.reach) {
+            continue;
+        }
+        const router::MachineEntry& machine = table.machine_at(offer.machine);
+        const envelope::InstanceAddress& address = offer.reach->address;
+        const bool others_reach_it =
+            !base::is_loopback_host(address.host) && !base::is_wildcard_host(address.host);
+        instances.push_back(
+            {.machine = machine.name,
+             .healthy = offer.up() && machine.reachable() && !service->avoids(machine),
+             .weight = offer.weight,
+             .port = address.port,
+             .ipv4 =
+                 others_reach_it ? base::parse_ipv4(address.host) : std::optional<std::uint32_t>(),
+             .ipv6 = others_reach_it ? io::parse_ipv6(address.host) : std::nullopt});
+    }
+    return instances;
+}
+
+const names::ServiceIndex& NameServer::index() {
+    const router::RouteTable& table = carriers_.router().table();
+    const std::pair version(table.computed(), table.service_count());
+    if (std::exchange(index_version_, version) != version) {
+        index_ = {};
+        table.for_each_service([this](const router::ServiceEntry& one) { index_.add(one.name); });
+    }
+    return index_;
+}
+
+std::optional<names::Ipv6> NameServer::ipv6_door(const std::string& destination) {
+    return doors_ ? doors_->ipv6_address_of(destination) : std::nullopt;
+}
+
+std::optional<std::uint32_t> NameServer::door(const std::string& destination) {
+    return doors_ ? doors_->address_of(destination) : std::nullopt;
+}
+
+}  // namespace jetway::daemon

@@ -1,0 +1,101 @@
+// NameServer: answers DNS questions over UDP and TCP. protocols/names/responder.h says what the names in the
+// mesh's domain stand for. All other names are asked of the servers in `names.upstream`.
+//
+// Every few minutes it looks up a name as the programs of this machine do. If that question doesn't
+// come here, an event says so.
+//
+// Over TCP, `client_limit` connections at once; then the one that has waited longest is closed for
+// a new one.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/failure_log.h"
+#include "config/deployment.h"
+#include "protocols/names/responder.h"
+#include "runtime/daemon/clients.h"
+#include "runtime/daemon/dns/dns_connection.h"
+#include "runtime/daemon/dns/dns_forwarder.h"
+#include "runtime/daemon/dns/domain_keeper.h"
+#include "runtime/daemon/dns/doors.h"
+#include "runtime/daemon/dns/resolved_upstream.h"
+#include "runtime/daemon/listen_retry.h"
+#include "runtime/io/datagrams.h"
+#include "runtime/io/listener.h"
+#include "runtime/io/lookup.h"
+#include "runtime/io/timer.h"
+
+namespace jetway::daemon {
+
+class NameServer final : private names::Directory {
+public:
+    static constexpr std::size_t client_limit = 64;
+
+    // Both are borrowed.
+    NameServer(Carriers& carriers, ByteStreams& streams);
+    ~NameServer() override;
+
+    // Does what the deployment says now. Relative paths start at `folder`. After an error nothing
+    // has changed.
+    base::Result<void> update(const config::MachineConfig& machine, const std::string& folder,
+                              ListenPhase phase);
+
+    router::ProcessFigures::Clients clients() const { return clients_.counters(); }
+    void on_domains_changed() { domains_.follow_soon(); }
+    // Some of the names that don't lead to a service that has them, each as a sentence.
+    std::vector<std::string> clashes();
+
+private:
+    struct Sockets {
+        std::unique_ptr<io::Datagrams> udp;
+        std::unique_ptr<io::Listener> tcp;
+    };
+    using Reply = DnsConnection::Reply;
+
+    base::Result<Sockets> listen(const config::Address& address);
+    void open_missing();
+    void accept(std::unique_ptr<io::Stream> client);
+    // Answers a question, now or later; with nothing if the message is no question.
+    void ask(base::ByteView message, bool over_tcp, const Reply& reply);
+
+    void check_setup();
+
+    bool is_complete() const override;
+    bool may_be_ours(std::string_view domain) const;
+    std::vector<std::string> claimants_of(std::string_view domain) const override;
+    bool has_had_door(const std::string& destination) const override {
+        return doors_ && doors_->has_address(destination);
+    }
+    std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
+    const names::ServiceIndex& index() override;
+    std::optional<std::uint32_t> door(const std::string& destination) override;
+    std::optional<names::Ipv6> ipv6_door(const std::string& destination) override;
+
+    Carriers& carriers_;
+    ByteStreams& streams_;
+    base::Instant started_;
+    config::NamesConfig config_{};
+    std::string state_;
+    std::map<std::string, Sockets> sockets_;  // by address
+    std::unique_ptr<Doors> doors_;            // null if names have no addresses of this machine
+    DnsForwarder forwarder_;
+    ResolvedUpstream resolved_upstream_;
+    bool discovers_ = false;  // services can come from elsewhere than the configured links
+    names::ServiceIndex index_;
+    std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table
+    base::FailureLog failures_;
+    names::Responder responder_;
+    DomainKeeper domains_;
+    std::vector<std::string> clashes_;
+    std::optional<std::uint64_t> clashes_computed_;  // of the route table
+    io::Timer listen_timer_;
+    io::Timer check_timer_;
+    std::unique_ptr<io::Lookup> check_;
+    ClientTable<DnsConnection> clients_;
+};
+
+}  // namespace jetway::daemon

@@ -1,0 +1,183 @@
+#include "runtime/daemon/streams/http_services.h"
+
+#include <array>
+#include <utility>
+
+#include "envelope/address.h"
+#include "protocols/http/headers.h"
+#include "runtime/io/stream_pair.h"
+
+namespace jetway::daemon {
+
+using NotTaken = router::Forwarder::NotTaken;
+using router::Refusal;
+
+namespace {
+
+// For the header X-Error of a response from HAProxy itself.
+base::Error proxy_error(const std::string& name) {
+    return name == "timeout" ? base::Error{"timeout", "the service didn't answer in time"}
+           : name == "no-endpoint"
+               ? base::Error{"no-instance", "no instance that is up fits this request"}
+           : name == "overloaded"
+               ? base::Error{"overloaded", "too many requests wait: see `breaker` in its policy"}
+               : base::Error{"link-lost", "no complete answer came"};
+}
+
+}  // namespace
+
+HttpServices::HttpServices(Carriers& carriers, ByteStreams& streams)
+    : carriers_(carriers), streams_(streams), timer_(carriers.loop(), [this] { turn(); }) {
+    carriers_.router().on_http(
+        [this](const envelope::EnvelopeView& envelope, const std::string& service,
+               std::string_view owner) { return take(envelope, service, owner); });
+}
+
+HttpServices::~HttpServices() {
+    carriers_.router().on_http({});
+}
+
+// The router calls this, so it must not be called from here.
+std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelope,
+                                           const std::string& service, std::string_view owner) {
+    if (!envelope.error.empty()) {
+        return NotTaken{Refusal::bad_envelope, "a service at an http:// address takes no errors"};
+    }
+    if (envelope.data.size() > longest) {
+        return NotTaken{Refusal::too_large,
+                        "a service at an http:// address takes at most 1 MiB of data"};
+    }
+    if (envelope.headers.size() > longest) {
+        return NotTaken{Refusal::too_large,
+                        "a service at an http:// address takes at most 1 MiB of headers"};
+    }
+    base::Result<http::ClientRequest> request = http::to_http(envelope);
+    if (!request) {
+        return NotTaken{Refusal::bad_envelope, request.error().detail};
+    }
+    const auto known = owners_.find(owner);
+    const std::size_t has = known != owners_.end() ? known->second : 0;
+    if (has + calls_.size() >= most) {
+        return NotTaken{Refusal::overloaded,
+                        "this router is making too many requests to services at http:// addresses"};
+    }
+    const bool wants_answer =
+        !envelope.is_answer() && (!envelope.id.empty() || !envelope.reply_to.empty());
+    const base::ByteView id = envelope.answer_id();
+    const std::chrono::milliseconds own(envelope.timeout_ms);
+    calls_.emplace(
+        ++last_,
+        Call{.service = service,
+             .owner = std::string(owner),
+             .answer_to = std::string(wants_answer ? envelope.answer_to() : ""),
+             .answer_id = {id.begin(), id.end()},
+             .request = std::move(*request),
+             .timeout = own.count() > 0 ? std::min<base::Duration>(own, patience) : patience,
+             .traceparent =
+                 std::string(envelope::find_header(envelope.headers, tracing::header_name))});
+    ++owners_[std::string(owner)];
+    new_.push_back(last_);
+    timer_.set(carriers_.loop().now());
+    return std::nullopt;
+}
+
+void HttpServices::turn() {
+    ended_.clear();
+    for (const std::uint64_t number : std::exchange(new_, {})) {
+        begin(number, calls_.at(number));
+    }
+}
+
+void HttpServices::begin(std::uint64_t number, Call& call) {
+    if (const router::ServiceEntry* service =
+            carriers_.router().table().service(envelope::split_address(call.service).service);
+        service != nullptr && service->policy->timeout > base::Duration{}) {
+        call.timeout = std::min(call.timeout, service->policy->timeout);
+    }
+    auto ends = io::stream_pair(carriers_.loop());
+    base::Result<std::string> machine =
+        streams_.join(std::move(ends.first), call.service, call.owner, call.traceparent);
+    if (!machine) {
+        return answer(number, machine.error());
+    }
+    call.at = std::move(*machine);
+    call.is_proxied = streams_.is_proxied(call.service);
+    HttpCall::Request request{.message = std::move(call.request), .body_bytes_max = longest};
+    request.message.host = envelope::split_address(call.service).service;
+    call.http = std::make_unique<HttpCall>(
+        carriers_.loop(), std::move(request), std::move(ends.second), call.timeout,
+        [this, number](const base::Result<unsigned>& status) { on_done(number, status); });
+}
+
+void HttpServices::on_done(std::uint64_t number, const base::Result<unsigned>& status) {
+    if (status) {
+        static constexpr std::array<std::string_view, 1> of_proxy = {ingress::instance_field};
+        Call& call = calls_.at(number);
+        const http::HttpHead& head = call.http->head();
+        const std::string* instance =
+            call.is_proxied ? head.only(ingress::instance_field) : nullptr;
+        const std::string* error = call.is_proxied ? head.only("x-error") : nullptr;
+        if (instance != nullptr) {
+            call.at = instance->substr(0, instance->find(':'));
+        } else if (error != nullptr) {
+            return answer(number, proxy_error(*error));
+        }
+        return answer(number, http::from_http(head, call.http->body()),
+                      http::headers_of(head, of_proxy));
+    }
+    const base::Error& why = status.error();
+    if (why.code == "ETIMEDOUT") {
+        answer(number, base::Error{"timeout", "the service didn't answer in time"});
+    } else if (why.code == "too-large" || why.code == "no-instance" || why.code == "forbidden") {
+        answer(number, why);
+    } else {
+        answer(number, base::Error{"link-lost", "no complete answer came: " + why.detail});
+    }
+}
+
+void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>& answer,
+                          base::ByteView headers) {
+    const auto found = calls_.find(number);
+    Call call = std::move(found->second);
+    calls_.erase(found);
+    const auto owner = owners_.find(call.owner);
+    if (--owner->second == 0) {
+        owners_.erase(owner);
+    }
+    if (!call.answer_to.empty()) {
+        const std::string machine =
+            call.at.empty() ? carriers_.router().options().machine : call.at;
+        const std::string source =
+            envelope::make_address(envelope::split_address(call.service).service, machine);
+        const envelope::ErrorFields error{.code = answer ? std::string() : answer.error().code,
+                                          .message = answer ? std::string() : answer.error().detail,
+                                          .at = machine,
+                                          .destination = call.service};
+        envelope::EnvelopeFields fields;
+        // In a tunnel, a router may speak only for its own machine.
+        const router::Options& options = carriers_.router().options();
+        const bool may_take_tunnel =
+            !options.access.empty() && machine != options.machine &&
+            envelope::split_address(call.answer_to).machine != options.machine;
+        fields.source = may_take_tunnel ? std::string_view() : source;
+        fields.destination = call.answer_to;
+        fields.in_reply_to = call.answer_id;
+        fields.headers = headers;
+        base::Bytes traced;
+        if (!call.traceparent.empty() &&
+            envelope::find_header(headers, tracing::header_name).empty()) {
+            tracing::append_with_header(traced, headers, call.traceparent);
+            fields.headers = traced;
+        }
+        if (answer) {
+            fields.data = *answer;
+        } else {
+            fields.error = &error;
+        }
+        carriers_.router().originate(fields, carriers_.loop().now());
+    }
+    ended_.push_back(std::move(call));  // its HttpCall may be the caller
+    timer_.set(carriers_.loop().now());
+}
+
+}  // namespace jetway::daemon
