@@ -16,8 +16,7 @@ from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Option
 
 from . import client as _asyncio
 from . import forks, streams, trace
-from .engine import Engine, in_main_thread
-from .lending import Lending
+from .engine import Engine, Lending, in_main_thread
 from .protocol import REQUEST, SEND, Call, Envelope, JetwayError, Reply, checked_headers
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]

@@ -6,6 +6,7 @@ import asyncio
 import inspect
 import logging
 import queue
+import select
 import socket
 import ssl
 import threading
@@ -17,7 +18,7 @@ from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, S
 from . import forks, streams, trace
 from .channel import Channel
 from .find_router import Address, local_router
-from .lending import Lending
+from .lease import Lease
 from .messages import cancellation_of, trace_of
 from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Service)
@@ -29,6 +30,9 @@ BEAT = 0.5              # seconds between two looks whether the loop still turns
 BLOCKED = 1.0           # seconds without a turn that are logged
 MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
 MOST_CALLBACKS = 1000   # that wait for on_connect or on_error
+CHECK_INTERVAL = 0.01   # a lease that was not used for so many seconds ends
+USES_MIN = 8            # after a lease with fewer uses, the next one waits for twice as many chances
+BACKOFF_MAX = 1024      # the most chances that a lease waits for
 
 
 class Engine:
@@ -413,6 +417,87 @@ class Engine:
             with forks.ChildExits():
                 return await result
         return result
+
+
+class Lending:
+    """The engine's side of `jetway.lease`: when to lend the socket, and how to take it back.
+
+    All methods belong to the thread of the loop. Other threads may read `for_callers`.
+    """
+
+    def __init__(self, engine: Engine) -> None:
+        self.for_callers: Lease | None = None
+        self._engine = engine
+        self._lease: Lease | None = None
+        self._service: Service | None = None  # whose thread borrows
+        self._adopted: dict[Lease, asyncio.Future[tuple[Any, Any]]] = {}  # handlers that outlive their lease
+        self._backoff = self._chances_left = 1
+
+    def is_handler_thread(self) -> bool:
+        """Any thread may ask."""
+        return threading.current_thread() in self._engine.workers.threads
+
+    def offer(self, transport: asyncio.Transport) -> None:
+        """Call it when the core is idle. A client with several names, or one that asks and serves, isn't lent."""
+        self._chances_left -= 1
+        if self._chances_left > 0:
+            return
+        self._chances_left = self._backoff
+        services = self._engine.core.services
+        if len(services) > 1 or any(one.concurrency > 1 or one.handler.on_loop or not one.attached for one in services):
+            return
+        if transport.get_extra_info("sslcontext") is not None or not hasattr(select, "poll"):
+            return
+        self._transport = transport
+        lease = self._lease = Lease(self._engine.core, transport.get_extra_info("socket").fileno())
+        self._service = services[0] if services else None
+        if self._service is None:
+            self.for_callers = lease
+        else:
+            self._engine.workers.borrow(self._serve, (lease, self._service))
+        transport.pause_reading()
+        self._timer = self._engine.loop.call_later(CHECK_INTERVAL, self._check, 0)
+
+    def take_back(self) -> None:
+        """Call it before the core or the socket is used, and Engine.proceed() afterwards."""
+        lease, self._lease, self.for_callers = self._lease, None, None
+        if lease is None:
+            return
+        exchange = lease.end()
+        self._timer.cancel()
+        self._transport.resume_reading()
+        self._chances_left = self._backoff = 1 if lease.uses >= USES_MIN else min(2 * self._backoff, BACKOFF_MAX)
+        if exchange is None:
+            return
+        engine, now = self._engine, self._engine.loop.time()
+        if exchange.written:
+            if exchange.call is not None:
+                exchange.call.waiter.call = exchange.call
+                engine.core.adopt_call(exchange.call)
+            engine.write_rest(exchange.frame[exchange.written[0]:])
+        if exchange.envelope is not None and self._service is not None:
+            self._adopted[lease] = engine.workers.adopt()
+            engine.start(engine.core.adopt_job(self._service, exchange.envelope, exchange.began), self._adopted[lease])
+        for data in exchange.received:
+            engine.core.received(data, now)
+
+    def _check(self, uses: int) -> None:
+        if self._lease is not None and self._lease.uses > uses:
+            self._timer = self._engine.loop.call_later(CHECK_INTERVAL, self._check, self._lease.uses)
+        else:
+            self._engine.proceed()
+
+    def _serve(self, borrowed: tuple[Lease, Service]) -> None:
+        """Runs in a handler's thread."""
+        lease, service = borrowed
+        outcome = lease.serve(service)
+        self._engine.loop.call_soon_threadsafe(self._on_given_back, lease, outcome)
+
+    def _on_given_back(self, lease: Lease, outcome: tuple[Any, Any] | None) -> None:
+        if lease is self._lease:
+            self._engine.proceed()
+        if outcome is not None:
+            self._engine.workers.finish(self._adopted.pop(lease), *outcome)
 
 
 class _Stream(asyncio.BufferedProtocol):
