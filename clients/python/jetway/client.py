@@ -159,7 +159,7 @@ class Client:
         if engine is None:
             if self.closed:
                 raise JetwayError("closed", "this client was closed")
-            engine = self._engine = Engine(*self._options)
+            engine = self._engine = Engine(*self._options, answer_stream=streams.answer)
         if asyncio.get_running_loop() is not engine.loop:
             raise RuntimeError("this client belongs to another event loop: make one Client for each loop")
         return engine

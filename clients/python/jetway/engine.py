@@ -13,9 +13,9 @@ import threading
 import weakref
 from collections import deque
 from types import AsyncGeneratorType, GeneratorType
-from typing import Any, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Set, Tuple
+from typing import Any, Awaitable, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Set, Tuple
 
-from . import forks, streams, trace
+from . import forks, trace
 from .channel import Channel
 from .find_router import Address, local_router
 from .lease import Lease
@@ -42,7 +42,8 @@ class Engine:
     """
 
     def __init__(self, router: Optional[Address], token: str, tls: Optional[ssl.SSLContext], tls_name: Optional[str],
-                 on_connect: Optional[Callable[[str], Any]], on_error: Optional[Callable[[JetwayError], Any]]) -> None:
+                 on_connect: Optional[Callable[[str], Any]], on_error: Optional[Callable[[JetwayError], Any]],
+                 answer_stream: Callable[..., Awaitable[None]]) -> None:
         self.core = Core(token, network=router is not None and not router.path)
         self.loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = self.loop.create_future()
@@ -52,6 +53,7 @@ class Engine:
         self._in_threads: Set[Any] = set()  # tasks of handlers that wait for a thread, which nothing can interrupt
         self._on_connect = _Function.of(on_connect) if on_connect else None
         self._on_error = _Function.of(on_error) if on_error else None
+        self._answer_stream = answer_stream  # runs the handler of a streamed call: `jetway.streams.answer`
         self._log = _Log()
         self.workers = _Workers(self.loop)
         self.lending: Optional[Lending] = None  # only for the blocking client
@@ -311,8 +313,8 @@ class Engine:
         trace.enter(trace_of(envelope))
         try:
             if hasattr(envelope, "_ticket"):
-                await streams.answer(self, envelope, lambda asked: self._run(function, asked),
-                                     lambda error: self._error_of(job, error), lambda: self._interrupt(job))
+                await self._answer_stream(self, envelope, lambda asked: self._run(function, asked),
+                                          lambda error: self._error_of(job, error), lambda: self._interrupt(job))
                 return
             if function.interrupt:
                 cancellation = cancellation_of(envelope)

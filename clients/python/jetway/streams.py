@@ -7,13 +7,11 @@ import concurrent.futures
 import contextlib
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .channel import Channel
+from .engine import Engine
 from .messages import Envelope, JetwayError, Reply, cancellation_of
-
-if TYPE_CHECKING:
-    from .engine import Engine
 
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
