@@ -311,7 +311,8 @@ only path between two machines. There are limits:
 
 - The router must be back within 5 s, and within the request's timeout.
 - A router waits 2 s (half of `shutdown_grace`) for the answers that its own clients expect. Slower requests fail with `link-lost`.
-  So do those whose handler, on the same machine, begins a request of its own in that time.
+- A request also fails with `link-lost` if its handler is on the stopping router's machine, and begins a request of its own during that wait.
+  For example, `shop` handles a request by calling `db`. Its client holds that new call until the router is back, so `shop` answers too late.
 - Messages that a slow link has not carried within `shutdown_grace` fail with `link-lost`, too.
 - Byte streams that begin or end at this router break.
 
