@@ -83,7 +83,10 @@ class Ledger(TestCase):
 
     def test_the_others_add_up_without_a_machine_that_is_gone(self):
         self.routers["c"].kill()
-        until(lambda: not self.routers["a"].ways("db"), what="that c is gone")
+        # A link that c has dialled is only suspended at first, and its router still knows c.
+        until(lambda: not any(row["machineId"] == "c" and row["state"] != "down" for machine in "ab"
+                              for row in self.routers[machine].ask("neighbours")["neighbours"]), 30, "that c is gone")
+        until(lambda: not self.routers["a"].ways("db"), what="that its routes are gone")
         done = self.ledger()
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)  # no router knows c any more
         self.assertNotIn("b → c", done.stdout)
