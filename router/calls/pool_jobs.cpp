@@ -4,20 +4,12 @@
 
 namespace jetway::router {
 
-namespace {
-
-std::string job_key(std::string_view answer_to, base::ByteView id) {
-    return std::string(answer_to).append(" ").append(base::as_text(id));
-}
-
-}  // namespace
-
 void PoolJobs::add(PoolJob job) {
     if (job.worker != 0) {
         ++running_[{job.worker, job.service}];
     }
-    std::string key = job_key(job.answer_to, job.id);
-    jobs_.emplace(std::move(key), std::move(job));
+    const std::uint64_t hash = job.key().hash();
+    jobs_.emplace(hash, std::move(job));
 }
 
 void PoolJobs::release(const PoolJob& job) {
@@ -28,10 +20,11 @@ void PoolJobs::release(const PoolJob& job) {
 }
 
 // Hairpins without an id all have the same key.
-bool PoolJobs::end(std::string_view answer_to, base::ByteView id, terminal::TerminalId worker) {
-    const auto [first, last] = jobs_.equal_range(job_key(answer_to, id));
-    const auto found = std::find_if(
-        first, last, [worker](const auto& one) { return one.second.worker == worker; });
+bool PoolJobs::end(const envelope::RequestKey& request, terminal::TerminalId worker) {
+    const auto [first, last] = jobs_.equal_range(request.hash());
+    const auto found = std::find_if(first, last, [&](const auto& one) {
+        return one.second.worker == worker && one.second.key() == request;
+    });
     if (found == last) {
         return false;
     }
@@ -40,9 +33,11 @@ bool PoolJobs::end(std::string_view answer_to, base::ByteView id, terminal::Term
     return true;
 }
 
-const PoolJob* PoolJobs::find(std::string_view answer_to, base::ByteView id) const {
-    const auto found = jobs_.find(job_key(answer_to, id));
-    return found != jobs_.end() ? &found->second : nullptr;
+const PoolJob* PoolJobs::find(const envelope::RequestKey& request) const {
+    const auto [first, last] = jobs_.equal_range(request.hash());
+    const auto found =
+        std::find_if(first, last, [&](const auto& one) { return one.second.key() == request; });
+    return found != last ? &found->second : nullptr;
 }
 
 std::vector<PoolJob> PoolJobs::take_if(const std::function<bool(const PoolJob&)>& is_wanted) {

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/time.h"
+#include "envelope/request_key.h"
 #include "terminal/terminal.h"
 
 namespace jetway::router {
@@ -23,6 +24,8 @@ struct PoolJob {
     terminal::TerminalId worker = 0;  // if that is on this machine
     bool is_protected = false;
     base::Instant expires = base::never;  // then it is forgotten, and its slot is free
+
+    envelope::RequestKey key() const { return {answer_to, id}; }
 };
 
 class PoolJobs {
@@ -31,8 +34,8 @@ public:
 
     void add(PoolJob job);
     // Removes a job that this answer is for. `worker` has sent it, or is 0 if it comes from afar.
-    bool end(std::string_view answer_to, base::ByteView id, terminal::TerminalId worker);
-    const PoolJob* find(std::string_view answer_to, base::ByteView id) const;
+    bool end(const envelope::RequestKey& request, terminal::TerminalId worker);
+    const PoolJob* find(const envelope::RequestKey& request) const;
     std::vector<PoolJob> take_if(const std::function<bool(const PoolJob&)>& is_wanted);
 
     // How many slots of a worker are in use.
@@ -40,7 +43,7 @@ public:
     std::size_t size() const { return jobs_.size(); }
 
 private:
-    using Jobs = std::multimap<std::string, PoolJob>;  // by `answer_to` and `id`
+    using Jobs = std::multimap<std::uint64_t, PoolJob>;  // by the hash of their key
     void release(const PoolJob& job);
 
     Jobs jobs_;

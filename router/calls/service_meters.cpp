@@ -16,39 +16,7 @@ std::size_t pending_slot(std::uint64_t request) {
     return request >> (64U - pending_bits);
 }
 
-std::uint64_t mix_word(std::uint64_t key, std::uint64_t word) {
-    constexpr std::uint64_t golden_ratio = 0x9e3779b97f4a7c15;
-    return ((key ^ key >> 29U) + word) * golden_ratio;
-}
-
-// Up to 8 bytes, as a big-endian number.
-std::uint64_t short_word(std::string_view bytes) {
-    std::uint64_t word = 0;
-    for (const char byte : bytes) {
-        word = word << 8U | static_cast<std::uint8_t>(byte);
-    }
-    return word;
-}
-
-std::uint64_t mix_text(std::uint64_t key, std::string_view text) {
-    if (text.size() < 8) {
-        return mix_word(key, short_word(text));
-    }
-    for (std::size_t at = 0; at + 8 < text.size(); at += 8) {
-        key = mix_word(key, base::word_at(&text[at]));
-    }
-    return mix_word(key, base::word_at(&text[text.size() - 8]));
-}
-
 }  // namespace
-
-// A client may write a number in the answer with another width.
-std::uint64_t request_key(std::string_view answer_to, base::ByteView id) {
-    const std::uint64_t key = mix_text(0, answer_to);
-    const bool is_wide_number = !id.empty() && (id.front() & 0xfcU) == 0xccU;
-    return is_wide_number ? mix_word(key, short_word(base::as_text(id.subspan(1))))
-                          : mix_text(key, base::as_text(id));
-}
 
 std::shared_ptr<ServiceMeter> ServiceMeters::add(const std::string& service) {
     const auto is_full = [this] { return meters_.size() - meters_.count(others) >= services_max_; };

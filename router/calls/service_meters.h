@@ -36,9 +36,6 @@ struct ServiceMeter {
     }
 };
 
-// The same for a request's `answer_to()` and `id` as for its answer's `destination` and `inReplyTo`.
-std::uint64_t request_key(std::string_view answer_to, base::ByteView id);
-
 class ServiceMeters {
 public:
     static constexpr std::string_view others = "(others)";  // no service can have this name
@@ -56,6 +53,7 @@ public:
     std::shared_ptr<ServiceMeter> find(const RouteTable& table, std::string_view service);
 
     // Starts to measure a response time. With very many requests in flight, some are left out.
+    // `request` is the hash of its envelope::RequestKey.
     void on_request(ServiceMeter& meter, std::uint64_t request, std::uint32_t timeout_ms,
                     base::Instant now);
     // `source` is that of the answer.

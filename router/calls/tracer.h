@@ -39,7 +39,7 @@ public:
     void end(const tracing::Span& span, base::Instant now) {
         queue_.add(span, clock_ ? clock_() : now);
     }
-    // The span of a request lasts until its answer. `request`: see request_key().
+    // The span of a request lasts until its answer. `request`: the hash of its RequestKey.
     struct Open {
         tracing::Span span;
         base::Instant expires;

@@ -106,14 +106,14 @@ void WorkerPools::send_next(WaitingQueue& queue, const Destination& to, const Ma
     const std::uint64_t delivered = taker != nullptr ? taker->forwarding.envelopes_out : 0;
     actions_.send_job(job, machine, worker, now);
     if (taker != nullptr && taker->forwarding.envelopes_out == delivered) {  // it was refused
-        has_news_ = jobs_.end(view.answer_to(), view.id, worker) || has_news_;
+        has_news_ = jobs_.end({view.answer_to(), view.id}, worker) || has_news_;
     }
 }
 
 void WorkerPools::end_job(const Transit& answer) {
     const envelope::EnvelopeView& view = answer.view;
     const TerminalId worker = answer.origin == Origin::service ? answer.from : 0;
-    has_news_ = jobs_.end(view.destination, view.in_reply_to, worker) || has_news_;
+    has_news_ = jobs_.end({view.destination, view.in_reply_to}, worker) || has_news_;
 }
 
 void WorkerPools::refuse_all(Entries jobs, Refusal refusal, std::string_view why,
@@ -135,7 +135,8 @@ void WorkerPools::on_client_ended(const Connection& client) {
 bool WorkerPools::drop_waiting(const envelope::Cancel& request, base::Instant now) {
     const auto is_it = [&request](const WaitingQueue::Entry& entry) {
         const envelope::EnvelopeView view = view_of(entry);
-        return view.source == request.address && std::ranges::equal(view.id, request.id);
+        return envelope::RequestKey(view.source, view.id) ==
+               envelope::RequestKey(request.address, request.id);
     };
     const std::size_t before = waiting_;
     for (auto& [name, pool] : pools_) {
@@ -148,7 +149,7 @@ bool WorkerPools::drop_waiting(const envelope::Cancel& request, base::Instant no
 }
 
 bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
-    if (const PoolJob* job = jobs_.find(request.address, request.id)) {
+    if (const PoolJob* job = jobs_.find({request.address, request.id})) {
         actions_.cancel_job(PoolJob(*job), now);
         return true;
     }

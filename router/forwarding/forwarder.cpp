@@ -106,8 +106,8 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
             transit.view.is_answer() && callers.contains(transit.view.destination);
     }
     if (const envelope::EnvelopeView& view = transit.view; !view.in_reply_to.empty()) {
-        note_answer(request_key(view.destination, view.in_reply_to), view.source, view.error,
-                    transit.body.size(), now);
+        note_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(), view.source,
+                    view.error, transit.body.size(), now);
     }
     std::shared_ptr<base::Bytes> sampled;
     if (tracer_.is_on()) {
@@ -154,8 +154,8 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     if (tracer_.is_on()) {
         const envelope::ErrorFields error =
             fields.error != nullptr ? *fields.error : envelope::ErrorFields{};
-        tracer_.on_answer(request_key(fields.destination, fields.in_reply_to), error.code,
-                          error.message, now);
+        tracer_.on_answer(envelope::RequestKey(fields.destination, fields.in_reply_to).hash(),
+                          error.code, error.message, now);
         begin_span(transit, nullptr, sampled, now);
     }
     if (parse(transit, now)) {

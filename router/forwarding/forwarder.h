@@ -299,7 +299,7 @@ private:
         meter.requests += view.error.empty() ? 1U : 0U;
         meter.bytes_in += size;
         if (expects_answer(view)) {
-            meters_.on_request(meter, request_key(answer_to, view.id),
+            meters_.on_request(meter, envelope::RequestKey(answer_to, view.id).hash(),
                                answer_timeout_ms(&service, view.timeout_ms), now);
         }
     }

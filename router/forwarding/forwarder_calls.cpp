@@ -188,7 +188,7 @@ void Forwarder::cancel_here(std::string_view service, const envelope::Cancel& ca
         pools_.drop_waiting(cancel, now)) {
         return;
     }
-    const std::uint64_t request = request_key(cancel.address, cancel.id);
+    const std::uint64_t request = envelope::RequestKey(cancel.address, cancel.id).hash();
     meters_.on_cancel(request, now);
     tracer_.on_answer(request, cancelled_code, "the caller no longer waits", now);
     base::Bytes body;

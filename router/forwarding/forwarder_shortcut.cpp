@@ -145,8 +145,8 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
     if (!view.in_reply_to.empty()) {
-        note_answer(request_key(view.destination, view.in_reply_to), view.source, view.error,
-                    out.head.size() + out.rest.size(), now);
+        note_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(), view.source,
+                    view.error, out.head.size() + out.rest.size(), now);
     }
     return true;
 }

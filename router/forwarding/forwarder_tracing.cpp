@@ -108,7 +108,7 @@ void Forwarder::end_span_at_answer(Transit& transit, const ServiceEntry* service
     const base::Duration timeout =
         timeout_ms > 0 ? std::chrono::milliseconds(timeout_ms) : options_.request_timeout;
     tracer_.end_at_answer(
-        request_key(view.answer_to(), view.id),
+        envelope::RequestKey(view.answer_to(), view.id).hash(),
         {span_of(transit, "deliver", tracing::Span::Kind::server), now + timeout, timeout_ms > 0},
         now);
     transit.span = {};

@@ -1,8 +1,6 @@
 #include "router/forwarding/protected_calls.h"
 
-#include <charconv>
-
-#include "envelope/cursor.h"
+#include "envelope/request_key.h"
 
 namespace jetway::router {
 
@@ -10,21 +8,7 @@ namespace {
 
 // All ways to write an id that some client could take for the same one have the same key.
 std::uint64_t call_key(const Connection& client, base::ByteView id) {
-    envelope::Cursor cursor(id);
-    std::uint64_t number = 0;
-    std::string_view text;
-    base::ByteView bytes;
-    if (!cursor.read_unsigned(number)) {
-        if (!cursor.read_text(text) && cursor.read_binary(bytes)) {
-            text = base::as_text(bytes);
-        }
-        const char* end = text.data() + text.size();
-        if (const auto read = std::from_chars(text.data(), end, number);
-            read.ec != std::errc() || read.ptr != end) {
-            number = std::hash<std::string_view>{}(text);
-        }
-    }
-    return number + client.terminal.id() * 0x9e3779b97f4a7c15U;
+    return envelope::RequestKey(client.address, id).without_type().hash();
 }
 
 }  // namespace

@@ -3,8 +3,6 @@
 #include <algorithm>
 
 #include "envelope/address.h"
-#include "envelope/cursor.h"
-#include "envelope/packer.h"
 
 namespace jetway::router {
 
@@ -113,23 +111,6 @@ std::uint64_t ConnectBalance::streams(std::uint64_t instance) const {
     return found != open.end() ? static_cast<std::uint64_t>(found->second.use_count()) : 0;
 }
 
-// A blank separates the two parts, since no address contains one. Numbers can be written in several
-// ways, so they are written anew.
-std::string InFlight::key_of(std::string_view answer_to, base::ByteView id) {
-    std::string key(answer_to);
-    key += ' ';
-    envelope::Cursor cursor(id);
-    std::uint64_t number = 0;
-    if (cursor.read_unsigned(number) && cursor.at_end()) {
-        base::Bytes shortest;
-        envelope::Packer(shortest).number(number);
-        key += base::as_text(shortest);
-    } else {
-        key += base::as_text(id);
-    }
-    return key;
-}
-
 bool InFlight::is_failure(const envelope::EnvelopeView& answer) {
     if (answer.error.empty()) {
         return false;
@@ -166,7 +147,7 @@ void InFlight::end(Requests::iterator at, bool good, base::Instant now) {
     if (--sender->second == 0) {
         senders_.erase(sender);
     }
-    by_key_.erase(at->second.key);
+    by_key_.erase({at->second.answer_to, at->second.id});
     requests_.erase(at);
 }
 
@@ -176,8 +157,7 @@ void InFlight::began(std::string_view answer_to, base::ByteView id, base::Instan
         ++uncounted_;
         return;
     }
-    std::string key = key_of(answer_to, id);
-    if (const auto before = by_key_.find(key); before != by_key_.end()) {
+    if (const auto before = by_key_.find({answer_to, id}); before != by_key_.end()) {
         Request& moved = before->second->second.request;
         if (moved.late == Late::told) {
             request.late = Late::told;
@@ -194,15 +174,15 @@ void InFlight::began(std::string_view answer_to, base::ByteView id, base::Instan
     }
     ++senders_[sender];
     const auto at = requests_.emplace(
-        expires, Entry{.key = std::move(key), .sender = sender, .request = std::move(request)});
+        expires, Entry{std::string(answer_to), {id.begin(), id.end()}, sender, std::move(request)});
     const Entry& entry = at->second;
-    by_key_.emplace(entry.key, at);
+    by_key_.emplace(envelope::RequestKey(entry.answer_to, entry.id), at);
     entry.request.service->loads.add(entry.request.machine, entry.request.terminal);
 }
 
 void InFlight::ended(std::string_view destination, base::ByteView in_reply_to, bool good,
                      base::Instant now) {
-    const auto found = by_key_.find(key_of(destination, in_reply_to));
+    const auto found = by_key_.find({destination, in_reply_to});
     if (found != by_key_.end()) {
         end(found->second, good, now);
     }
@@ -213,11 +193,7 @@ std::vector<InFlight::Expired> InFlight::on_deadline(base::Instant now) {
     while (!requests_.empty() && requests_.begin()->first <= now) {
         Entry& entry = requests_.begin()->second;
         if (entry.request.late == Late::told) {
-            const std::size_t end = entry.key.find(' ');
-            const base::ByteView id = base::as_bytes(entry.key).subspan(end + 1);
-            expired.push_back({.answer_to = entry.key.substr(0, end),
-                               .id = {id.begin(), id.end()},
-                               .service = entry.request.service->service});
+            expired.push_back({entry.answer_to, entry.id, entry.request.service->service});
         } else if (entry.request.late == Late::given_up) {
             entry.request.caller = 0;
         }

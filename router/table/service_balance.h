@@ -22,6 +22,7 @@
 #include "base/report.h"
 #include "base/time.h"
 #include "envelope/envelope.h"
+#include "envelope/request_key.h"
 #include "router/services/breaker.h"
 #include "router/services/chooser.h"
 #include "router/services/response_time.h"
@@ -182,18 +183,20 @@ public:
 
 private:
     struct Entry {
-        std::string key;
+        std::string answer_to;
+        base::Bytes id;
         std::size_t sender = 0;  // for senders_
         Request request;
     };
     using Requests = std::multimap<base::Instant, Entry>;  // by when they expire
-    static std::string key_of(std::string_view answer_to, base::ByteView id);
     // True if the instance could not do its work. Other errors are answers that it gives on purpose.
     static bool is_failure(const envelope::EnvelopeView& answer);
     void end(Requests::iterator request, bool good, base::Instant now);
 
     Requests requests_;
-    std::unordered_map<std::string_view, Requests::iterator> by_key_;  // views of Entry::key
+    // The keys are views of the entries.
+    std::unordered_map<envelope::RequestKey, Requests::iterator, envelope::RequestKey::Hash>
+        by_key_;
     std::unordered_map<std::size_t, std::size_t> senders_;  // how many requests each has in flight
     std::uint64_t uncounted_ = 0;
     std::vector<base::Report> reports_;

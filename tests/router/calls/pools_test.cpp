@@ -50,6 +50,38 @@ void withdraw(Peer& caller, std::uint64_t id, std::string_view to = "farm") {
 }  // namespace
 
 TEST_SUITE("router.pools") {
+    TEST_CASE("an answer or a cancellation may write the id of its job in another width") {
+        const std::vector<std::pair<Bytes, Bytes>> widths = {{{0xce, 0, 0, 0, 1}, {1}},
+                                                             {{0xd0, 1}, {1}},
+                                                             {{0xd9, 1, 'x'}, {0xa1, 'x'}},
+                                                             {{0xc5, 0, 1, 9}, {0xc4, 1, 9}}};
+        for (const auto& [wide, narrow] : widths) {
+            Mesh mesh;
+            line(mesh, with_pool);
+            Peer& worker = pool_worker(mesh, "c");
+            Peer& caller = mesh.service("a");
+            envelope::EnvelopeFields job = fields("farm");
+            job.id = wide;
+            caller.send(job);
+            submit(caller, 2);
+            mesh.wait(milliseconds(50));
+            const Got first = worker.only();
+            envelope::EnvelopeFields answer = fields(first.view().answer_to());
+            answer.in_reply_to = narrow;
+            worker.send(answer);
+            mesh.wait(milliseconds(50));
+            CHECK(caller.only().view().error.empty());
+            CHECK(worker.envelopes().size() == 1);  // its slot was free for the second job
+
+            caller.send(job);
+            Bytes cancel;
+            envelope::Packer(cancel).map(2).text("destination").text("farm").text("id").raw(narrow);
+            caller.say(Kind::cancel, cancel);
+            mesh.wait(milliseconds(50));
+            CHECK(caller.only().error().message == "its caller has cancelled it");
+        }
+    }
+
     TEST_CASE("a job waits until any worker has a free slot") {
         Mesh mesh;
         line(mesh, with_pool);
