@@ -20,7 +20,7 @@ std::optional<std::string> Places::why_not(const std::string& owner, Claim claim
         const std::size_t room = most - kept(most) * (claim == Claim::everybody ? 2 : 1);
         free = std::min(free, room > others_ ? room - others_ : 0);
     }
-    if (claim == Claim::everybody ? has < free : free > 0) {
+    if ((claim == Claim::everybody ? base::FairShare::room(has, free) : free) > 0) {
         return std::nullopt;
     }
     return owner + " has " + std::to_string(has) + " connections, and only " +
@@ -52,7 +52,7 @@ TerminalId Places::gives_way(Claim claim, std::size_t most) const {
 
 void Places::take(TerminalId id, const std::string& owner, Claim claim) {
     taken_.emplace(id, Place{owner, claim});
-    ++by_owner_[owner];
+    by_owner_.take(owner);
     if (claim == Claim::newcomer) {
         newcomers_.push_back(id);
     } else if (claim != Claim::neighbour) {
@@ -80,16 +80,8 @@ void Places::leave(TerminalId id) {
     } else if (place.claim != Claim::neighbour) {
         --others_;
     }
-    const auto owner = by_owner_.find(place.owner);
-    if (--owner->second == 0) {
-        by_owner_.erase(owner);
-    }
+    by_owner_.give_back(place.owner);
     taken_.erase(found);
-}
-
-std::size_t Places::taken_by(const std::string& owner) const {
-    const auto found = by_owner_.find(owner);
-    return found == by_owner_.end() ? 0 : found->second;
 }
 
 }  // namespace jetway::router

@@ -4,9 +4,7 @@
 //     ├──────────── everybody ────────────┼── who may change ──┼── neighbours ────┤
 //                                         │   the router       │
 //
-// In the part for everybody, an owner may have as many connections as are still free there. So one
-// user or address gets at most half of them, a second one a quarter, and the next one still finds
-// a place.
+// In the part for everybody, each user or address gets its base::FairShare.
 //
 // A router says who it is only in HELLO. Until then it is a newcomer, which may take any place.
 // When there are too many newcomers, the oldest one of the owner who has most of them gives way.
@@ -19,6 +17,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/fair_share.h"
 #include "terminal/terminal.h"
 
 namespace jetway::router {
@@ -51,7 +50,7 @@ public:
     void leave(TerminalId id);
 
     std::size_t taken() const { return taken_.size(); }
-    std::size_t taken_by(const std::string& owner) const;
+    std::size_t taken_by(const std::string& owner) const { return by_owner_.used_by(owner); }
 
 private:
     struct Place {
@@ -59,7 +58,7 @@ private:
         Claim claim;
     };
     std::unordered_map<TerminalId, Place> taken_;
-    std::map<std::string, std::size_t, std::less<>> by_owner_;
+    base::FairShare by_owner_;
     std::size_t others_ = 0;             // places of everybody and controllers
     std::vector<TerminalId> newcomers_;  // the oldest first
 };

@@ -1,8 +1,7 @@
 // CatalogShares: how much of this machine's catalog the services of each user take.
 //
 // Neighbours accept a catalog of at most 8 MiB. Services that clients attach may take half of that.
-// Of this half, a user gets as much as stays free for the others: one user alone can fill a half of
-// it, the next one a half of the rest. So nobody can take all, however many connections they open.
+// Of this half, each user gets its base::FairShare, however many connections it opens.
 // The other 4 MiB are for what the deployment lists and for what is registered by request.
 #pragma once
 
@@ -12,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/fair_share.h"
 #include "base/time.h"
 
 namespace jetway::services {
@@ -27,10 +27,10 @@ public:
     void remove(ClientId client, std::size_t bytes);
 
     // How many bytes the owner may add now.
-    std::size_t room_of(std::string_view owner) const;
+    std::size_t room_of(std::string_view owner) const { return owners_.room_of(owner, most); }
 
-    std::size_t used() const { return used_; }
-    std::size_t used_by(std::string_view owner) const;
+    std::size_t used() const { return owners_.used(); }
+    std::size_t used_by(std::string_view owner) const { return owners_.used_by(owner); }
 
     // Services that were refused because their owner had no room left.
     struct Refusals {
@@ -49,8 +49,7 @@ private:
         std::size_t bytes = 0;
     };
     std::map<ClientId, Share> clients_;
-    std::map<std::string, std::size_t, std::less<>> owners_;
-    std::size_t used_ = 0;
+    base::FairShare owners_;
     Refusals refusals_;
 };
 

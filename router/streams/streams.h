@@ -37,6 +37,7 @@
 
 #include "base/bytes.h"
 #include "base/deadlines.h"
+#include "base/fair_share.h"
 #include "base/random.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -210,7 +211,9 @@ private:
 
     Stream* find(StreamId id) const;
     Stream* find(const Message& message) const;
-    bool has_place(std::size_t taken) const { return taken + streams_.size() < options_.most; }
+    bool has_place(std::size_t taken) const {
+        return base::FairShare::room(taken, options_.most - std::min(options_.most, size())) > 0;
+    }
     StreamId new_id();
     Stream& add(std::string_view machine, End end, base::Instant now);
     void forget(Stream& stream);

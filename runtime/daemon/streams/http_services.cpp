@@ -55,9 +55,7 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
     if (!request) {
         return NotTaken{Refusal::bad_envelope, request.error().detail};
     }
-    const auto known = owners_.find(owner);
-    const std::size_t has = known != owners_.end() ? known->second : 0;
-    if (has + calls_.size() >= most) {
+    if (owners_.room_of(owner, most) == 0) {
         return NotTaken{Refusal::overloaded,
                         "this router is making too many requests to services at http:// addresses"};
     }
@@ -75,7 +73,7 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
              .timeout = own.count() > 0 ? std::min<base::Duration>(own, patience) : patience,
              .traceparent =
                  std::string(envelope::find_header(envelope.headers, tracing::header_name))});
-    ++owners_[std::string(owner)];
+    owners_.take(owner);
     new_.push_back(last_);
     timer_.set(carriers_.loop().now());
     return std::nullopt;
@@ -140,10 +138,7 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
     const auto found = calls_.find(number);
     Call call = std::move(found->second);
     calls_.erase(found);
-    const auto owner = owners_.find(call.owner);
-    if (--owner->second == 0) {
-        owners_.erase(owner);
-    }
+    owners_.give_back(call.owner);
     if (!call.answer_to.empty()) {
         const std::string machine =
             call.at.empty() ? carriers_.router().options().machine : call.at;

@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/fair_share.h"
 #include "faces/http/message.h"
 #include "runtime/daemon/http_call.h"
 #include "runtime/daemon/streams/byte_streams.h"
@@ -58,9 +59,9 @@ private:
     ByteStreams& streams_;
     std::uint64_t last_ = 0;
     std::map<std::uint64_t, Call> calls_;
-    std::map<std::string, std::size_t, std::less<>> owners_;  // how many calls each has
-    std::vector<std::uint64_t> new_;                          // not begun yet
-    std::vector<Call> ended_;                                 // until the next turn
+    base::FairShare owners_;          // of the calls
+    std::vector<std::uint64_t> new_;  // not begun yet
+    std::vector<Call> ended_;         // until the next turn
     io::Timer timer_;
 };
 
