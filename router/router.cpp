@@ -169,7 +169,7 @@ void Router::on_ended(Connection& connection) {
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.forget_sender({.service = terminal.id(), .link = 0});
-    forwarder_.on_client_ended(connection);
+    forwarder_.calls().pools().on_client_ended(connection);
     if (connection.is_tunnel) {
         tunnels_.on_ended(connection, now_);
         return;
@@ -422,7 +422,7 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
 void Router::on_cancel(Connection& connection, base::ByteView body) {
     if (const std::optional<envelope::Cancel> cancel = envelope::read_cancel_of_client(body)) {
         refresh();
-        forwarder_.on_cancel(connection, *cancel, now_);
+        forwarder_.calls().on_cancel(connection, *cancel, now_);
     } else {
         ++connection.terminal.counters().skipped;
     }
@@ -537,7 +537,7 @@ void Router::on_deadline(base::Instant now) {
     tunnels_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
-    if (forwarder_.waiting() > 0 || forwarder_.has_pools()) {
+    if (forwarder_.waiting() > 0 || !forwarder_.calls().pools().empty()) {
         refresh();
     }
     forwarder_.on_deadline(now);
@@ -586,7 +586,7 @@ void Router::collect_events() {
         add(forwarder_.refusal_log().take_reports(now_));
     }
     add(forwarder_.answer_watch().take_reports());
-    add(forwarder_.take_breaker_reports());
+    add(forwarder_.calls().take_breaker_reports());
     add(gossip_.take_reports());
     feed_.collect(now_);
 }
@@ -594,9 +594,9 @@ void Router::collect_events() {
 void Router::end_turn(base::Instant now) {
     now_ = now;
     announce_services();
-    if (forwarder_.has_pools()) {
+    if (!forwarder_.calls().pools().empty()) {
         refresh();
-        forwarder_.pool_turn(now);
+        forwarder_.calls().pools().turn(now);
     }
     // A link takes the next announcement when the one before it has been written. So a slow link
     // never has more than one in its queue.

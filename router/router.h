@@ -248,7 +248,7 @@ public:
     // For the daemon, which exports the spans, and knows the ends of byte streams.
     Tracer& tracer() { return forwarder_.tracer(); }
     std::shared_ptr<ServiceMeter> meter_of(std::string_view service) {
-        return forwarder_.meters().find(table(), service);
+        return forwarder_.calls().meters().find(table(), service);
     }
 
     // Sends and receives the frames of byte streams.

@@ -27,8 +27,8 @@ std::vector<std::string> Router::expected_names(base::Instant now) const {
 }
 
 bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
-    bool quiet_now =
-        forwarder_.waiting() == forwarder_.waiting_jobs() && !tunnels_.has_unacknowledged();
+    bool quiet_now = forwarder_.waiting() == forwarder_.calls().pools().waiting() &&
+                     !tunnels_.has_unacknowledged();
     connections_.for_each([&](const Connection& connection) {
         const ForwardingState& client = connection.forwarding;
         if (connection.terminal.is_router()) {  // the news needs time to spread
@@ -46,7 +46,7 @@ void Router::begin_shutdown(base::Instant now) {
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     forwarder_.returning() = {};
-    forwarder_.stop_pools(now);
+    forwarder_.calls().pools().stop(now);
     forwarder_.on_table_changed(now);
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged
     peering_.stop();

@@ -33,7 +33,7 @@ envelope::EnvelopeView view_of(const WaitingQueue::Entry& entry) {
 
 void WorkerPools::add(Transit& job, const Destination& to, bool is_bound_here, base::Instant now) {
     if (is_stopped_) {
-        return actions_.refuse_job(job, Refusal::no_instance, "this router stops", now);
+        return outlet_.refuse_job(job, Refusal::no_instance, "this router stops", now);
     }
     std::size_t bytes = 0;
     for (const auto& [name, pool] : pools_) {
@@ -61,8 +61,8 @@ void WorkerPools::add(Transit& job, const Destination& to, bool is_bound_here, b
     const std::size_t limit = options_.terminal.queue;
     if (bytes >= queues_of_all_pools * limit ||
         !queue.add(job, queue.bytes() < limit ? SIZE_MAX : 0, now)) {
-        return actions_.refuse_job(job, Refusal::overloaded,
-                                   "too many jobs wait for a worker (limits.queue)", now);
+        return outlet_.refuse_job(job, Refusal::overloaded,
+                                  "too many jobs wait for a worker (limits.queue)", now);
     }
     ++waiting_;
 }
@@ -77,7 +77,7 @@ void WorkerPools::send_next(WaitingQueue& queue, const Destination& to, const Ma
     const bool sees_answer =
         worker != 0 || envelope::split_address(view.answer_to()).machine == options_.machine;
     if (sees_answer && jobs_.size() >= PoolJobs::size_max) {
-        return actions_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
+        return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
     }
     if (sees_answer) {
         const bool has_deadline = view.timeout_at != 0 && view.stream.empty();
@@ -104,13 +104,16 @@ void WorkerPools::send_next(WaitingQueue& queue, const Destination& to, const Ma
     }
     const Connection* taker = connections_.find(worker);
     const std::uint64_t delivered = taker != nullptr ? taker->forwarding.envelopes_out : 0;
-    actions_.send_job(job, machine, worker, now);
+    outlet_.send_job(job, machine, worker, now);
     if (taker != nullptr && taker->forwarding.envelopes_out == delivered) {  // it was refused
         has_news_ = jobs_.end({view.answer_to(), view.id}, worker) || has_news_;
     }
 }
 
-void WorkerPools::end_job(const Transit& answer) {
+void WorkerPools::note_answer(const Transit& answer) {
+    if (jobs_.size() == 0) {
+        return;
+    }
     const envelope::EnvelopeView& view = answer.view;
     const TerminalId worker = answer.origin == Origin::service ? answer.from : 0;
     has_news_ = jobs_.end({view.destination, view.in_reply_to}, worker) || has_news_;
@@ -120,7 +123,7 @@ void WorkerPools::refuse_all(Entries jobs, Refusal refusal, std::string_view why
                              base::Instant now) {
     for (WaitingQueue::Entry& entry : jobs) {
         --waiting_;
-        actions_.refuse_job(entry.ready(now), refusal, why, now);
+        outlet_.refuse_job(entry.ready(now), refusal, why, now);
     }
 }
 

@@ -35,14 +35,19 @@ struct PoolNotice {
 
 class WorkerPools {
 public:
-    class Actions {
+    // Takes the jobs that leave the queues.
+    class Jobs {
     public:
-        virtual ~Actions() = default;
+        virtual ~Jobs() = default;
         // `worker` is 0 unless `machine` is this one.
         virtual void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                               base::Instant now) = 0;
         virtual void refuse_job(Transit& job, Refusal refusal, std::string_view why,
                                 base::Instant now) = 0;
+    };
+    class Actions {
+    public:
+        virtual ~Actions() = default;
         virtual void send_notice(const PoolNotice& notice, base::Instant now) = 0;
         // Tells the caller that no answer will come.
         virtual void fail_job(const PoolJob& job, std::string_view why, base::Instant now) = 0;
@@ -52,22 +57,19 @@ public:
 
     // All of these must outlive this object.
     WorkerPools(const Options& options, const ConnectionTable& connections,
-                const Destinations& destinations, const Returning& returning, Actions& actions)
+                const Destinations& destinations, const Returning& returning, Jobs& outlet,
+                Actions& actions)
         : options_(options),
           connections_(connections),
           destinations_(destinations),
           returning_(returning),
+          outlet_(outlet),
           actions_(actions) {}
 
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
     void add(Transit& job, const Destination& to, bool is_bound_here, base::Instant now);
     void on_notice(const PoolNotice& notice, base::Instant now);
-    // Call it for every envelope that is bound or delivered here.
-    void note_answer(const Transit& envelope) {
-        if (jobs_.size() > 0 && !envelope.view.in_reply_to.empty()) {
-            end_job(envelope);
-        }
-    }
+    void note_answer(const Transit& answer);
     void on_client_ended(const Connection& client);
     void on_table_changed() { has_new_table_ = !empty(); }
 
@@ -120,7 +122,6 @@ private:
     using Entries = std::deque<WaitingQueue::Entry>;
 
     // worker_pools.cpp
-    void end_job(const Transit& answer);
     void serve(const std::string& name, Pool& pool, base::Instant now);
     void send_next(WaitingQueue& queue, const Destination& to, const MachineEntry& machine,
                    TerminalId worker, base::Instant now);
@@ -142,6 +143,7 @@ private:
     const ConnectionTable& connections_;
     const Destinations& destinations_;
     const Returning& returning_;
+    Jobs& outlet_;
     Actions& actions_;
     std::map<std::string, Pool, std::less<>> pools_;
     PoolJobs jobs_;

@@ -6,6 +6,7 @@
 
 #include "envelope/address.h"
 #include "envelope/packer.h"
+#include "router/calls/envelope_spans.h"
 #include "router/forwarding/handler_name.h"
 
 namespace jetway::router {
@@ -30,9 +31,10 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, transmitter_, destinations_, counters_),
+      waiting_(options, neighbours, table),
       addresses_(options, table),
       access_(options, connections),
-      pools_(options, connections, destinations_, returning_, *this) {}
+      calls_(options, connections, destinations_, waiting_.returning(), counters_, *this) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.
@@ -55,9 +57,9 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
         transit.pin = frame.pin;
         std::shared_ptr<base::Bytes> sampled;
         // An older router on the way clears the flag.
-        if (tracer_.is_on() &&
+        if (tracer().is_on() &&
             ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
-            begin_span(transit, nullptr, sampled, now);
+            begin_span(tracer(), transit, nullptr, options_.terminal.max_frame, sampled, now);
         }
         from.is_tunnel ? from_tunnel(from, transit, now) : from_router(transit, now);
     } else {
@@ -105,13 +107,12 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
         transit.is_protected =
             transit.view.is_answer() && callers.contains(transit.view.destination);
     }
-    if (const envelope::EnvelopeView& view = transit.view; !view.in_reply_to.empty()) {
-        note_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(), view.source,
-                    view.error, transit.body.size(), now);
+    if (!transit.view.in_reply_to.empty()) {
+        calls_.on_answer(transit, now);
     }
     std::shared_ptr<base::Bytes> sampled;
-    if (tracer_.is_on()) {
-        begin_span(transit, &from.forwarding, sampled, now);
+    if (tracer().is_on()) {
+        begin_span(tracer(), transit, &from.forwarding, options_.terminal.max_frame, sampled, now);
     }
     bind(transit, now);
 }
@@ -150,25 +151,23 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.is_protected =
         is_protected || (!transit.dry() && access_.own_callers().contains(fields.destination) &&
                          envelope::split_address(fields.source).machine == options_.machine);
+    if (!parse(transit, now)) {
+        return;
+    }
+    if (!transit.view.in_reply_to.empty()) {
+        calls_.on_answer(transit, now);
+    }
     std::shared_ptr<base::Bytes> sampled;
-    if (tracer_.is_on()) {
-        const envelope::ErrorFields error =
-            fields.error != nullptr ? *fields.error : envelope::ErrorFields{};
-        tracer_.on_answer(envelope::RequestKey(fields.destination, fields.in_reply_to).hash(),
-                          error.code, error.message, now);
-        begin_span(transit, nullptr, sampled, now);
+    if (tracer().is_on()) {
+        begin_span(tracer(), transit, nullptr, options_.terminal.max_frame, sampled, now);
     }
-    if (parse(transit, now)) {
-        bind(transit, now);
-    }
+    bind(transit, now);
 }
 
 // Where they go.
 
 // Binds an envelope at its first router.
 void Forwarder::bind(Transit& transit, base::Instant now) {
-    in_flight_.note_answer(transit.view, now);
-    pools_.note_answer(transit);
     const Destination to = find(transit);
     const Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
     if (!to.address.machine.empty()) {
@@ -179,7 +178,7 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
             return;
         }
     }
-    if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+    if (decision.picks == nullptr || !calls_.take_for_pool(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -219,8 +218,9 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
 
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
-    in_flight_.note_answer(transit.view, now);
-    pools_.note_answer(transit);
+    if (!transit.view.in_reply_to.empty()) {
+        calls_.on_answer(transit, now);
+    }
     const Destination to = find(transit);
     // Other routers don't see our breakers. If theirs are open, too, they send the envelope back.
     // So stop early enough for the caller to learn that reason, and not `hop-limit`.
@@ -235,7 +235,7 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     }
     if (to.address.every_instance()) {
         copy_to_instances(transit, to, decision, now);
-    } else if (decision.picks == nullptr || !take_for_pool(transit, to, decision, now)) {
+    } else if (decision.picks == nullptr || !calls_.take_for_pool(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -289,7 +289,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
         }
     }
     if (to.service != nullptr && to.service->balancing != nullptr) {
-        note_request(transit, to, decision, now);
+        calls_.on_request(transit, to, decision, now);
     }
     if (decision.machine != nullptr) {
         transit.pin = decision.machine->name;
@@ -332,50 +332,59 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
     }
 }
 
-// Counts a request as in flight, for the policy `least-conn` and for breakers. Call it before the
-// request is sent: a refusal, which counts as an answer, can come at once.
-void Forwarder::note_request(const Transit& transit, const Destination& to,
+// Refuses what the chosen instance would misunderstand.
+bool Forwarder::is_supported(const Transit& transit, const Destination& to,
                              const Decision& decision, base::Instant now) {
-    const envelope::EnvelopeView& view = transit.view;
-    const services::Policy& policy = *to.service->policy;
-    const bool goes = decision.outcome == Decision::Outcome::delivered ||
-                      decision.outcome == Decision::Outcome::forwarded;
-    if (!goes || !policy.counts_requests() || view.id.empty() || view.is_answer() ||
-        to.address.everywhere() || transit.dry() || view.answer_to().empty()) {
-        return;
+    using Outcome = Decision::Outcome;
+    const bool is_streamed = !transit.view.stream.empty();
+    std::string why;
+    if (decision.outcome == Outcome::forwarded && !decision.machine->knows_calls()) {
+        why = "the router of " + decision.machine->name + " is too old for " +
+              (is_streamed ? "streamed calls" : "`service@**`");
+    } else if (!is_streamed) {
+        return true;
+    } else if (to.address.everywhere()) {
+        why = "a streamed call goes to one instance";
+    } else if (decision.outcome == Outcome::delivered &&
+               !connections_.find(decision.terminal)->knows_calls) {
+        why = "the client library of this service is too old for streamed calls";
+    } else if (decision.outcome == Outcome::asked || decision.outcome == Outcome::echo ||
+               decision.outcome == Outcome::router) {
+        why = "this service takes no streamed calls";
     }
-    const bool first = decision.machine != nullptr;  // this router bound it
-    const bool to_here = envelope::split_address(view.answer_to()).machine == options_.machine;
-    const bool comes_back = decision.terminal != 0 || to_here;
-    ServiceBalance& balance = *to.service->balancing;
-    if (first && !balance.breakers.empty()) {
-        balance.breakers.took(breaker_of(decision.machine->name), now);
+    if (!why.empty()) {
+        refuse(transit, Refusal::unsupported, why, now);
     }
-    balance.breakers_here.took(decision.terminal, now);
-    // The caller's own router tells it that the time is over.
-    const bool tells = policy.timeout > base::Duration{} && first && to_here;
-    InFlight::Late late = tells ? InFlight::Late::told : InFlight::Late::failed;
-    base::Duration timeout = tells ? policy.timeout : options_.request_timeout;
-    if (const std::chrono::milliseconds own(view.timeout_ms); own.count() > 0 && own < timeout) {
-        late = InFlight::Late::given_up;
-        timeout = own;
+    return why.empty();
+}
+
+void Forwarder::copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                                  base::Instant now) {
+    if (decision.outcome != Decision::Outcome::delivered || to.service == nullptr) {
+        return carry_out(transit, to, decision, now);
     }
-    const Pick* pick = decision.picks != nullptr ? &decision.picks->front() : nullptr;
-    in_flight_.began(view.answer_to(), view.id, now + timeout,
-                     {.service = to.service->balancing,
-                      .machine = first ? decision.machine->name : std::string(),
-                      .terminal = decision.terminal,
-                      .caller = comes_back ? services::caller_number(view.source) : 0,
-                      .began = now,
-                      .late = late,
-                      .version = pick != nullptr ? pick->among[pick->chosen].version : 0});
+    if (!transit.span.empty()) {
+        end_span(tracer(), transit, "deliver", {}, now);
+    }
+    for (const TerminalId terminal : to.service->here) {
+        const Connection* instance = connections_.find(terminal);
+        if (instance == nullptr || !instance->terminal.up()) {
+            continue;
+        }
+        counters_.originated += terminal == decision.terminal ? 0 : 1;
+        Transit copy = transit;
+        Decision one;
+        one.outcome = Decision::Outcome::delivered;
+        one.terminal = terminal;
+        carry_out(copy, to, one, now);
+    }
 }
 
 // `service@*`: every machine that has the service gets a copy.
 void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
     counters_.originated += to.service->reachable.size() - 1;
     if (!transit.span.empty()) {
-        end_span(transit, "broadcast", {}, now);
+        end_span(tracer(), transit, "broadcast", {}, now);
     }
     for (const std::uint32_t index : to.service->reachable) {
         const MachineEntry& machine = destinations_.table().machine_at(index);
@@ -427,7 +436,7 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     }
     flow_.on_queued(*next, transit, now);
     if (!transit.span.empty()) {
-        end_span(transit, "forward", next->machine, now);
+        end_span(tracer(), transit, "forward", next->machine, now);
     }
     if (transit.traced()) {
         report_trace(transit, next->name, "forwarded", now);
@@ -475,11 +484,11 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
             answer_watch_.on_delivered(transit.view, now);
         }
         if (service != nullptr) {
-            count_request(*service, transit.view, transit.view.answer_to(), transit.body.size(),
-                          now);
+            calls_.on_delivered(*service, transit.view, transit.view.answer_to(),
+                                transit.body.size(), now);
         }
         if (!transit.span.empty()) {
-            end_span_at_answer(transit, service, now);
+            calls_.end_span_at_answer(transit, service, now);
         }
     }
     ++to.forwarding.envelopes_out;
@@ -503,7 +512,7 @@ void Forwarder::deliver_to_handler(Transit& transit, Connection& to, const Servi
 }
 
 void Forwarder::deliver_to_router(Transit& transit, base::Instant now) {
-    if (!transit.dry() && !take_notice(transit, now)) {
+    if (!transit.dry() && !calls_.take_notice(transit, now)) {
         if (const std::optional<NotTaken> refused = on_request_(transit.view, transit)) {
             refuse(transit, refused->code, refused->why, now);
             return;
@@ -531,7 +540,7 @@ void Forwarder::deliver_by_http(Transit& transit, const Destination& to, base::I
         }
     }
     if (!transit.span.empty()) {
-        end_span_at_answer(transit, to.service, now);
+        calls_.end_span_at_answer(transit, to.service, now);
     }
     ++counters_.by_router;
     count_delivered(transit, "http", now);
@@ -565,7 +574,7 @@ void Forwarder::deliver_to_echo(Transit& transit, base::Instant now) {
     const std::uint8_t limit = options_.hop_limit;
     passage_.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);
     if (!transit.span.empty()) {
-        end_span(transit, "deliver", {}, now);
+        end_span(tracer(), transit, "deliver", {}, now);
     }
     if (transit.traced()) {
         report_trace(transit, to, "delivered", now);

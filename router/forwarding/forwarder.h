@@ -10,8 +10,8 @@
 // Promises: every envelope is sent on, delivered or refused in the end, and counted once. For a
 // refused envelope an error envelope goes back, unless limits.errors is reached.
 // Left to others: Decider chooses the way of an envelope, FlowControl decides who must hold, and
-// Transmitter queues the frames. AddressCheck checks the addresses that services write. The route
-// table is only read here, and never changed.
+// Transmitter queues the frames. AddressCheck checks the addresses that services write, and Calls
+// matches answers with requests. The route table is only read here, and never changed.
 #pragma once
 
 #include <algorithm>
@@ -22,10 +22,7 @@
 #include <utility>
 #include <vector>
 
-#include "envelope/call.h"
-#include "router/calls/service_meters.h"
-#include "router/calls/tracer.h"
-#include "router/calls/worker_pools.h"
+#include "router/calls/calls.h"
 #include "router/connections/connection.h"
 #include "router/connections/counters.h"
 #include "router/connections/options.h"
@@ -36,17 +33,17 @@
 #include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
 #include "router/forwarding/refusals.h"
+#include "router/forwarding/route_wait.h"
 #include "router/forwarding/transit.h"
 #include "router/forwarding/transmitter.h"
 #include "router/links/neighbour.h"
-#include "router/table/returning.h"
 #include "router/table/route_table.h"
 
 namespace jetway::router {
 
 class Tunnels;
 
-class Forwarder final : private WorkerPools::Actions {
+class Forwarder final : private Calls::Outlet {
 public:
     // Takes a request to `router@` this machine, which is answered later. Returns why it isn't
     // taken, if it isn't.
@@ -76,15 +73,14 @@ public:
 
     // True if nothing waits here for the end of a turn.
     bool is_idle() const {
-        return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 && pools_.empty() &&
-               !transmitter_.has_backlog() && !answer_watch_.has_reports() &&
-               !in_flight_.has_reports();
+        return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 && calls_.is_idle() &&
+               !transmitter_.has_backlog() && !answer_watch_.has_reports();
     }
 
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
     // `flags` are those of a trace.
     void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                   bool is_protected = false);
+                   bool is_protected = false) override;
 
     // Without this, envelopes to services at http:// addresses are refused.
     void on_http(OnHttp callback) { on_http_ = std::move(callback); }
@@ -131,19 +127,11 @@ public:
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min({waiting_.next_expiry(), flow_.next_deadline(), in_flight_.next_deadline(),
-                         pools_.next_deadline()});
+        return std::min({waiting_.next_deadline(), flow_.next_deadline(), calls_.next_deadline()});
     }
 
-    // A client no longer wants the answer to a request.
-    void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);
-
-    // Worker pools: see WorkerPools. While there are any, call pool_turn() at the end of each turn.
-    bool has_pools() const { return !pools_.empty(); }
-    void pool_turn(base::Instant now) { pools_.turn(now); }
-    void stop_pools(base::Instant now) { pools_.stop(now); }
-    void on_client_ended(const Connection& client) { pools_.on_client_ended(client); }
-    std::size_t waiting_jobs() const { return pools_.waiting(); }
+    Calls& calls() { return calls_; }
+    const Calls& calls() const { return calls_; }
 
     // Flow control: see FlowControl.
     void on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
@@ -163,15 +151,16 @@ public:
     const FlowControl& flow() const { return flow_; }
 
     // Destinations that will probably come back soon: envelopes wait for them.
-    Returning& returning() { return returning_; }
-    const Returning& returning() const { return returning_; }
+    Returning& returning() { return waiting_.returning(); }
+    const Returning& returning() const { return waiting_.returning(); }
     // Asks a client to send no more requests on this connection.
     void hold_all(TerminalId client, base::Instant now) { flow_.hold_all(client, now); }
 
     // Envelopes that wait for a route, a held destination or a worker.
-    std::size_t waiting() const { return waiting_.size() + flow_.waiting() + pools_.waiting(); }
-    const InFlight& in_flight() const { return in_flight_; }
-    std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
+    std::size_t waiting() const {
+        return waiting_.size() + flow_.waiting() + calls_.pools().waiting();
+    }
+    const InFlight& in_flight() const { return calls_.in_flight(); }
     const Counters& counters() const { return counters_; }
     const Passage& passage() const { return passage_; }
     // When an envelope was last sent on from one neighbour to another.
@@ -183,14 +172,13 @@ public:
     // Trace reports say how long an envelope was here. For that they need a clock; without one they
     // say 0.
     void set_clock(std::function<base::Instant()> clock) {
-        tracer_.set_clock(clock);
+        tracer().set_clock(clock);
         clock_ = std::move(clock);
     }
 
-    Tracer& tracer() { return tracer_; }
-    const Tracer& tracer() const { return tracer_; }
-    ServiceMeters& meters() { return meters_; }
-    const ServiceMeters& meters() const { return meters_; }
+    Tracer& tracer() { return calls_.tracer(); }
+    const Tracer& tracer() const { return calls_.tracer(); }
+    const ServiceMeters& meters() const { return calls_.meters(); }
 
     const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
         return refusals_.by_service();
@@ -226,8 +214,10 @@ private:
     }
     void carry_out(Transit& transit, const Destination& to, const Decision& decision,
                    base::Instant now);
-    void note_request(const Transit& transit, const Destination& to, const Decision& decision,
+    bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
                       base::Instant now);
+    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                           base::Instant now);
     void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
     void forward(Transit& transit, LinkId to, base::Instant now);
     void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
@@ -254,56 +244,6 @@ private:
     bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
                          const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
 
-    // forwarder_calls.cpp
-    bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
-                      base::Instant now);
-    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
-                           base::Instant now);
-    bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
-                       base::Instant now);
-    bool take_notice(const Transit& transit, base::Instant now);
-    void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
-                     base::Instant now);
-    void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
-                  base::Instant now) override;
-    void refuse_job(Transit& job, Refusal refusal, std::string_view why,
-                    base::Instant now) override;
-    void send_notice(const PoolNotice& notice, base::Instant now) override;
-    void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
-    void cancel_job(const PoolJob& job, base::Instant now) override;
-    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
-                    base::Instant now);
-
-    // forwarder_tracing.cpp
-    // `body` then owns the changed envelope. Only an envelope with a `sender` can start a trace.
-    void begin_span(Transit& transit, ForwardingState* sender, std::shared_ptr<base::Bytes>& body,
-                    base::Instant now);
-    static tracing::Span span_of(const Transit& transit, std::string_view verb,
-                                 tracing::Span::Kind kind = tracing::Span::Kind::internal);
-    void end_span(Transit& transit, std::string_view verb, std::string_view next_hop,
-                  base::Instant now);
-    void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
-    // The shorter one of the caller's and the policy's; 0 if neither has one.
-    static std::uint32_t answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller);
-    // A service of this machine has answered.
-    void note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
-                     std::size_t size, base::Instant now);
-    // Listeners of `service@*` need not answer, and a streamed call answers by its stream.
-    static bool expects_answer(const envelope::EnvelopeView& view) {
-        return !view.id.empty() && !view.is_answer() && view.stream.empty() &&
-               !view.destination.ends_with('*');
-    }
-    void count_request(const ServiceEntry& service, const envelope::EnvelopeView& view,
-                       std::string_view answer_to, std::size_t size, base::Instant now) {
-        ServiceMeter& meter = *meters_.of(service);
-        meter.requests += view.error.empty() ? 1U : 0U;
-        meter.bytes_in += size;
-        if (expects_answer(view)) {
-            meters_.on_request(meter, envelope::RequestKey(answer_to, view.id).hash(),
-                               answer_timeout_ms(&service, view.timeout_ms), now);
-        }
-    }
-
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
     void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
@@ -316,10 +256,13 @@ private:
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
 
     // forwarder_waiting.cpp
-    base::Duration route_timeout() const;
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
+    void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
+                  base::Instant now) override;
+    void refuse_job(Transit& job, Refusal refusal, std::string_view why,
+                    base::Instant now) override;
     void count_waited(const Transit& transit, std::uint64_t done_before, base::Instant now);
 
     // refusals.cpp
@@ -342,17 +285,13 @@ private:
     Destinations destinations_;
     Transmitter transmitter_;
     FlowControl flow_;
-    InFlight in_flight_;
-    WaitingQueue waiting_;  // for a route
-    Returning returning_;
+    RouteWait waiting_;
     RefusalRecord refusals_;
     AnswerWatch answer_watch_;
     DuplicateWatch duplicates_;
     AddressCheck addresses_;
     AccessCheck access_;
-    WorkerPools pools_;
-    ServiceMeters meters_{options_.metered_services};
-    Tracer tracer_{options_.tracing};
+    Calls calls_;
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Tunnels* tunnels_ = nullptr;
     std::function<base::Instant()> clock_;

@@ -68,8 +68,9 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
     }
     if (has_instance) {
         ++to.service->turn;
-        count_request(*to.service, view, view.source.empty() ? frame.added_source : view.source,
-                      frame.head.size() + frame.rest.size(), now);
+        calls_.on_delivered(*to.service, view,
+                            view.source.empty() ? frame.added_source : view.source,
+                            frame.head.size() + frame.rest.size(), now);
     }
     taker->terminal.send_small(frame.header, frame.head, frame.rest, now, nullptr);
     connections_.list_for_write(*taker);
@@ -88,7 +89,7 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
 // Returns nullptr if the envelope needs the general path.
 inline const Destinations::Slot* Forwarder::plain_destination(
     const envelope::EnvelopeView& view) const {
-    if (!view.in_reply_to.empty() && !(in_flight_.empty() && pools_.empty())) {
+    if (!view.in_reply_to.empty() && calls_.has_open_requests()) {
         return nullptr;
     }
     const Destinations::Slot* to = destinations_.remembered(view.destination);
@@ -145,8 +146,8 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
     if (!view.in_reply_to.empty()) {
-        note_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(), view.source,
-                    view.error, out.head.size() + out.rest.size(), now);
+        calls_.on_plain_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(),
+                               view.source, view.error, out.head.size() + out.rest.size(), now);
     }
     return true;
 }
@@ -179,7 +180,7 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
     envelope::EnvelopeView view;
     if (envelope::read_envelope(frame.body, view) != nullptr || !view.reply_to.empty() ||
         !view.stream.empty() ||
-        (tracer_.is_on() &&
+        (tracer().is_on() &&
          tracing::read_sampled(envelope::find_header(view.headers, tracing::header_name)))) {
         return false;
     }

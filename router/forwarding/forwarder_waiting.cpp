@@ -1,5 +1,5 @@
-// The part of Forwarder for envelopes that wait: for a route, for a destination that will return, or
-// for a held one.
+// The part of Forwarder that hands envelopes to the queues where they wait, and takes them out again:
+// RouteWait, FlowControl and WorkerPools.
 #include <algorithm>
 
 #include "envelope/address.h"
@@ -19,47 +19,22 @@ bool is_copy_for_one_machine(const Transit& transit) {
 
 }  // namespace
 
-// A new route takes a request and an announcement, perhaps across the slowest link.
-base::Duration Forwarder::route_timeout() const {
-    base::Duration timeout = options_.gossip.request_timeout;
-    if (!options_.gossip.is_request_timeout_fixed) {
-        neighbours_.for_each([&timeout](const Neighbour& neighbour) {
-            timeout = std::max(timeout, std::min(5 * neighbour.round_trip, Returning::patience));
-        });
-    }
-    return timeout;
-}
-
 void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
-    if (transit.expires == base::never) {
-        transit.expires = now + route_timeout();
-    }
-    if (transit.expires <= now) {
-        if (parse(transit, now)) {
-            refuse(transit, Refusal::no_route, "no route was found in time", now);
-        }
-    } else if (!waiting_.add(transit, options_.terminal.queue, now)) {
+    const RouteWait::Added added = waiting_.add(transit, now);
+    if (added == RouteWait::Added::no_room) {
         refuse(transit, Refusal::overloaded, "too many envelopes wait for a route", now);
+    } else if (added == RouteWait::Added::too_late && parse(transit, now)) {
+        refuse(transit, Refusal::no_route, "no route was found in time", now);
     }
 }
 
 // If the destination will probably be back soon, keeps the envelope, and returns true.
 bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
-    const Address to = envelope::split_address(transit.view.destination);
-    base::Instant until = std::min(returning_.until(to), transit.arrived + 2 * Returning::patience);
-    // When a link comes up, a request can arrive before the route back to its caller.
-    const MachineEntry* machine = destinations_.table().machine(to.machine);
-    if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&
-        !to.everywhere() && (machine == nullptr || !machine->reachable())) {
-        until = std::max(until, transit.arrived + route_timeout());
+    const bool is_expected = waiting_.expects_destination(transit, refusal, now);
+    if (is_expected) {
+        wait_for_route(transit, now);
     }
-    if (until <= now || transit.dry() ||
-        (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
-        return false;
-    }
-    transit.expires = until;
-    wait_for_route(transit, now);
-    return true;
+    return is_expected;
 }
 
 // Refuses an envelope that has waited here for longer than its sender waits for the answer.
@@ -74,7 +49,7 @@ bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
 void Forwarder::on_table_changed(base::Instant now) {
     destinations_.forget();
     flow_.on_table_changed(now);
-    pools_.on_table_changed();
+    calls_.pools().on_table_changed();
     for (WaitingQueue::Entry& entry : waiting_.take_all()) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
@@ -90,22 +65,7 @@ void Forwarder::on_table_changed(base::Instant now) {
 }
 
 void Forwarder::on_deadline(base::Instant now) {
-    for (const InFlight::Expired& one : in_flight_.on_deadline(now)) {
-        const envelope::ErrorFields error{
-            .code = std::string(refusal_code(Refusal::timeout)),
-            .message = "no answer within the `timeout` of the service's policy",
-            .at = options_.machine,
-            .destination = one.service};
-        originate({.source = {},
-                   .destination = one.answer_to,
-                   .reply_to = {},
-                   .id = {},
-                   .in_reply_to = one.id,
-                   .headers = {},
-                   .error = &error,
-                   .data = {}},
-                  0, now);
-    }
+    calls_.on_deadline(now);
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
@@ -129,6 +89,28 @@ void Forwarder::flow_turn(base::Instant now) {
         }
         count_waited(transit, done, now);
     });
+}
+
+void Forwarder::send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
+                         base::Instant now) {
+    const std::uint64_t done = counters_.done();
+    const Destination to = find(job);
+    Decision decision = decider(job.view, now).on_the_way(&machine, job.view.destination);
+    if (worker != 0) {
+        decision.outcome = Decision::Outcome::delivered;
+        decision.terminal = worker;
+        decision.machine = job.origin == Origin::router ? nullptr : &machine;
+    }
+    job.expires = base::never;
+    job.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
+    carry_out(job, to, decision, now);
+    count_waited(job, done, now);
+}
+
+void Forwarder::refuse_job(Transit& job, Refusal refusal, std::string_view why, base::Instant now) {
+    const std::uint64_t done = counters_.done();
+    refuse(job, refusal, why, now);
+    count_waited(job, done, now);
 }
 
 // Counts the time that an envelope has waited, unless it still waits.

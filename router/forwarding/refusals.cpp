@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
+#include "router/calls/envelope_spans.h"
 #include "router/control/control_requests.h"
 #include "router/forwarding/forwarder.h"
 
@@ -102,15 +103,10 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
     }
     refusals_.count(view.destination, refusal);
     if (!transit.span.empty()) {
-        tracer_.end(span_of(transit, "refuse").fail(refusal_code(refusal), message), now);
+        tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), message), now);
     }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
-        if (const auto meter =
-                meters_.find(table(), envelope::split_address(view.destination).service);
-            meter != nullptr && view.error.empty()) {
-            ++meter->requests;
-            ++(refusal == Refusal::timeout ? meter->timed_out : meter->refused);
-        }
+        calls_.on_refused(view, refusal);
         refusals_.log().note(refusal, view.destination, view.source,
                              from != nullptr ? std::string_view(from->terminal.name()) : "",
                              message, now);

@@ -260,7 +260,7 @@ TEST_SUITE("router.pools") {
         worker.hang_up();
         mesh.wait(seconds(6));
         CHECK(caller.envelopes().size() == 300);
-        CHECK_FALSE(mesh["a"].forwarder().has_pools());
+        CHECK(mesh["a"].forwarder().calls().pools().empty());
     }
 
     TEST_CASE("a capability, or a machine's name, narrows the workers") {

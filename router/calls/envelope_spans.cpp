@@ -1,7 +1,6 @@
-// The part of Forwarder that gives sampled envelopes a span. A router writes its own span into the
-// header `traceparent`, so that it is the parent of the next one.
+#include "router/calls/envelope_spans.h"
+
 #include "envelope/packer.h"
-#include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
 
@@ -37,11 +36,11 @@ base::Bytes with_traceparent(const Transit& transit, std::string_view traceparen
 
 }  // namespace
 
-void Forwarder::begin_span(Transit& transit, ForwardingState* sender,
-                           std::shared_ptr<base::Bytes>& body, base::Instant now) {
+void begin_span(Tracer& tracer, Transit& transit, ForwardingState* sender, std::size_t max_frame,
+                std::shared_ptr<base::Bytes>& body, base::Instant now) {
     const bool is_chosen = sender != nullptr && sender->envelopes_in >= sender->next_sampled;
     if (is_chosen) {
-        tracer_.choose_next(*sender, now);
+        tracer.choose_next(*sender, now);
     }
     if (transit.parse() != nullptr) {
         return;
@@ -49,9 +48,9 @@ void Forwarder::begin_span(Transit& transit, ForwardingState* sender,
     const std::string_view header =
         envelope::find_header(transit.view.headers, tracing::header_name);
     if (header.data() != nullptr) {
-        transit.span = tracer_.continue_trace(header);
-    } else if (is_chosen && may_start_trace(transit, options_.terminal.max_frame)) {
-        transit.span = tracer_.start_trace(now);
+        transit.span = tracer.continue_trace(header);
+    } else if (is_chosen && may_start_trace(transit, max_frame)) {
+        transit.span = tracer.start_trace(now);
     }
     if (transit.span.empty()) {
         return;
@@ -66,8 +65,7 @@ void Forwarder::begin_span(Transit& transit, ForwardingState* sender,
     transit.parse();
 }
 
-tracing::Span Forwarder::span_of(const Transit& transit, std::string_view verb,
-                                 tracing::Span::Kind kind) {
+tracing::Span span_of(const Transit& transit, std::string_view verb, tracing::Span::Kind kind) {
     envelope::EnvelopeView view = transit.view;
     if (!transit.parsed) {
         envelope::read_envelope(transit.body, view);
@@ -83,44 +81,10 @@ tracing::Span Forwarder::span_of(const Transit& transit, std::string_view verb,
     return span;
 }
 
-void Forwarder::end_span(Transit& transit, std::string_view verb, std::string_view next_hop,
-                         base::Instant now) {
-    tracer_.end(span_of(transit, verb).set("jetway.next_hop", next_hop), now);
+void end_span(Tracer& tracer, Transit& transit, std::string_view verb, std::string_view next_hop,
+              base::Instant now) {
+    tracer.end(span_of(transit, verb).set("jetway.next_hop", next_hop), now);
     transit.span = {};
-}
-
-std::uint32_t Forwarder::answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller) {
-    if (service == nullptr || service->policy->timeout == base::Duration{}) {
-        return of_caller;
-    }
-    const auto of_policy =
-        static_cast<std::uint32_t>(base::to_microseconds(service->policy->timeout) / 1'000);
-    return of_caller == 0 ? of_policy : std::min(of_caller, of_policy);
-}
-
-void Forwarder::end_span_at_answer(Transit& transit, const ServiceEntry* service,
-                                   base::Instant now) {
-    const envelope::EnvelopeView& view = transit.view;
-    if (!expects_answer(view)) {
-        return end_span(transit, "deliver", {}, now);
-    }
-    const std::uint32_t timeout_ms = answer_timeout_ms(service, view.timeout_ms);
-    const base::Duration timeout =
-        timeout_ms > 0 ? std::chrono::milliseconds(timeout_ms) : options_.request_timeout;
-    tracer_.end_at_answer(
-        envelope::RequestKey(view.answer_to(), view.id).hash(),
-        {span_of(transit, "deliver", tracing::Span::Kind::server), now + timeout, timeout_ms > 0},
-        now);
-    transit.span = {};
-}
-
-void Forwarder::note_answer(std::uint64_t request, std::string_view source, base::ByteView error,
-                            std::size_t size, base::Instant now) {
-    meters_.on_answer(request, source, size, !error.empty(), now);
-    if (tracer_.awaits_answer(request)) {
-        const envelope::ErrorFields fields = envelope::read_error(error);
-        tracer_.on_answer(request, fields.code, fields.message, now);
-    }
 }
 
 }  // namespace jetway::router

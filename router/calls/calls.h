@@ -1,0 +1,125 @@
+// Calls: follows requests until their answer or their cancellation. Forwarder tells it of each once,
+// and it tells the tables that want to know. They all match by envelope::RequestKey.
+//
+//   on_request()     the instance is chosen        InFlight: `least-conn`, breakers, timeouts
+//   take_for_pool()  it must wait for a worker     WorkerPools
+//   on_delivered()   a service here has got it     ServiceMeters, Tracer
+//   on_answer(), on_cancel()                       all of them
+//
+// Routers tell each other of pools and cancellations in *notices*: error envelopes to
+// `router@machine`, which older routers drop (docs/protocol.md, "Notices").
+#pragma once
+
+#include "envelope/call.h"
+#include "envelope/request_key.h"
+#include "router/calls/service_meters.h"
+#include "router/calls/tracer.h"
+#include "router/calls/worker_pools.h"
+#include "router/forwarding/decision.h"
+
+namespace jetway::router {
+
+class Calls final : private WorkerPools::Actions {
+public:
+    // Sends the jobs that have waited, and the envelopes that Calls makes. Forwarder implements it.
+    class Outlet : public WorkerPools::Jobs {
+    public:
+        virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags,
+                               base::Instant now, bool is_protected) = 0;
+    };
+
+    // All of these must outlive this object.
+    Calls(const Options& options, ConnectionTable& connections, const Destinations& destinations,
+          const Returning& returning, Counters& counters, Outlet& outlet)
+        : options_(options),
+          connections_(connections),
+          destinations_(destinations),
+          counters_(counters),
+          outlet_(outlet),
+          pools_(options, connections, destinations, returning, outlet, *this) {}
+
+    // Returns false if the envelope is no job for a pool of this router.
+    bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
+                       base::Instant now);
+    // Call it before the envelope is sent: a refusal, which counts as an answer, can come at once.
+    void on_request(const Transit& transit, const Destination& to, const Decision& decision,
+                    base::Instant now);
+    void on_delivered(const ServiceEntry& service, const envelope::EnvelopeView& view,
+                      std::string_view answer_to, std::size_t size, base::Instant now) {
+        ServiceMeter& meter = *meters_.of(service);
+        meter.requests += view.error.empty() ? 1U : 0U;
+        meter.bytes_in += size;
+        if (expects_answer(view)) {
+            meters_.on_request(meter, envelope::RequestKey(answer_to, view.id).hash(),
+                               answer_timeout_ms(&service, view.timeout_ms), now);
+        }
+    }
+    // For a sampled envelope that was delivered. The span of a request lasts until its answer.
+    void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
+    void on_refused(const envelope::EnvelopeView& view, Refusal refusal);
+
+    // Call it for each answer that begins or ends at this router.
+    void on_answer(const Transit& answer, base::Instant now);
+    // The same for the answer of a service here, while has_open_requests() is false.
+    void on_plain_answer(std::uint64_t request, std::string_view source, base::ByteView error,
+                         std::size_t size, base::Instant now) {
+        meters_.on_answer(request, source, size, !error.empty(), now);
+        if (tracer_.awaits_answer(request)) {
+            end_span_of(request, error, now);
+        }
+    }
+    bool has_open_requests() const { return !in_flight_.empty() || !pools_.empty(); }
+
+    // A client no longer wants the answer to a request.
+    void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);
+    // For an envelope to this router. Returns false if it is no notice.
+    bool take_notice(const Transit& transit, base::Instant now);
+
+    // Tells callers that the `timeout` of a policy is over.
+    void on_deadline(base::Instant now);
+    base::Instant next_deadline() const {
+        return std::min(in_flight_.next_deadline(), pools_.next_deadline());
+    }
+    // True if nothing waits for the end of a turn.
+    bool is_idle() const { return pools_.empty() && !in_flight_.has_reports(); }
+    std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
+
+    const InFlight& in_flight() const { return in_flight_; }
+    WorkerPools& pools() { return pools_; }
+    const WorkerPools& pools() const { return pools_; }
+    ServiceMeters& meters() { return meters_; }
+    const ServiceMeters& meters() const { return meters_; }
+    Tracer& tracer() { return tracer_; }
+    const Tracer& tracer() const { return tracer_; }
+
+private:
+    // Listeners of `service@*` need not answer, and a streamed call answers by its stream.
+    static bool expects_answer(const envelope::EnvelopeView& view) {
+        return !view.id.empty() && !view.is_answer() && view.stream.empty() &&
+               !view.destination.ends_with('*');
+    }
+    // The shorter one of the caller's and the policy's; 0 if neither has one.
+    static std::uint32_t answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller);
+
+    void end_span_of(std::uint64_t request, base::ByteView error, base::Instant now);
+    void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
+                     base::Instant now);
+    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
+                    base::Instant now);
+    void send_notice(const PoolNotice& notice, base::Instant now) override;
+    void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
+    void cancel_job(const PoolJob& job, base::Instant now) override;
+    const RouteTable& table() const { return destinations_.table(); }
+
+    const Options& options_;
+    ConnectionTable& connections_;
+    const Destinations& destinations_;
+    Counters& counters_;
+    Outlet& outlet_;
+    InFlight in_flight_;
+    WorkerPools pools_;
+    ServiceMeters meters_{options_.metered_services};
+    Tracer tracer_{options_.tracing};
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,47 @@
+#include "router/forwarding/route_wait.h"
+
+#include <algorithm>
+
+#include "envelope/address.h"
+
+namespace jetway::router {
+
+// A new route takes a request and an announcement, perhaps across the slowest link.
+base::Duration RouteWait::route_timeout() const {
+    base::Duration timeout = options_.gossip.request_timeout;
+    if (!options_.gossip.is_request_timeout_fixed) {
+        neighbours_.for_each([&timeout](const Neighbour& neighbour) {
+            timeout = std::max(timeout, std::min(5 * neighbour.round_trip, Returning::patience));
+        });
+    }
+    return timeout;
+}
+
+RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
+    if (transit.expires == base::never) {
+        transit.expires = now + route_timeout();
+    }
+    if (transit.expires <= now) {
+        return Added::too_late;
+    }
+    return queue_.add(transit, options_.terminal.queue, now) ? Added::waits : Added::no_room;
+}
+
+bool RouteWait::expects_destination(Transit& transit, Refusal refusal, base::Instant now) const {
+    const envelope::Address to = envelope::split_address(transit.view.destination);
+    base::Instant until = std::min(returning_.until(to), transit.arrived + 2 * Returning::patience);
+    // When a link comes up, a request can arrive before the route back to its caller.
+    const MachineEntry* machine = table_.machine(to.machine);
+    if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&
+        !to.everywhere() && (machine == nullptr || !machine->reachable())) {
+        until = std::max(until, transit.arrived + route_timeout());
+    }
+    if (until <= now || transit.dry() ||
+        (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
+        return false;
+    }
+    transit.expires = until;
+    return true;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,44 @@
+// RouteWait: the envelopes that wait for a route, or for a destination that will probably return.
+// It decides how long each one may wait.
+#pragma once
+
+#include "router/connections/counters.h"
+#include "router/connections/options.h"
+#include "router/forwarding/transit.h"
+#include "router/links/neighbour.h"
+#include "router/table/returning.h"
+
+namespace jetway::router {
+
+class RouteWait {
+public:
+    // All of these must outlive this object.
+    RouteWait(const Options& options, const NeighbourTable& neighbours, const RouteTable& table)
+        : options_(options), neighbours_(neighbours), table_(table) {}
+
+    enum class Added : std::uint8_t { waits, too_late, no_room };
+    Added add(Transit& transit, base::Instant now);
+    // True if the envelope should be added instead of being refused for this reason.
+    bool expects_destination(Transit& transit, Refusal refusal, base::Instant now) const;
+
+    std::deque<WaitingQueue::Entry> take_all() { return queue_.take_all(); }
+    std::deque<WaitingQueue::Entry> take_expired(base::Instant now) {
+        return queue_.take_expired(now);
+    }
+    base::Instant next_deadline() const { return queue_.next_expiry(); }
+    std::size_t size() const { return queue_.size(); }
+
+    Returning& returning() { return returning_; }
+    const Returning& returning() const { return returning_; }
+
+private:
+    base::Duration route_timeout() const;
+
+    const Options& options_;
+    const NeighbourTable& neighbours_;
+    const RouteTable& table_;
+    WaitingQueue queue_;
+    Returning returning_;
+};
+
+}  // namespace jetway::router
