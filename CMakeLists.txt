@@ -43,7 +43,7 @@ function(jetway_room path profile)
   jetway_use_profile(jetway_${name} ${profile})
 endfunction()
 
-set(router_folders connections links table calls forwarding events)
+set(router_folders connections links table calls forwarding stream_ends events)
 set(daemon_folders admin certificates discovery dns streams)
 
 jetway_room(base hot)
@@ -56,6 +56,8 @@ jetway_room(protocols/names hot jetway_envelope)
 jetway_room(protocols/tracing hot jetway_envelope)
 jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_services jetway_streams jetway_control
   FOLDERS ${router_folders})
+# Tests replace this file by one with a bug.
+set_source_files_properties(router/stream_ends/stream_access.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(router/control cold jetway_router)
 jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
 jetway_room(protocols/ninep hot jetway_envelope)

@@ -48,6 +48,8 @@ void add(SeedsTotal& total, const sim::Outcome& outcome) {
     total.holds += outcome.holds;
     total.streams += outcome.streams;
     total.connections += outcome.connections;
+    total.protected_served += outcome.protected_served;
+    total.forbidden += outcome.forbidden;
     total.simulated += outcome.simulated;
     if (outcome.settled_after > total.slowest) {
         total.slowest = outcome.settled_after;

@@ -73,6 +73,8 @@ int run_many(const SimOptions& options, const Context& context) {
           console::format_count(total.holds) + " holds, " + console::format_count(total.streams) +
           " byte streams, " + console::format_count(total.connections) + " connections, " +
           std::to_string(total.simulated / std::chrono::hours(1)) + " h simulated\n");
+    print("access: " + console::format_count(total.protected_served) + " served through tunnels, " +
+          console::format_count(total.forbidden) + " forbidden\n");
     std::string faults = "faults:";
     for (std::size_t i = 0; i < total.faults.size(); ++i) {
         faults +=

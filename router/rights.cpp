@@ -32,7 +32,8 @@ Refused Router::why_not_connect(const Arrival& who, std::string_view token,
         why = why_not_reach(options_, {.address = envelope::split_address(address)}, {});
     }
     if (why) {
-        note_forbidden(destination, owner_of(who), terminal, *why, now);
+        forwarder_.refusal_log().note(Refusal::forbidden, destination, owner_of(who), terminal,
+                                      *why, now);
     }
     return why;
 }

@@ -42,8 +42,9 @@ Router::Router(Options options, base::Random random, base::Instant now,
           [this](Connection& connection, std::string_view code, std::string_view why) {
               close(connection, code, why);
           },
-          [this](Neighbour tunnel) { on_tunnel_down(std::move(tunnel)); }),
-      records_(connections_, peering_.neighbours(), revocations_, services_.policies()),
+          std::bind_front(&Router::on_tunnel_down, this)),
+      records_({options_, connections_, limits_, traffic_, feed_.reports()}, peering_, gossip_,
+               services_),
       table_(options_.machine),
       forwarder_(options_, connections_, peering_.neighbours(), table_, services_.attachments(),
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
@@ -51,10 +52,15 @@ Router::Router(Options options, base::Random random, base::Instant now,
                      return requests_.on_envelope(request, transit, now_);
                  }),
       streams_(options_, connections_, peering_.neighbours(), gossip_, traffic_),
+      stream_transport_(options_, gossip_, streams_, tunnels_, now_,
+                        base::Random(base::Random(random).next())),
+      stream_ends_({options_, now_, services_, streams_, forwarder_, stream_transport_, limits_,
+                    feed_.reports()}),
       history_(options_.history, now),
       requests_({options_, gossip_, connections_, limits_, peering_.neighbours(), peering_.dials(),
                  services_.attachments(), services_.registrations(), services_.drains(), forwarder_,
-                 history_, feed_.log(), traffic_, revocations_, *this, std::move(figures), now},
+                 history_, feed_.log(), traffic_, revocations(), *this, std::move(figures), now,
+                 &stream_ends_},
                 forwarder_) {
     forwarder_.set_tunnels(tunnels_);
     forwarder_.tracer().seed(random);
@@ -195,7 +201,7 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
     } else if (const Refused why =
                    connection.arrival.by == Entry::local_listener
                        ? std::nullopt
-                       : revocations_.why_revoked(connection.arrival.certificate())) {
+                       : revocations().why_revoked(connection.arrival.certificate())) {
         peering_.expel(connection, *why, now_);
     } else if (connection.is_tunnel) {
         tunnels_.on_hello(connection, hello, now_);
@@ -276,13 +282,13 @@ void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
                        {neighbour.catalog_parts, neighbour.max_frame});
     record({Event::link_up, neighbour.machine, {}});
-    records_.compare(neighbour);
+    records_.exchange().compare(neighbour);
 }
 
 void Router::on_link_resumed(const Neighbour& neighbour) {
     gossip_.on_link_resumed(neighbour.id, now_);
     forwarder_.on_link_resumed(neighbour, now_);
-    records_.compare(neighbour);
+    records_.exchange().compare(neighbour);
 }
 
 void Router::on_link_quality(const Neighbour& neighbour) {
@@ -292,12 +298,14 @@ void Router::on_link_quality(const Neighbour& neighbour) {
 }
 
 void Router::on_streams_replaced(const Neighbour& neighbour) {
-    streams_.note_loss(neighbour.id, now_);
+    for (const std::string& machine : streams_.machines_behind(neighbour.id)) {
+        stream_transport_.on_way(machine, StreamForwarder::WayNews::changed);
+    }
 }
 
 void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) {
     gossip_.on_link_down(neighbour.id, now_);
-    records_.on_link_down(neighbour.id);
+    records_.exchange().on_link_down(neighbour.id);
     record({by_deployment ? Event::reconfigure : Event::link_down, neighbour.machine, code});
     forwarder_.forget_sender({.service = 0, .link = neighbour.id});
     forwarder_.count_gone(neighbour);
@@ -359,11 +367,10 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
             }
             break;
         case Kind::stream:
-            connection.is_tunnel ? tunnels_.on_stream_frame(connection, frame)
-                                 : streams_.on_frame(connection, frame, now_);
+            on_stream_frame(connection, frame);
             break;
         case Kind::records:
-            on_records(connection, frame.body);
+            records_.on_frame(connection, frame.body, now_);
             break;
         case Kind::announce:
             on_announce(connection, frame.body);
@@ -390,6 +397,16 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
                 forwarder_.refuse_to(connection, Refusal::forbidden, names.error().detail, now_);
             }
         }
+    }
+}
+
+void Router::on_stream_frame(const Connection& connection, const envelope::Frame& frame) {
+    if (!connection.is_tunnel) {
+        if (streams_.on_frame(connection, frame, now_)) {
+            stream_transport_.on_link_frame(frame);
+        }
+    } else if (const Neighbour* tunnel = tunnels_.on_stream_frame(connection)) {
+        stream_transport_.on_tunnel_frame(tunnel->machine, frame);
     }
 }
 
@@ -470,7 +487,7 @@ void Router::record(const Cause& cause) {
         if (watch_) {
             watch_(machine);
         }
-        streams_.note_changed(machine, now_);
+        stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
         if (view && view->selected != nullptr && view->catalog != nullptr &&
             view->catalog->stopping && !peering_.stopped()) {
@@ -500,9 +517,7 @@ void Router::refresh() {
     forwarder_.returning().note_changes(table_, gossip_, now_);
     const std::uint64_t domains = table_.domains_version();
     table_.update(gossip_, services_);
-    if (domains != table_.domains_version() && watchers_.on_domain) {
-        watchers_.on_domain();
-    }
+    has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarder_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
         forwarder_.reroute(*peering_.neighbours().find(link), now_);
@@ -567,7 +582,7 @@ base::Instant Router::next_deadline() const {
                      gossip_.next_deadline(), forwarder_.next_deadline(),
                      services_.next_drain_check(), services_.next_probe(), feed_.next_deadline(),
                      forwarder_.refusal_log().next_report(), requests_.next_deadline(),
-                     tunnels_.next_deadline()});
+                     tunnels_.next_deadline(), stream_ends_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -594,6 +609,13 @@ void Router::collect_events() {
 void Router::end_turn(base::Instant now) {
     now_ = now;
     announce_services();
+    for (const std::string& machine : records_.take_revoked()) {
+        stream_transport_.cut_off(machine, {"forbidden", machine + " is revoked"});
+    }
+    if (stream_ends_.needs_turn()) {
+        refresh();
+        stream_ends_.turn();
+    }
     if (!forwarder_.calls().pools().empty()) {
         refresh();
         forwarder_.calls().pools().turn(now);
@@ -617,7 +639,7 @@ void Router::end_turn(base::Instant now) {
         }
         connections_.list_for_write(connection);
     }
-    records_.end_turn(now);
+    records_.exchange().end_turn(now);
     peering_.send_acks(now);
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || !peering_.suspects().empty() ||
         peering_.neighbours().has_tunnels() || forwarder_.returning().needs_update(gossip_, now) ||
@@ -671,11 +693,16 @@ void Router::take_writes(std::vector<TerminalId>& writes, base::Instant now) {
 
 Router::Effects Router::take_effects() {
     // These wait for a queue to become shorter, or for their share of the time.
-    has_news_ = gossip_.has_busy_link() || records_.has_unsent() || requests_.queue().waiting() > 0;
+    has_news_ = gossip_.has_busy_link() || records_.exchange().has_unsent() ||
+                requests_.queue().waiting() > 0;
     Effects effects;
     effects.connects = take_connects();
     effects.dials = peering_.take_dials(now_);
     effects.tunnels = tunnels_.take_opens();
+    effects.streams = stream_ends_.take_effects();
+    effects.has_new_state = records_.take_changed();
+    effects.has_new_state |= std::exchange(has_new_state_, false);
+    effects.has_new_domains = std::exchange(has_new_domains_, false);
     effects.writes = connections_.take_writes();
     review_output(effects.writes);
     effects.pauses = forwarder_.take_pauses();
@@ -710,6 +737,10 @@ void Router::reconfigure(Options options, base::Instant now) {
         forwarder_.tracer().choose_next(connection.forwarding, now_);
     });
     peering_.reconfigure(now);
+    stream_transport_.reconfigure();
+    if (options_.access != options.access) {
+        stream_ends_.apply_access_rules();
+    }
     deploy_services();
     record({Event::reconfigure, {}, {}});
     refresh();

@@ -12,7 +12,7 @@
 //     take_writes(), forwarding_deadline()
 //
 // Each part keeps its own state: Peering the links to other routers, LocalServices the services of
-// this machine, Gossip the routes, Forwarder the envelopes, and StreamForwarder the byte streams.
+// this machine, Gossip the routes, Forwarder the envelopes, and StreamEnds the byte streams.
 // Router calls them in the right order, and passes their results on.
 #pragma once
 
@@ -32,11 +32,12 @@
 #include "router/forwarding/forwarder.h"
 #include "router/forwarding/stream_forwarder.h"
 #include "router/links/connection_limits.h"
+#include "router/links/mesh_records.h"
 #include "router/links/peering.h"
-#include "router/links/record_exchange.h"
 #include "router/links/traffic.h"
 #include "router/links/tunnels.h"
 #include "router/services/local_services.h"
+#include "router/stream_ends/stream_ends.h"
 
 namespace jetway::router {
 
@@ -86,13 +87,17 @@ public:
         std::vector<InstanceProbe> probes;     // call on_probed() when it is known how they ended
         std::vector<Connect> connects;
         std::vector<Tunnels::Open> tunnels;
+        StreamEnds::Effects streams;
         std::vector<base::Report> reports;
+        bool has_new_state = false;    // services().decisions() or revocations() may have changed
+        bool has_new_domains = false;  // a service has another `domain`
     };
     Effects take_effects();
 
     // True if nothing has happened since take_effects(), except that envelopes and ACKs have passed.
     bool has_only_forwarded() const {
-        return !has_news_ && forwarder_.is_idle() && !tunnels_.has_opens() && !feed_.has_reports();
+        return !has_news_ && forwarder_.is_idle() && !tunnels_.has_opens() &&
+               !feed_.has_reports() && stream_ends_.is_idle();
     }
     // Queues the ACKs that are due, and returns the terminals with something in their output().
     // `writes` must be empty.
@@ -150,29 +155,18 @@ public:
     void on_probed(const services::InstanceKey& instance, services::ProbeOutcome outcome,
                    std::string_view why, base::Instant now);
 
-    // An instance for a byte stream. The router of its machine connects to the address.
-    struct ChosenInstance {
-        std::string service;
-        std::string machine;
-        std::uint64_t number = 0;  // of the instance there
-        std::uint64_t id = 0;      // of the instance in the mesh
-        envelope::InstanceAddress address;
-        // Keep it until the stream ends: `least-conn` counts the streams.
-        std::shared_ptr<const void> stream;
-    };
-    // Chooses one by the policy of the service. `destination` is `service` or `service@machine`.
-    // `asker` says who connects. The caller has checked that the asker may send there, by the rules
-    // of its terminal. `tried` are
-    // the ids of instances that have refused this connection: then the result is another one, if the
-    // policy allows a further attempt. Errors have the codes of refused envelopes.
+    // These two are those of InstanceChoice, without a stream.
+    using ChosenInstance = router::ChosenInstance;
     base::Result<ChosenInstance> choose_instance(std::string_view destination,
                                                  std::string_view asker,
                                                  const std::vector<std::uint64_t>& tried = {},
-                                                 services::Wanted wanted = {});
-    // Call it when it is known whether a chosen instance took the connection, or how an HTTP request
-    // to it has ended. `since` says when that began. Returns true if its breaker opens.
+                                                 services::Wanted wanted = {}) {
+        return stream_ends(now_).choice().choose(destination, asker, tried, wanted, now_);
+    }
     bool on_connected(std::string_view service, std::uint64_t id, std::string_view asker, bool good,
-                      base::Instant since, base::Instant now);
+                      base::Instant since, base::Instant now) {
+        return stream_ends(now).choice().on_outcome(service, id, asker, good, since, now);
+    }
     // The index of the configured link to a machine, if there is one.
     std::optional<std::size_t> link_to(std::string_view peer) const {
         return peering_.dials().to(peer);
@@ -195,12 +189,6 @@ public:
     Refused why_not_connect(const Arrival& who, std::string_view token,
                             std::string_view destination, const std::string& terminal,
                             base::Instant now);
-
-    // Adds a refused stream to the refusals.
-    void note_forbidden(std::string_view destination, std::string_view source,
-                        std::string_view terminal, std::string_view why, base::Instant now) {
-        forwarder_.refusal_log().note(Refusal::forbidden, destination, source, terminal, why, now);
-    }
 
     // Shutdown, before the first step: asks clients to hold what they would send, and other machines
     // to go to other instances, or to wait. The services here go on, so that answers can pass.
@@ -245,14 +233,18 @@ public:
         requests_.set_clock(std::move(clock));
     }
 
-    // For the daemon, which exports the spans, and knows the ends of byte streams.
+    // For the daemon, which exports the spans.
     Tracer& tracer() { return forwarder_.tracer(); }
-    std::shared_ptr<ServiceMeter> meter_of(std::string_view service) {
-        return forwarder_.calls().meters().find(table(), service);
-    }
 
-    // Sends and receives the frames of byte streams.
+    // Sends and relays the frames of byte streams.
     StreamForwarder& streams() { return streams_; }
+    // For the daemon, which has the sockets of byte streams. They take the time of this call.
+    StreamEnds& stream_ends(base::Instant now) {
+        begin_call(now);
+        refresh();
+        return stream_ends_;
+    }
+    const StreamEnds& stream_ends() const { return stream_ends_; }
 
     // For the daemon, which opens and accepts tunnels. They take the time of this call.
     Tunnels& tunnels(base::Instant now) {
@@ -260,20 +252,18 @@ public:
         return tunnels_;
     }
 
-    // mesh_records.cpp. Errors: see Revocations::add.
-    base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now);
-    void set_revocation_check(Revocations::Verify verify);
-    const Revocations& revocations() const { return revocations_; }
+    // See MeshRecords.
+    base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now) {
+        begin_call(now);
+        return records_.revoke(revocation, now);
+    }
+    void set_revocation_check(Revocations::Verify verify) {
+        records_.set_revocation_check(std::move(verify));
+    }
+    const Revocations& revocations() const { return records_.revocations(); }
     // Takes what the router before this one has stored. Call these before the first connection.
-    void restore(const std::vector<envelope::Revocation>& revocations);
+    void restore(const std::vector<envelope::Revocation>& revoked) { records_.restore(revoked); }
     void restore(const services::Decisions& decisions, base::Instant now);
-    // They must not call the router.
-    struct StateWatchers {
-        std::function<void()> on_decision{};  // services().decisions() may have changed
-        std::function<void(const envelope::Revocation&)> on_revocation{};
-        std::function<void()> on_domain{};  // a service has another `domain`
-    };
-    void watch_state(StateWatchers watchers) { watchers_ = std::move(watchers); }
 
     // See Forwarder::OnHttp. The callback must not call the router.
     void on_http(Forwarder::OnHttp callback) { forwarder_.on_http(std::move(callback)); }
@@ -283,9 +273,6 @@ public:
         refresh();
         forwarder_.originate(fields, 0, now);
     }
-
-    // Sets who lists the byte streams that end here.
-    void set_stream_list(ListStreams list) { requests_.set_stream_list(std::move(list)); }
 
     // For tests and the simulator. `changed` is called at once for every machine whose selected
     // route or catalog may have changed.
@@ -332,6 +319,7 @@ private:
     void on_envelope(Connection& connection, const envelope::Frame& frame);
     void on_attach(Connection& connection, base::ByteView body);
     void on_announce(Connection& connection, base::ByteView body);
+    void on_stream_frame(const Connection& connection, const envelope::Frame& frame);
     void on_hold(Connection& connection, const envelope::Frame& frame);
     void on_cancel(Connection& connection, base::ByteView body);
     void collect_events();
@@ -349,12 +337,9 @@ private:
     std::vector<envelope::CatalogService> own_catalog() const;
     void services_commanded();
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
-    // mesh_records.cpp
-    void on_records(Connection& connection, base::ByteView body);
-    void spread_policies();
     base::Result<void> revoke(std::string_view encoded) override;
     // router_tunnels.cpp
-    void on_tunnel_down(Neighbour tunnel);
+    void on_tunnel_down(Neighbour tunnel, const base::Error* failure);
     void review_tunnels();
     // rights.cpp
     void apply_rules(Connection& connection);
@@ -374,16 +359,18 @@ private:
     ConnectionLimits limits_;
     Peering peering_;
     Tunnels tunnels_;
-    Revocations revocations_;
-    RecordExchange records_;
+    MeshRecords records_;
     RouteTable table_;
     Forwarder forwarder_;
     StreamForwarder streams_;
+    StreamTransport stream_transport_;
+    StreamEnds stream_ends_;
     History history_;
     Requests requests_;
     std::function<void(std::string_view)> watch_;
-    StateWatchers watchers_;
     base::Instant stopping_since_ = base::never;
+    bool has_new_state_ = false;  // see Effects
+    bool has_new_domains_ = false;
     bool has_news_ = true;  // see has_only_forwarded()
 };
 

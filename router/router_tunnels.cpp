@@ -3,7 +3,8 @@
 
 namespace jetway::router {
 
-void Router::on_tunnel_down(Neighbour tunnel) {
+void Router::on_tunnel_down(Neighbour tunnel, const base::Error* failure) {
+    stream_transport_.on_tunnel_down(tunnel.machine, failure);
     forwarder_.forget_sender({.service = 0, .link = tunnel.id});
     forwarder_.count_gone(tunnel);
     forwarder_.on_tunnel_down(now_);

@@ -2,6 +2,7 @@
 // and are probed, gossip announces the services, and the history records their changes.
 #include <algorithm>
 
+#include "envelope/digest.h"
 #include "router/control/service_requests.h"
 #include "router/router.h"
 
@@ -46,11 +47,9 @@ void Router::deploy_services() {
         const ServiceEntry* known = forwarder_.table().service(service);
         return known != nullptr ? known->policy_revision : 0;
     });
-    spread_policies();
+    records_.spread_policies();
     announce_services();
-    if (watchers_.on_decision) {
-        watchers_.on_decision();
-    }
+    has_new_state_ = true;
 }
 
 // Passes the changes of the services to the history and the log.
@@ -175,11 +174,24 @@ void Router::services_commanded() {
     gossip_.set_transit(services_.drains().all() == nullptr, now_);
     record({Event::drain, {}, {}});
     record_services();
-    spread_policies();
+    records_.spread_policies();
     announce_services();
-    if (watchers_.on_decision) {
-        watchers_.on_decision();
+    has_new_state_ = true;
+}
+
+base::Result<void> Router::revoke(std::string_view encoded) {
+    const base::Result<envelope::Revocation> revocation =
+        envelope::read_revocation(envelope::from_base64(encoded).value_or(base::Bytes()));
+    if (!revocation) {
+        return base::Error{"bad-envelope", "`revoke` must be what `jetway revoke` makes"};
     }
+    return revoke(*revocation, now_);
+}
+
+void Router::restore(const services::Decisions& decisions, base::Instant now) {
+    begin_call(now);
+    services_.restore(decisions, now);
+    services_commanded();
 }
 
 base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
@@ -237,72 +249,6 @@ void Router::on_probed(const services::InstanceKey& instance, ProbeOutcome outco
     services_.on_probed(instance, outcome, why, now);
     record_services();
     announce_services();
-}
-
-base::Result<Router::ChosenInstance> Router::choose_instance(
-    std::string_view destination, std::string_view asker, const std::vector<std::uint64_t>& tried,
-    services::Wanted wanted) {
-    refresh();
-    envelope::EnvelopeView who;
-    who.source = asker;
-    const Decision decision =
-        forwarder_.decide_stream(destination, Takes::streams, who, now_, tried, wanted);
-    if (decision.outcome == Decision::Outcome::refused) {
-        return base::Error{std::string(refusal_code(decision.refusal)),
-                           std::string(decision.message)};
-    }
-    const ServiceEntry& service =
-        *table_.service(envelope::split_address(destination).service, Takes::streams);
-    if (!service.connecting->may_try(service.policy->retry, tried.size())) {
-        return base::Error{std::string(refusal_code(Refusal::no_instance)),
-                           "too many instances were tried: see `retry` in its policy"};
-    }
-    const Pick& pick = decision.picks->front();
-    pick.chooser->took(pick.among, pick.chosen);
-    const Offer& offer = service.offers[decision.offer];
-    service.connecting->breakers.took(offer.reach->id, now_);
-    return ChosenInstance{.service = service.name,
-                          .machine = decision.machine->name,
-                          .number = offer.instance,
-                          .id = offer.reach->id,
-                          .address = offer.reach->address,
-                          .stream = service.connecting->count(offer.reach->id)};
-}
-
-bool Router::on_connected(std::string_view service, std::uint64_t id, std::string_view asker,
-                          bool good, base::Instant since, base::Instant now) {
-    begin_call(now);
-    const ServiceEntry* known = table_.service(service);
-    if (known == nullptr || known->connecting == nullptr) {
-        return false;
-    }
-    services::Breakers& breakers = known->connecting->breakers;
-    if (known->policy->kind == services::Policy::Kind::fastest) {
-        known->connecting->speeds.add(id, now - since, now);
-    }
-    std::size_t up = 0;
-    const Offer* instance = nullptr;
-    for (const Offer& offer : known->offers) {
-        up += offer.up() && offer.takes == Takes::streams ? 1U : 0U;
-        if (offer.reach != nullptr && offer.reach->id == id && instance == nullptr) {
-            known->connecting->outcomes.add(offer.version, good);
-            instance = &offer;
-        }
-    }
-    const services::BreakerRules& rules = known->policy->breaker;
-    const std::uint64_t caller = rules.on() ? services::caller_number(asker) : 0;
-    if (good) {
-        breakers.succeeded(id, now, caller);
-        return false;
-    }
-    if (instance == nullptr || !breakers.failed(id, caller, rules, up, now)) {
-        return false;
-    }
-    feed_.reports().push_back(breaker_opened(
-        known->name,
-        instance->reach->address.text() + " at " + table_.machine_at(instance->machine).name,
-        known->http ? "its requests fail" : "it refuses connections"));
-    return true;
 }
 
 }  // namespace jetway::router

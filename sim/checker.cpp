@@ -357,6 +357,15 @@ std::string Checker::unsettled_sessions(const World& world, HostId id) {
                     std::to_string(ours.kept_bytes()) + " bytes are not acknowledged";
         }
     });
+    if (router.options().hop_limit < world.hosts()) {
+        return wrong;  // if only the way back is too long, a tunnel waits for its timeout
+    }
+    for (const router::LinkId tunnel : router.neighbours().tunnels()) {
+        if (const router::Neighbour& ours = *router.neighbours().find(tunnel);
+            ours.kept_bytes() > 0) {
+            wrong = world.host(id).name + " has envelopes in its tunnel to " + ours.machine;
+        }
+    }
     return wrong;
 }
 
@@ -411,7 +420,11 @@ std::string Checker::unsettled(const World& world) {
                 machine.catalog->revision != origin->catalog->revision) {
                 return name + " has not the newest catalog of " + std::string(machine.machine);
             }
-            if (options_.loops && machine.catalog->services != origin->catalog->services) {
+            std::vector<envelope::CatalogService> allowed = origin->catalog->services;
+            std::erase_if(allowed, [&](const envelope::CatalogService& one) {
+                return !world.host(id).options.access.may_offer(one.service.name, machine.machine);
+            });
+            if (options_.loops && machine.catalog->services != allowed) {
                 return name + " believes in a false catalog of " + std::string(machine.machine);
             }
         }

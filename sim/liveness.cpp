@@ -14,15 +14,18 @@ constexpr std::uint64_t quiet_seconds_max = 150;           // an idle stream ask
 constexpr std::size_t quiet_machines_max = 6;  // the pings of more take too long to simulate
 constexpr int requests_per_round = 10;
 
-// True if the destination doesn't exist, or if a breaker or a short queue has refused the request.
+// True if the destination doesn't exist, or if an access rule, a breaker or a short queue has refused
+// the request.
 bool is_by_design(const Ledger::Entry& entry, const Plan& plan) {
     const std::string service = entry.destination.substr(0, entry.destination.find('@'));
+    const std::string& caller = plan.topology.machines[entry.from].name;
     const bool exists = std::any_of(
         plan.topology.machines.begin(), plan.topology.machines.end(), [&](const Machine& machine) {
             const auto& names = machine.services;
             return (entry.destination == service || entry.everywhere ||
                     entry.destination == service + "@" + machine.name) &&
-                   std::find(names.begin(), names.end(), service) != names.end();
+                   std::find(names.begin(), names.end(), service) != names.end() &&
+                   plan.access.promises(service, caller, machine.name);
         });
     return !exists || entry.refusal.code == "overloaded" ||
            entry.refusal.detail.find("`breaker`") != std::string::npos;
@@ -39,15 +42,6 @@ void send_requests(World& world, base::Random& random,
         }
     }
     world.run_until(world.now() + busy_time);
-}
-
-void open_streams(World& world, StreamLoad& load) {
-    load.until = world.now() + busy_time;
-    for (HostId host = 0; host < world.hosts(); ++host) {
-        if (world.runs(host)) {
-            world.host(host).streams->open_some(world.now());
-        }
-    }
 }
 
 }  // namespace
@@ -81,7 +75,7 @@ std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& loa
     if (plan.streams) {
         load.programs.allow_resets(true);
         load.programs.keep_some_quiet(goes_quiet);
-        open_streams(world, load);
+        load.connect_until(world.now() + busy_time, true);
     }
     send_requests(world, load.random, services);
     if (goes_quiet) {
@@ -95,8 +89,8 @@ std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& loa
         world.run_until(world.now() + slow_delivery_time);
     }
     for (const auto& [number, entry] : ledger.entries()) {
-        const bool is_lost =
-            (number > earlier || plan.rides_out()) && entry.delivered + entry.refused == 0;
+        const bool is_lost = (number > earlier || plan.rides_out()) &&
+                             entry.delivered + entry.refused == 0 && !plan.gets_no_slot(entry);
         if (entry.must_arrive && (is_lost || (entry.refused > 0 && !is_by_design(entry, plan)))) {
             return "envelope " + std::to_string(number) + " to " + entry.destination + " was " +
                    (is_lost ? "lost"

@@ -10,7 +10,7 @@
 
 #include "sim/plan.h"
 #include "sim/service.h"
-#include "sim/stream_ends.h"
+#include "sim/stream_load.h"
 
 namespace jetway::sim {
 

@@ -100,8 +100,11 @@ void World::flush(HostId id, TerminalId terminal) {
     }
     output->written(size);
     output_hash_ = output_hash_ * 31 + std::hash<std::string_view>{}(base::as_text(bytes));
-    if (observer_->sniffing() && !connection.broken) {
+    if ((observer_->sniffing() || tap_) && !connection.broken) {
         way.sent.feed(bytes, nullptr, [&](const envelope::Frame& frame) {
+            if (tap_ && connection.link) {
+                tap_(frame);
+            }
             if (frame.kind == envelope::Kind::envelope) {
                 observer_->on_sent(*this, id, terminal, frame);
             } else {

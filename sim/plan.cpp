@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "sim/stream_load.h"
+
 namespace jetway::sim {
 
 namespace {
@@ -107,6 +109,26 @@ void draw_balancing(Plan& plan, base::Random& policies) {
     options.request_timeout = milliseconds(500 + policies.below(30'000));
 }
 
+void draw_streams(Plan& plan, base::Random& random) {
+    streams::Options& options = plan.options.streams;
+    options.memory = std::size_t{1} << 20U;
+    if (plan.has(Fault::rebind)) {  // several links of a path may recover one after the other
+        options.patience = std::chrono::seconds(30);
+    } else if (!plan.wide_area && std::ranges::all_of(plan.topology.links, [](const Link& link) {
+                   return link.bandwidth == 0;
+               })) {
+        options.patience = std::chrono::seconds(2 + random.below(14));
+        options.is_patience_fixed = true;
+    }
+    for (Machine& machine : plan.topology.machines) {
+        machine.servers = {std::string(StreamLoad::open_service)};
+        if (plan.access.is_on()) {
+            machine.servers.emplace_back(Access::of_streams);
+        }
+        plan.options.terminal.queue += 200 * machine.servers.size();  // for the announcements
+    }
+}
+
 }  // namespace
 
 bool Plan::has(Fault fault) const {
@@ -117,6 +139,14 @@ bool Plan::rides_out() const {
     return wide_area && std::all_of(kinds.begin(), kinds.end(), [](Fault fault) {
                return fault == Fault::reset || fault == Fault::half_open || fault == Fault::rebind;
            });
+}
+
+bool Plan::gets_no_slot(const Ledger::Entry& job) const {
+    const std::string service = job.destination.substr(0, job.destination.find('@'));
+    const auto policy = topology.policies.find(service);
+    return policy != topology.policies.end() &&
+           policy->second.kind == services::Policy::Kind::pool &&
+           access.is_rogue(topology.machines[job.from].name);
 }
 
 services::Policy any_policy(base::Random& policies) {
@@ -185,9 +215,22 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
         std::erase_if(plan.topology.policies,
                       [](const auto& one) { return one.second.breaker.on(); });
     }
+    // TLS would notice damaged bytes, and its stand-in doesn't.
+    if (!plan.has(Fault::corrupt) && more.next() % 3 == 0) {
+        plan.access.draw(more, plan.topology, plan.options);
+    }
+    // Otherwise a rogue's jobs would ask for a slot for an hour, and the mesh would never come to rest.
+    if (const auto pool = plan.topology.policies.find("s0");
+        plan.access.is_on() && pool != plan.topology.policies.end() &&
+        pool->second.kind == services::Policy::Kind::pool) {
+        pool->second.timeout = std::chrono::seconds(20);
+    }
+    if (plan.streams) {
+        draw_streams(plan, more);
+    }
     plan.what = std::string(shape) + " of " + std::to_string(machines) + ", " +
                 std::to_string(plan.topology.links.size()) +
-                (plan.wide_area ? " wide-area links" : " links");
+                (plan.wide_area ? " wide-area links" : " links") + plan.access.what();
     for (const Fault fault : plan.kinds) {
         plan.what += (fault == plan.kinds.front() ? "; " : ", ") +
                      std::string(fault_names[static_cast<std::size_t>(fault)]);

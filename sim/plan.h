@@ -7,6 +7,7 @@
 
 #include "base/random.h"
 #include "router/connections/options.h"
+#include "sim/access.h"
 #include "sim/faults.h"
 #include "sim/topology.h"
 
@@ -15,6 +16,7 @@ namespace jetway::sim {
 struct Plan {
     Topology topology;
     router::Options options;   // for every machine
+    Access access;
     std::vector<Fault> kinds;  // may be empty
     bool traffic = false;      // services send envelopes
     bool answers = false;      // services answer them
@@ -27,6 +29,8 @@ struct Plan {
     // True for a wide-area plan with only faults that links must ride out. No request may fail. It
     // has no breakers and no short queues: what they refuse of a rerouted envelope is `link-lost`.
     bool rides_out() const;
+    // True for the job of a machine that a pool excludes. It waits at its own router, perhaps for long.
+    bool gets_no_slot(const Ledger::Entry& job) const;
 };
 
 // Draws a mesh of `least` to `most` machines. Everything about policies and probes is drawn from

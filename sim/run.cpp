@@ -40,8 +40,14 @@ public:
     }
 
     Outcome run() {
-        StreamLoad load(outcome_.seed);
         World world(plan_.topology, plan_.options, random_.next());
+        StreamLoad load(world, plan_.access, outcome_.seed);
+        std::string leak;
+        if (plan_.access.is_on()) {
+            world.tap_links([&](const envelope::Frame& frame) {
+                leak = leak.empty() ? plan_.access.wrong_on_link(frame, ledger_) : leak;
+            });
+        }
         Checker checker({.loops = !plan_.has(Fault::corrupt),
                          .envelopes = plan_.traffic,
                          .story = options_.story});
@@ -57,8 +63,8 @@ public:
         const base::Instant faults_end =
             faults_begin + milliseconds(500 + random_.below(rides_out ? 5000 : 8000));
         if (plan_.streams) {
-            load.until = faults_end;
-            begin_streams(world, load);
+            load.programs.allow_resets(true);
+            load.connect_until(faults_end, false);
         }
         Servers servers(world, base::Random(~outcome_.seed));
         if (plan_.servers) {
@@ -94,6 +100,10 @@ public:
         if (outcome_.violation.empty() && plan_.streams) {
             outcome_.violation = wrong_with_streams(world, load);
         }
+        // A breach matters more than whatever has followed from it.
+        for (const std::string& breach : {wrong_with_access(load), leak}) {
+            outcome_.violation = breach.empty() ? outcome_.violation : breach;
+        }
         outcome_.streams = load.programs.opened();
         finish(world, checker, faults, begin);
         return std::move(outcome_);
@@ -118,9 +128,10 @@ private:
                        ": a service was told to hold, and never to resume";
             }
         }
-        // In a tree, no route can change.
+        // In a tree, no route can change. But a tunnel is replaced if its links stall one after the
+        // other for too long.
         if (is_harmless(plan_) && plan_.topology.links.size() + 1 == world.hosts() &&
-            !ledger_.reordered().empty()) {
+            (!plan_.access.is_on() || returned(world) == 0) && !ledger_.reordered().empty()) {
             return ledger_.reordered();
         }
         // With these faults no link should die, so no envelope may be lost. There are exceptions:
@@ -155,8 +166,11 @@ private:
                                          std::to_string(numbers.front()) + " to " +
                                          ledger_.entries().at(numbers.front()).destination;
         };
-        std::string wrong =
-            lost(ledger_.unanswered(begin + links_up()), "neither delivered nor refused");
+        std::vector<std::uint64_t> unanswered = ledger_.unanswered(begin + links_up());
+        std::erase_if(unanswered, [this](std::uint64_t number) {
+            return plan_.gets_no_slot(ledger_.entries().at(number));
+        });
+        std::string wrong = lost(unanswered, "neither delivered nor refused");
         if (wrong.empty() && plan_.answers) {
             wrong =
                 lost(ledger_.without_answer(begin + links_up()), "delivered and never answered");
@@ -167,16 +181,7 @@ private:
     // Waits for the end of all byte streams, and says what was wrong with them. Empty if nothing was.
     static std::string wrong_with_streams(World& world, const StreamLoad& load) {
         const base::Instant last = world.now() + quiet_streams;
-        const auto are_over = [&] {
-            for (HostId host = 0; host < world.hosts(); ++host) {
-                const StreamEnds* ends = world.host(host).streams.get();
-                if (ends != nullptr && ends->size() > 0) {
-                    return false;
-                }
-            }
-            return load.programs.are_over();
-        };
-        while (!are_over()) {
+        while (!load.are_over()) {
             if (world.now() >= last) {
                 return "a byte stream has not ended " + std::to_string(quiet_streams / seconds(1)) +
                        " s after the mesh has settled";
@@ -184,6 +189,26 @@ private:
             world.run_until(world.now() + look);
         }
         return load.programs.wrong();
+    }
+
+    // Says who was served against the access rules, and counts what they had to decide.
+    std::string wrong_with_access(const StreamLoad& load) {
+        std::string wrong = load.breach();
+        outcome_.protected_served = load.protected_served();
+        outcome_.forbidden = load.forbidden();
+        const Access& access = plan_.access;
+        for (const auto& [number, entry] : ledger_.entries()) {
+            const envelope::Address to = envelope::split_address(entry.destination);
+            const std::string& caller = plan_.topology.machines[entry.from].name;
+            outcome_.forbidden += access.forbids(to.service, caller, to.machine) ? 1U : 0U;
+            for (const HostId host : entry.served_at) {
+                const std::string& provider = plan_.topology.machines[host].name;
+                wrong =
+                    wrong.empty() ? access.wrong_with_served(to.service, caller, provider) : wrong;
+                outcome_.protected_served += access.is_secret(to.service, caller) ? 1U : 0U;
+            }
+        }
+        return wrong;
     }
 
     static std::string wrong_with_servers(World& world, Servers& servers) {
@@ -206,24 +231,6 @@ private:
             sum += router != nullptr ? router->forwarder().counters().returned : 0;
         }
         return sum;
-    }
-
-    void begin_streams(World& world, StreamLoad& load) const {
-        for (const Machine& machine : world.topology().machines) {
-            load.machines.push_back(machine.name);
-        }
-        load.options.memory = std::size_t{1} << 20U;
-        const std::vector<Link>& links = plan_.topology.links;
-        if (plan_.has(Fault::rebind)) {  // several links of a path may recover one after the other
-            load.options.patience = seconds(30);
-        } else if (std::all_of(links.begin(), links.end(), [this](const Link& link) {
-                       return link.bandwidth == 0 && !plan_.wide_area;
-                   })) {
-            load.options.patience = seconds(2 + load.random.below(14));
-            load.options.is_patience_fixed = true;
-        }
-        load.programs.allow_resets(true);
-        world.set_streams(&load);
     }
 
     // Sets new policies at random routers and times.

@@ -35,6 +35,8 @@ struct Outcome {
     std::uint64_t streams = 0;      // byte streams between programs
     std::uint64_t connections = 0;  // to servers that programs registered
     std::uint64_t holds = 0;        // HOLD frames of the routers that were up at the end
+    std::uint64_t protected_served = 0;  // requests and streams that had to stay in tunnels
+    std::uint64_t forbidden = 0;         // those that an access rule had to refuse
     std::uint64_t fingerprint = 0;
     std::uint64_t output_hash = 0;
     std::array<std::uint64_t, fault_names.size()> faults{};

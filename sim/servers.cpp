@@ -24,6 +24,7 @@ Servers::Servers(World& world, base::Random random)
     }
     world.set_probes(
         [this](HostId host, const std::string& address) { return probe(host, address); });
+    world.serve(served, [this](HostId host, const auto& incoming) { serve(host, *incoming.end); });
 }
 
 services::ProbeOutcome Servers::probe(HostId /*host*/, const std::string& address) const {
@@ -69,23 +70,30 @@ void Servers::renew(std::size_t server) {
 
 void Servers::connect(HostId host) {
     const std::string caller = "client-" + std::to_string(random_.below(100)) + "@m";
-    std::vector<std::uint64_t> tried;
-    while (world_.runs(host)) {
-        router::Router& router = *world_.host(host).router;
-        const auto chosen = router.choose_instance(served, caller, tried);
-        if (!chosen) {
-            return;
-        }
-        check_choice(host, *chosen);
-        count(host, !tried.empty());
-        const bool good = probe(host, chosen->address.text()) == services::ProbeOutcome::answered;
-        router.on_connected(served, chosen->id, caller, good, world_.now(), world_.now());
-        if (good) {
-            ++connections_;
-            return;
-        }
-        tried.push_back(chosen->id);
+    if (!world_.runs(host)) {
+        return;
     }
+    Program& program = callers_.emplace_back(*this, host);
+    router::StreamEnds& ends = world_.host(host).router->stream_ends(world_.now());
+    if (const auto end = ends.connect(served, {.owner = caller}, program)) {
+        program.end = *end;
+        check_choice(host, program.end->use(), false);
+    }
+    world_.turn(host);
+}
+
+void Servers::serve(HostId host, router::StreamEnd& end) {
+    router::StreamEnds& ends = world_.host(host).router->stream_ends(world_.now());
+    if (probe(host, end.use().address) == services::ProbeOutcome::answered) {
+        ends.accept(end, server_);
+    } else {
+        ends.on_dial_failed(end, {"ECONNREFUSED", "the server is ill"});
+    }
+}
+
+void Servers::Program::on_opened() {
+    ++of.connections_;
+    end->reset({"ECONNRESET", "the caller has hung up"}, of.world_.now());
 }
 
 std::set<std::string> Servers::known_at(HostId host) const {
@@ -107,8 +115,9 @@ std::set<std::string> Servers::known_at(HostId host) const {
     return known;
 }
 
-void Servers::check_choice(HostId host, const router::Router::ChosenInstance& chosen) {
-    const std::string address = chosen.address.text();
+void Servers::check_choice(HostId host, const router::StreamUse& chosen, bool is_retry) {
+    count(host, is_retry);
+    const std::string& address = chosen.address;
     if (wrong_.empty() && !known_at(host).contains(address)) {
         wrong_ = world_.host(host).name + " sent a caller to " + address + " at " + chosen.machine +
                  ", which it knew to be ill or gone";

@@ -9,6 +9,7 @@
 // - when nobody renews their leases, all servers are gone everywhere.
 #pragma once
 
+#include <list>
 #include <memory>
 #include <set>
 #include <string>
@@ -56,19 +57,36 @@ private:
         std::uint64_t connections = 0;
         std::uint64_t retries = 0;
     };
+    // It hangs up as soon as it is connected. The servers only wait for that.
+    struct Program final : streams::Handler {
+        explicit Program(Servers& servers, HostId at = 0) : of(servers), host(at) {}
+        void on_opened() override;
+        void on_bytes(base::ByteView, const std::shared_ptr<base::Bytes>*) override {}
+        void on_end() override {}
+        void on_room() override { of.check_choice(host, end->use(), true); }  // after a retry
+        void on_finished() override {}
+        void on_broken(const base::Error&) override {}
+
+        Servers& of;
+        HostId host;
+        std::shared_ptr<router::StreamEnd> end;
+    };
 
     services::ProbeOutcome probe(HostId host, const std::string& address) const;
     void renew(std::size_t server);
     void connect(HostId host);
+    void serve(HostId host, router::StreamEnd& end);
     // The addresses of the servers that its router knows to be well.
     std::set<std::string> known_at(HostId host) const;
-    void check_choice(HostId host, const router::Router::ChosenInstance& chosen);
+    void check_choice(HostId host, const router::StreamUse& chosen, bool is_retry);
     void count(HostId host, bool retry);
 
     World& world_;
     base::Random random_;
     std::vector<Server> all_;
     std::vector<Budget> budgets_;  // by host
+    std::list<Program> callers_;
+    Program server_{*this};
     bool renewing_ = true;
     std::uint64_t connections_ = 0;
     std::string wrong_;

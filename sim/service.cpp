@@ -34,7 +34,8 @@ std::string padding_of(std::uint64_t number, std::size_t bytes) {
 
 void Ledger::check_arrival(std::uint64_t number, const envelope::Frame& frame,
                            std::uint64_t router) {
-    const Entry& entry = entries_[number];
+    Entry& entry = entries_[number];
+    entry.served_at.insert(static_cast<HostId>(router));
     envelope::EnvelopeView view;
     envelope::read_envelope(frame.body, view);
     if (!arrivals_.emplace(number, router).second &&
@@ -52,12 +53,18 @@ void Ledger::check_arrival(std::uint64_t number, const envelope::Frame& frame,
     }
 }
 
-std::uint64_t Ledger::sent(const std::string& destination, base::Instant now) {
+const Ledger::Entry* Ledger::answered_by(const envelope::EnvelopeView& answer) const {
+    const auto found = entries_.find(read_number(answer.id) ^ answer_mark);
+    return found != entries_.end() ? &found->second : nullptr;
+}
+
+std::uint64_t Ledger::sent(const std::string& destination, base::Instant now, HostId from) {
     const std::uint64_t number = entries_.size() + 1;
     entries_[number] = {.destination = destination,
                         .at = now,
                         .everywhere = destination.ends_with("@*"),
-                        .must_arrive = expects_delivery_};
+                        .must_arrive = expects_delivery_,
+                        .from = from};
     return number;
 }
 
@@ -168,7 +175,7 @@ void Service::send_to(World& world, const std::string& destination, std::size_t 
     if (connection == 0) {
         return;
     }
-    const std::uint64_t number = ledger_.sent(destination, world.now());
+    const std::uint64_t number = ledger_.sent(destination, world.now(), host_);
     ledger_.set_padding(number, padding);
     send_or_hold(world, {.number = number}, destination);
 }

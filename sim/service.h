@@ -29,11 +29,13 @@ public:
         bool must_arrive = false;
         base::Error refusal{};  // the last one
         std::size_t padding = 0;
+        HostId from = 0;
+        std::set<HostId> served_at{};
     };
 
     // No fault explains a refusal of the envelopes that are sent from now on.
     void expect_delivery() { expects_delivery_ = true; }
-    std::uint64_t sent(const std::string& destination, base::Instant now);
+    std::uint64_t sent(const std::string& destination, base::Instant now, HostId from = 0);
     void delivered(std::uint64_t number, bool possible_duplicate);
     void set_padding(std::uint64_t number, std::size_t bytes) { entries_[number].padding = bytes; }
     // Call it with each delivery of an envelope.
@@ -43,6 +45,8 @@ public:
     void answered(std::uint64_t number, bool possible_duplicate, base::Instant now = {});
     void answer_refused(std::uint64_t number, const std::string& code);
 
+    // The request that a Service answers with this envelope, or nullptr.
+    const Entry* answered_by(const envelope::EnvelopeView& answer) const;
     const std::map<std::uint64_t, Entry>& entries() const { return entries_; }
     const std::map<std::string, std::uint64_t>& codes() const { return codes_; }
     // Envelopes sent since then that were neither delivered nor refused.

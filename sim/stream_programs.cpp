@@ -6,8 +6,12 @@ namespace jetway::sim {
 
 namespace {
 
-std::uint8_t byte_at(std::uint64_t sequence, std::uint64_t place) {
-    return static_cast<std::uint8_t>((place * 0x9e3779b97f4a7c15U + sequence) >> 56U);
+// All bytes of a secret program have these bits.
+constexpr std::uint8_t secret_bits = 0xf0;
+
+std::uint8_t byte_at(std::uint64_t sequence, std::uint64_t place, bool is_secret) {
+    return static_cast<std::uint8_t>((place * 0x9e3779b97f4a7c15U + sequence) >> 56U |
+                                     (is_secret ? secret_bits : 0U));
 }
 
 // Says which rule the programs of one connection have broken. Empty if none.
@@ -61,12 +65,19 @@ std::string unexplained_break(const StreamProgram& from,
 
 }  // namespace
 
+bool StreamProgram::looks_secret(base::ByteView bytes) {
+    constexpr std::size_t enough = 16;
+    return bytes.size() >= enough && std::ranges::all_of(bytes.last(enough), [](std::uint8_t byte) {
+               return (byte & secret_bits) == secret_bits;
+           });
+}
+
 void StreamProgram::send(std::uint64_t count) {
     auto bytes = std::make_shared<base::Bytes>(std::min(size_ - sent_, count));
     for (std::uint8_t& byte : *bytes) {
-        byte = byte_at(sends_, sent_++);
+        byte = byte_at(sends_, sent_++, is_secret_);
     }
-    at_->send(stream_, *bytes, random_.below(2) == 0 ? &bytes : nullptr);
+    socket_->send(*bytes, random_.below(2) == 0 ? &bytes : nullptr);
 }
 
 void StreamProgram::act() {
@@ -76,16 +87,16 @@ void StreamProgram::act() {
     if (unread_ > 0 && random_.below(2) == 0) {
         const std::size_t taken = random_.below(unread_ + 1);
         unread_ -= taken;
-        at_->passed_on(stream_, taken);
+        socket_->passed_on(taken);
     }
     if (is_quiet || has_reset_) {
         return;
     }
-    if (sent_ < size_ && at_->room(stream_) > 0) {
+    if (sent_ < size_ && socket_->room() > 0) {
         send(1 + random_.below(200'000));
     } else if (sent_ == size_ && !has_ended_ && random_.below(4) == 0) {
         has_ended_ = true;
-        at_->end(stream_);
+        socket_->end();
     }
 }
 
@@ -96,18 +107,18 @@ void StreamProgram::reset_after_sending() {
     has_reset_ = true;
     sent_before_reset_ = sent_;
     unread_ = 0;
-    at_->reset_after_sent(stream_, {"ECONNRESET", "the program has reset its connection"});
+    socket_->reset({"ECONNRESET", "the program has reset its connection"}, true);
 }
 
 void StreamProgram::reset() {
     over_ = has_reset_ = true;
-    at_->reset(stream_, {"ECONNRESET", "the program has reset its connection"});
+    socket_->reset({"ECONNRESET", "the program has reset its connection"}, false);
 }
 
 void StreamProgram::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>*) {
     wrong_ = wrong_ || heard_end_ || over_;
     for (const std::uint8_t byte : bytes) {
-        wrong_ = wrong_ || byte != byte_at(hears_, received_++);
+        wrong_ = wrong_ || byte != byte_at(hears_, received_++, is_secret_);
     }
     unread_ += bytes.size();
 }
@@ -128,13 +139,13 @@ void StreamProgram::on_broken(const base::Error& why) {
     over_ = true;
 }
 
-std::unique_ptr<StreamProgram> StreamPrograms::start(streams::Streams& at, std::uint64_t sends,
-                                                     std::uint64_t hears) {
+std::unique_ptr<StreamProgram> StreamPrograms::start(Place at, std::uint64_t sends,
+                                                     std::uint64_t hears, bool is_secret) {
     // Most programs say little, and some send a file.
     const std::uint64_t size = random_.below(random_.below(8) == 0 ? most_ : 3'000);
-    auto program = std::make_unique<StreamProgram>(at, sends, hears, size, random_);
+    auto program = std::make_unique<StreamProgram>(sends, hears, size, is_secret, random_);
     program->is_quiet = some_quiet_ && std::min(sends, hears) % 4 == 0;  // both of a pair
-    running_[&at].push_back(program.get());
+    running_[at].push_back(program.get());
     return program;
 }
 
@@ -147,43 +158,36 @@ void StreamPrograms::keep_some_quiet(bool quiet) {
     }
 }
 
-bool StreamPrograms::are_quiet(const streams::Streams& at) const {
-    const auto found = running_.find(&at);
+bool StreamPrograms::are_quiet(Place at) const {
+    const auto found = running_.find(at);
     return found != running_.end() &&
            std::all_of(found->second.begin(), found->second.end(),
                        [](const StreamProgram* program) { return program->is_quiet; });
 }
 
-void StreamPrograms::open(streams::Streams& at, std::string_view machine, base::Instant now) {
+StreamProgram& StreamPrograms::open(Place at, bool is_secret, bool is_allowed) {
     const std::uint64_t number = pairs_.size();
-    base::Bytes request(sizeof(number));
-    base::write_be(request.data(), number);
-    StreamProgram& program =
-        *pairs_.emplace_back(Pair{.from = start(at, 2 * number, 2 * number + 1), .to = {}}).from;
-    pairs_.back().must_survive = expects_no_breaks_;
-    const base::Result<streams::StreamId> stream = at.open(machine, request, program, now);
-    if (stream) {
-        program.join(*stream);
-    } else {
-        program.kill();
-    }
+    pairs_.push_back({.from = start(at, 2 * number, 2 * number + 1, is_secret),
+                      .to = {},
+                      .must_survive = expects_no_breaks_ && is_allowed});
+    return *pairs_.back().from;
 }
 
-void StreamPrograms::on_open(streams::Streams& at, streams::StreamId stream,
-                             base::ByteView request) {
-    const auto number = base::read_be<std::uint64_t>(request.data());
+void StreamPrograms::on_open(Place at, std::uint64_t number,
+                             std::unique_ptr<StreamProgram::Socket> socket) {
+    Pair& pair = pairs_.at(number);
     StreamProgram& program =
-        *pairs_.at(number).to.emplace_back(start(at, 2 * number + 1, 2 * number));
-    program.join(stream);
+        *pair.to.emplace_back(start(at, 2 * number + 1, 2 * number, pair.from->is_secret()));
+    program.join(std::move(socket));
     if (resets_ && random_.below(20) == 0) {
         program.reset();
     } else {
-        at.accept(stream, program);
+        program.accept();
     }
 }
 
-bool StreamPrograms::act(const streams::Streams& at) {
-    const auto found = running_.find(&at);
+bool StreamPrograms::act(Place at) {
+    const auto found = running_.find(at);
     if (found == running_.end()) {
         return false;
     }
@@ -203,8 +207,8 @@ bool StreamPrograms::act(const streams::Streams& at) {
     return true;
 }
 
-void StreamPrograms::kill(const streams::Streams& at) {
-    if (const auto killed = running_.extract(&at)) {
+void StreamPrograms::kill(Place at) {
+    if (const auto killed = running_.extract(at)) {
         for (StreamProgram* program : killed.mapped()) {
             program->kill();
         }

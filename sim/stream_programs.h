@@ -22,12 +22,30 @@ namespace jetway::sim {
 
 class StreamProgram final : public streams::Handler {
 public:
-    // It sends `size` bytes of the sequence `sends`, and expects those of the sequence `hears`.
-    StreamProgram(streams::Streams& at, std::uint64_t sends, std::uint64_t hears,
-                  std::uint64_t size, base::Random& random)
-        : at_(&at), sends_(sends), hears_(hears), size_(size), random_(random) {}
+    // Its end of the stream. The calls are those of streams::Streams.
+    class Socket {
+    public:
+        virtual ~Socket() = default;
+        virtual void accept(streams::Handler& program) = 0;
+        virtual void send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) = 0;
+        virtual std::size_t room() const = 0;
+        virtual void passed_on(std::size_t bytes) = 0;
+        virtual void end() = 0;
+        virtual void reset(const base::Error& why, bool after_sent) = 0;
+    };
 
-    void join(streams::StreamId stream) { stream_ = stream; }
+    // It sends `size` bytes of the sequence `sends`, and expects those of the sequence `hears`.
+    StreamProgram(std::uint64_t sends, std::uint64_t hears, std::uint64_t size, bool is_secret,
+                  base::Random& random)
+        : sends_(sends), hears_(hears), size_(size), is_secret_(is_secret), random_(random) {}
+
+    // True if these bytes end in some that a secret program has sent.
+    static bool looks_secret(base::ByteView bytes);
+
+    void join(std::unique_ptr<Socket> socket) { socket_ = std::move(socket); }
+    void accept() { socket_->accept(*this); }
+    // It got no stream.
+    void refuse(const base::Error& why) { on_broken(why); }
     // Perhaps reads some bytes, sends some, or ends its side.
     void act();
     // Breaks the connection.
@@ -39,6 +57,7 @@ public:
 
     bool is_quiet = false;  // it neither sends nor ends
 
+    bool is_secret() const { return is_secret_; }
     bool has_reset() const { return has_reset_; }
     const std::string& why_broken() const { return why_broken_; }
     std::uint64_t sent_before_reset() const { return sent_before_reset_; }
@@ -60,12 +79,12 @@ private:
 
     void send(std::uint64_t count);
 
-    streams::Streams* at_;
+    std::unique_ptr<Socket> socket_;
     std::uint64_t sends_;
     std::uint64_t hears_;
     std::uint64_t size_;
+    bool is_secret_;
     base::Random& random_;
-    streams::StreamId stream_ = 0;
     std::uint64_t sent_ = 0;
     std::uint64_t received_ = 0;
     std::size_t unread_ = 0;
@@ -81,6 +100,8 @@ private:
 
 class StreamPrograms {
 public:
+    using Place = std::uint64_t;  // a router, in one of its lives
+
     // `most` is how many bytes a program sends at most.
     StreamPrograms(std::uint64_t most, base::Random random) : most_(most), random_(random) {}
     StreamPrograms(const StreamPrograms&) = delete;
@@ -93,16 +114,17 @@ public:
     // While this is true, half of the new programs are quiet, and the others reset more often.
     void keep_some_quiet(bool quiet);
     // True if no program at this router has anything to do.
-    bool are_quiet(const streams::Streams& at) const;
+    bool are_quiet(Place at) const;
 
-    // A program at this router connects to one at `machine`.
-    void open(streams::Streams& at, std::string_view machine, base::Instant now);
-    // Another machine has opened a stream. Call it from Streams::OnOpen.
-    void on_open(streams::Streams& at, streams::StreamId stream, base::ByteView request);
+    // Starts the first program of a pair. Give it a stream, or refuse it. Pairs are numbered from 0.
+    // `is_allowed`: no access rule stands in its way.
+    StreamProgram& open(Place at, bool is_secret = false, bool is_allowed = true);
+    // The stream of that pair has come to a router.
+    void on_open(Place at, std::uint64_t number, std::unique_ptr<StreamProgram::Socket> socket);
     // Lets each program at this router do something. Returns false if there is none.
-    bool act(const streams::Streams& at);
+    bool act(Place at);
     // The router has ended, and its programs with it.
-    void kill(const streams::Streams& at);
+    void kill(Place at);
 
     bool are_over() const { return running_.empty(); }
     // Says what was wrong. Empty if nothing was. Call it when all are over.
@@ -120,8 +142,8 @@ private:
         std::vector<std::unique_ptr<StreamProgram>> to;
         bool must_survive = false;
     };
-    std::unique_ptr<StreamProgram> start(streams::Streams& at, std::uint64_t sends,
-                                         std::uint64_t hears);
+    std::unique_ptr<StreamProgram> start(Place at, std::uint64_t sends, std::uint64_t hears,
+                                         bool is_secret);
     template <typename Count>
     std::size_t count(Count&& counts) const;
 
@@ -131,7 +153,7 @@ private:
     bool expects_no_breaks_ = false;
     bool some_quiet_ = false;
     std::vector<Pair> pairs_;
-    std::unordered_map<const streams::Streams*, std::vector<StreamProgram*>> running_;
+    std::unordered_map<Place, std::vector<StreamProgram*>> running_;
 };
 
 }  // namespace jetway::sim

@@ -10,6 +10,7 @@
 #include "base/random.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "envelope/access.h"
 #include "router/services/policy.h"
 
 namespace jetway::sim {
@@ -22,6 +23,8 @@ struct Machine {
     // For meshes with seeds. A site other than 0 is behind NAT: only its own machines can dial in.
     std::string address{};
     std::size_t site = 0;
+    std::vector<std::string> servers{};             // services with an address
+    std::optional<envelope::AccessRules> access{};  // if it has other rules than the rest
 };
 
 // A network link between two machines. Each side can have its own cost for it.

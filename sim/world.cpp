@@ -46,6 +46,14 @@ void World::configure(HostId id) {
             host.options.services.back().policy = policy->second;
         }
     }
+    for (const std::string& server : topology_.machines[id].servers) {
+        host.options.services.push_back(
+            {.name = server,
+             .capabilities = {},
+             .version = {},
+             .addresses = {*envelope::parse_instance_address(server_address)}});
+    }
+    host.options.access = topology_.machines[id].access.value_or(host.options.access);
     for (std::size_t i = 0; i < topology_.links.size(); ++i) {
         const Link& link = topology_.links[i];
         if ((link.a == id && link.a_dials) || (link.b == id && link.b_dials)) {
@@ -60,7 +68,8 @@ void World::configure(HostId id) {
 
 HostId World::add_twin(HostId twin, HostId at) {
     const auto id = static_cast<HostId>(hosts());
-    topology_.machines.push_back({.name = host(twin).name, .services = {}});
+    topology_.machines.push_back(
+        {.name = host(twin).name, .services = {}, .servers = topology_.machines[twin].servers});
     topology_.links.push_back(
         {.a = id, .b = at, .cost_at_a = 1, .cost_at_b = 1, .a_dials = true, .b_dials = false});
     states_.emplace_back();
@@ -110,9 +119,7 @@ void World::start(HostId id, std::uint64_t incarnation) {
     // Each answer to a control request takes a millisecond.
     host.router->set_cpu_clock(
         [clock = base::Instant()]() mutable { return clock += std::chrono::milliseconds(1); });
-    if (streams_ != nullptr) {
-        host.streams = std::make_unique<StreamEnds>(*host.router, *streams_, now_);
-    }
+    host.tunnels = std::make_unique<TunnelSockets>(*host.router, now_);
     host.router->set_revocation_check([](const envelope::Revocation& revocation) {
         return revocation.signature == ca_signature;
     });
@@ -164,7 +171,7 @@ void World::end_router(HostId id) {
             host.revocations.push_back(revocation);
         }
     }
-    host.streams.reset();
+    host.tunnels.reset();
     host.router.reset();
 }
 
@@ -188,7 +195,11 @@ void World::stop(HostId id) {
         return;
     }
     story(host.name + " shuts down");
+    host.router->stream_ends(now_).stop_protected();
+    turn(id);
     host.router->begin_shutdown(now_);
+    turn(id);
+    host.router->stream_ends(now_).stop_all();
     turn(id);
     host.router->end_shutdown(now_);
     turn(id);
@@ -332,16 +343,15 @@ void World::run_until(base::Instant until) {
 void World::turn(HostId id) {
     Host& host = *hosts_[id];
     for (bool again = true; again && host.router;) {
-        if (host.streams) {
-            host.streams->turn(now_);
-        }
+        host.tunnels->turn();
         const bool is_quiet =
             host.router->has_only_forwarded() && host.router->next_deadline() > now_;
         host.router->end_turn(now_);
         router::Router::Effects effects = host.router->take_effects();
         ensure(!is_quiet ||
                    (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
-                    effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty()),
+                    effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty() &&
+                    effects.streams.empty() && !effects.has_new_state),
                "a router that has only forwarded has only writes, so the daemon misses nothing");
         for (const base::Report& report : effects.reports) {
             observer_->on_report(*this, id, report);
@@ -367,7 +377,9 @@ void World::turn(HostId id) {
                 {probe.service, address},
                 probes_ ? probes_(id, address) : services::ProbeOutcome::answered, {}, now_);
         }
+        take_streams(id, effects);
         for (const TerminalId terminal : effects.writes) {
+            host.tunnels->write(terminal);
             flush(id, terminal);
         }
         for (const router::Forwarder::Pause& pause : effects.pauses) {
@@ -378,8 +390,8 @@ void World::turn(HostId id) {
                 resume_delivery(host.connections[pause.service]);
             }
         }
-        again = !effects.closes.empty();
         for (const TerminalId terminal : effects.closes) {
+            host.tunnels->close(terminal);
             const auto found = host.connections.find(terminal);
             if (found != host.connections.end()) {
                 const ConnectionId connection = found->second;
@@ -391,15 +403,34 @@ void World::turn(HostId id) {
             }
             host.router->on_closed(terminal, "closed", now_);
         }
+        again = !effects.closes.empty() || !effects.tunnels.empty() || host.tunnels->has_news() ||
+                host.router->stream_ends().has_news();
     }
     arm(id);
     observer_->on_turn(*this, id);
 }
 
+void World::take_streams(HostId id, const router::Router::Effects& effects) {
+    Host& host = *hosts_[id];
+    for (const router::Tunnels::Open& wanted : effects.tunnels) {
+        host.tunnels->open(wanted);
+    }
+    for (const router::StreamEnds::Incoming& incoming : effects.streams.incoming) {
+        const router::StreamUse& use = incoming.end->use();
+        if (use.purpose == router::StreamUse::Purpose::router) {
+            host.tunnels->accept(incoming.end);
+        } else if (const auto server = servers_.find(use.service); server != servers_.end()) {
+            server->second(id, incoming);
+        } else {
+            host.router->stream_ends(now_).on_dial_failed(*incoming.end,
+                                                          {"ECONNREFUSED", "nobody listens"});
+        }
+    }
+}
+
 void World::arm(HostId id) {
     Host& host = *hosts_[id];
-    const base::Instant next = std::min(host.router->next_deadline(),
-                                        host.streams ? host.streams->next_deadline() : base::never);
+    const base::Instant next = host.router->next_deadline();
     if (next < host.armed) {
         host.armed = std::max(next, now_);
         schedule(host.armed, EventKind::deadline, id, host.life);

@@ -25,8 +25,8 @@
 #include "base/time.h"
 #include "router/discovery/membership.h"
 #include "router/router.h"
-#include "sim/stream_ends.h"
 #include "sim/topology.h"
+#include "sim/tunnel_sockets.h"
 
 namespace jetway::sim {
 
@@ -78,7 +78,7 @@ struct Host {
     router::Options options;
     std::vector<std::size_t> links;          // for each configured link, its index in the topology
     std::unique_ptr<router::Router> router;  // null while it is down
-    std::unique_ptr<StreamEnds> streams;     // null, too, if programs use no byte streams
+    std::unique_ptr<TunnelSockets> tunnels;  // null, too
     std::uint32_t life = 0;                  // counts the starts
     base::Instant paused_until{};            // the machine does nothing until then
     base::Instant armed = base::never;       // when its next deadline event is
@@ -142,9 +142,17 @@ public:
     // Sets the observer, or removes it if `observer` is null.
     void observe(Observer* observer) { observer_ = observer != nullptr ? observer : &nobody_; }
 
-    // Lets programs use byte streams at the routers that start from now on. `load` must outlive the
-    // world.
-    void set_streams(StreamLoad* load) { streams_ = load; }
+    // The address of all of Machine::servers.
+    static constexpr std::string_view server_address = "tcp://10.1.0.1:80";
+    // Sets who takes the streams to the instances of a service. Without one, nobody listens there.
+    using Server = std::function<void(HostId, const router::StreamEnds::Incoming&)>;
+    void serve(std::string_view service, Server server) {
+        servers_.insert_or_assign(std::string(service), std::move(server));
+    }
+    // Sets who sees every frame that a router sends over a link.
+    void tap_links(std::function<void(const envelope::Frame&)> tap) { tap_ = std::move(tap); }
+    // Call it after you have called a router.
+    void turn(HostId id);
 
     // Answers the routers' checks of instances with this address. Without it, all are well.
     using Probes = std::function<services::ProbeOutcome(HostId, const std::string& address)>;
@@ -242,7 +250,7 @@ private:
     void note(std::uint64_t value) { fingerprint_ = (fingerprint_ ^ value) * 0x100000001b3U; }
 
     // world.cpp: routers
-    void turn(HostId id);
+    void take_streams(HostId id, const router::Router::Effects& effects);
     void end_router(HostId id);
     void arm(HostId id);
     void on_dial(HostId id, std::uint32_t life, std::size_t link);
@@ -288,7 +296,8 @@ private:
     std::vector<std::vector<ConnectionId>> by_link_;        // open connections over each link
     std::priority_queue<Event> queue_;
     std::map<std::uint64_t, std::function<void()>> actions_;
-    StreamLoad* streams_ = nullptr;
+    std::map<std::string, Server> servers_;
+    std::function<void(const envelope::Frame&)> tap_;
     Probes probes_;
     Observer* observer_;
     Observer nobody_;

@@ -311,7 +311,7 @@ void Terminal::resume(LinkSession& session, std::uint64_t count, base::Instant n
 }
 
 base::Instant Terminal::hello_due() const {
-    return opened_at_ + options_->hello_timeout +
+    return opened_at_ + options_->hello_timeout + spec_.extra_hello_time +
            (options_->fixed.hello_timeout ? base::Duration{}
                                           : base::handshake_allowance(spec_.round_trip));
 }

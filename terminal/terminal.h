@@ -68,6 +68,7 @@ public:
         bool dialled = false;      // we dialled the peer, not the other way round
         std::string peer_address;  // for tables and logs
         base::Duration round_trip{};  // as far as it is known when the connection opens
+        base::Duration extra_hello_time{};
     };
 
     // The time limit for the peer's HELLO starts now. `options` must outlive this object.

@@ -30,7 +30,7 @@ public:
     // Sends a request without waiting for an answer.
     virtual void send(Request request) = 0;
     virtual void forget(std::uint64_t id) = 0;
-    // The address that the answer in on_answer() came from; empty for errors.
+    // The address that the answer in on_answer() came from. It may be empty for errors.
     virtual std::string_view source() const = 0;
     // The address that answers come to; empty if no router is connected.
     virtual std::string address() = 0;

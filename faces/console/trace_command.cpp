@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "envelope/address.h"
 #include "faces/console/checks.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
@@ -175,7 +176,8 @@ public:
         if (answer) {
             trace_->on_answer(request->second, host.source(), *answer, host.now());
         } else {
-            trace_->on_error(request->second, answer.error().code, answer.error().detail, "",
+            trace_->on_error(request->second, answer.error().code, answer.error().detail,
+                             std::string(envelope::split_address(host.source()).machine),
                              host.now());
         }
         go_on(host);

@@ -134,6 +134,10 @@ bool Calls::take_for_pool(Transit& transit, const Destination& to, const Decisio
     if (transit.trust == Trust::link && options_.access.protects(to.service->name)) {
         return false;
     }
+    if (transit.trust == Trust::tunnel &&
+        !options_.access.may_call(to.service->name, envelope::split_address(view.source).machine)) {
+        return false;
+    }
     const bool is_bound_here =
         !to.address.machine.empty() || (transit.origin == Origin::router && !decision.bound);
     pools_.add(transit, to, is_bound_here, now);

@@ -34,6 +34,15 @@ void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
         (pools_.size() >= pools_max && !pools_.contains(notice.pool))) {
         return;
     }
+    // No slot is kept for a machine that may not call. Its job comes, and is refused with the reason.
+    if (const ServiceEntry* service = destinations_.look_up(notice.pool).service;
+        notice.code != grant_code && service != nullptr &&
+        !options_.access.may_call(service->name, machine->name)) {
+        if (notice.code == want_code && notice.jobs > 0) {
+            actions_.send_notice({grant_code, machine->name, notice.pool, 1}, now);
+        }
+        return;
+    }
     Pool& pool = pools_[std::string(notice.pool)];
     has_news_ = true;
     if (notice.code == grant_code) {

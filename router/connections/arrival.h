@@ -38,6 +38,7 @@ struct Arrival {
     base::Duration round_trip{};           // by TCP's handshake; 0 if unknown
     std::string certificate_key{};         // these two are for PeerCertificate
     std::int64_t certified_since = 0;
+    std::string own_address{};  // of a connection to another router
 
     PeerCertificate certificate() const { return {certified, certificate_key, certified_since}; }
 };

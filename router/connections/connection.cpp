@@ -3,7 +3,8 @@
 namespace jetway::router {
 
 Connection* ConnectionTable::open(const terminal::Options& options, std::string name,
-                                  terminal::Type type, Arrival arrival, base::Instant now) {
+                                  terminal::Type type, Arrival arrival, base::Instant now,
+                                  base::Duration extra_hello_time) {
     if (size() >= most) {
         return nullptr;
     }
@@ -13,7 +14,8 @@ Connection* ConnectionTable::open(const terminal::Options& options, std::string 
                                       .type = type,
                                       .dialled = arrival.by == Entry::dialled,
                                       .peer_address = arrival.peer_address,
-                                      .round_trip = arrival.round_trip};
+                                      .round_trip = arrival.round_trip,
+                                      .extra_hello_time = extra_hello_time};
         return std::make_unique<Connection>(options, std::move(spec), std::move(arrival), now);
     });
 }

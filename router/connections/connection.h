@@ -127,7 +127,7 @@ public:
 
     // Adds a connection. Returns nullptr if there are `most` already.
     Connection* open(const terminal::Options& options, std::string name, terminal::Type type,
-                     Arrival arrival, base::Instant now);
+                     Arrival arrival, base::Instant now, base::Duration extra_hello_time = {});
     Connection* find(TerminalId id) { return all_.find(id); }
     const Connection* find(TerminalId id) const { return all_.find(id); }
     void erase(TerminalId id);

@@ -17,6 +17,7 @@
 #include "router/services/deployment.h"
 #include "router/services/drains.h"
 #include "router/services/registrations.h"
+#include "router/streams/streams.h"
 #include "terminal/options.h"
 
 namespace jetway::router {
@@ -69,6 +70,7 @@ struct Options {
     // How long a request without an answer counts as in flight.
     base::Duration request_timeout = std::chrono::seconds(30);
     terminal::Options terminal;
+    streams::Options streams{};
     tracing::Options tracing{};
     std::size_t metered_services = 200;  // limits.metered_services
 };

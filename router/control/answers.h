@@ -15,7 +15,6 @@
 #include "router/events/event_feed.h"
 #include "router/events/history.h"
 #include "router/forwarding/forwarder.h"
-#include "router/forwarding/stream_list.h"
 #include "router/links/connection_limits.h"
 #include "router/links/dial_schedule.h"
 #include "router/links/revocations.h"
@@ -24,6 +23,7 @@
 namespace jetway::router {
 
 class RequestQueue;
+class StreamEnds;
 class Traffic;
 
 // Answers the requests that can change this machine's services: drain, undrain, register,
@@ -57,9 +57,9 @@ struct RouterState {
     ServiceRequests& services;
     std::function<ProcessFigures()> figures;
     base::Instant started{};
+    const StreamEnds* stream_ends = nullptr;
     base::Instant now{};
     const RequestQueue* requests = nullptr;  // set by Requests
-    ListStreams list_streams{};              // empty if nobody knows them
 
     // The beginning of an answer, with `schema` and `machineId`.
     nlohmann::ordered_json begin(std::string_view schema) const;

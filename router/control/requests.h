@@ -64,7 +64,6 @@ public:
         return std::min(queue_.next_deadline(), followers_.next_deadline());
     }
     const RequestQueue& queue() const { return queue_; }
-    void set_stream_list(ListStreams list) { state_.list_streams = std::move(list); }
     void set_clock(std::function<base::Instant()> clock) { queue_.set_clock(std::move(clock)); }
 
 private:

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "router/control/answers.h"
+#include "router/stream_ends/stream_ends.h"
 
 namespace jetway::router {
 
@@ -21,13 +22,15 @@ std::string hexadecimal(std::uint64_t number) {
 
 Answer answer_streams(const RouterState& router, const ControlRequest& /*request*/) {
     Rows rows;
-    for (const StreamRow& one :
-         router.list_streams ? router.list_streams() : std::vector<StreamRow>()) {
+    const StreamUse of_router{.service = "router"};
+    for (const streams::Streams::View& one : router.stream_ends->list()) {
+        const StreamUse* known = router.stream_ends->use_of(one.id);
+        const StreamUse& use = known != nullptr ? *known : of_router;
         const gossip::LearnedRoute* way = router.gossip.selected(one.machine);
         const Neighbour* next = way != nullptr ? router.neighbours.find(way->link) : nullptr;
-        rows.add("id", hexadecimal(one.name), "service", one.service, "from", one.from, "machineId",
-                 one.machine, "via", next != nullptr ? next->machine : std::string(), "opened",
-                 one.opened_here, "state", one.state, "ageMs",
+        rows.add("id", hexadecimal(one.name), "service", use.service, "from", use.owner,
+                 "machineId", one.machine, "via", next != nullptr ? next->machine : std::string(),
+                 "opened", one.opened_here, "state", one.state, "ageMs",
                  base::to_microseconds(router.now - one.since) / 1000, "sentBytes", one.sent,
                  "receivedBytes", one.received, "keptBytes", one.kept, "unreadBytes", one.unread);
     }

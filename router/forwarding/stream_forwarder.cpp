@@ -21,6 +21,11 @@ StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::Byte
                                             base::ByteView data,
                                             const std::shared_ptr<base::Bytes>* owner,
                                             base::Instant now) {
+    if (!std::exchange(follows_ways_, true)) {
+        for (const gossip::Gossip::MachineView& known : gossip_.machines()) {
+            note_changed(known.machine);
+        }
+    }
     const Neighbour* next = next_to(machine);
     const Outgoing frame{
         .machine = machine, .hops = options_.hop_limit, .head = head, .data = data, .owner = owner};
@@ -34,25 +39,24 @@ StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::Byte
     return Sent::yes;
 }
 
-void StreamForwarder::on_frame(const Connection& from, const envelope::Frame& frame,
+bool StreamForwarder::on_frame(const Connection& from, const envelope::Frame& frame,
                                base::Instant now) {
     const Outgoing outgoing{.machine = frame.pin,
                             .hops = frame.hops,
                             .head = {},
                             .data = frame.body,
                             .owner = frame.owner};
-    if (frame.pin == options_.machine && handler_) {
+    if (frame.pin == options_.machine) {
         for (StreamCounters* counters : counters_with(from.terminal.peer_machine())) {
             counters->delivered.add(outgoing.size());
         }
-        handler_(frame.body, frame.owner, now);
-        return;
+        return true;
     }
     const Neighbour* next = next_to(frame.pin);
     const std::optional<Refusal> why = relay(outgoing, next, now);
     if (next == nullptr) {
         ++traffic_.streams().dropped[static_cast<std::size_t>(*why)];
-        return;
+        return false;
     }
     for (StreamCounters* counters : counters_with(next->machine)) {
         if (why) {
@@ -61,6 +65,7 @@ void StreamForwarder::on_frame(const Connection& from, const envelope::Frame& fr
             counters->forwarded.add(outgoing.size());
         }
     }
+    return false;
 }
 
 // A relay doesn't know when a stream ends. So its span is that of the message that opens it.
@@ -129,17 +134,25 @@ const Neighbour* StreamForwarder::next_to(std::string_view machine) const {
     return route != nullptr ? neighbours_.find(route->link) : nullptr;
 }
 
-void StreamForwarder::note_loss(LinkId link, base::Instant now) {
-    for (const auto& [machine, way] : ways_) {
-        if (way.link == link) {
-            on_way_changed_(machine, now);
-        }
-    }
+std::string_view StreamForwarder::own_address_to(std::string_view machine) const {
+    const Neighbour* next = next_to(machine);
+    const Connection* link = next != nullptr ? connections_.find(next->terminal) : nullptr;
+    return link != nullptr ? std::string_view(link->arrival.own_address) : std::string_view();
 }
 
-void StreamForwarder::note_changed(std::string_view machine, base::Instant now) {
-    if (!on_way_changed_) {
-        return;
+std::vector<std::string> StreamForwarder::machines_behind(LinkId link) const {
+    std::vector<std::string> machines;
+    for (const auto& [machine, way] : ways_) {
+        if (way.link == link) {
+            machines.push_back(machine);
+        }
+    }
+    return machines;
+}
+
+StreamForwarder::WayNews StreamForwarder::note_changed(std::string_view machine) {
+    if (!follows_ways_) {
+        return WayNews::none;
     }
     Way way;
     if (const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
@@ -150,21 +163,18 @@ void StreamForwarder::note_changed(std::string_view machine, base::Instant now) 
     const auto known = ways_.find(machine);
     if (known != ways_.end() && known->second.link == way.link &&
         known->second.incarnation == way.incarnation) {
-        if (!std::exchange(known->second.is_suspect, way.is_suspect) && way.is_suspect &&
-            on_way_suspect_) {
-            on_way_suspect_(machine, now);
-        }
-        return;
+        const bool was_suspect = std::exchange(known->second.is_suspect, way.is_suspect);
+        return way.is_suspect && !was_suspect ? WayNews::suspect : WayNews::none;
     }
     if (way == Way{} && known == ways_.end()) {
-        return;
+        return WayNews::none;
     }
     if (way == Way{}) {
         ways_.erase(known);
     } else {
         ways_.insert_or_assign(std::string(machine), way);
     }
-    on_way_changed_(machine, now);
+    return WayNews::changed;
 }
 
 }  // namespace jetway::router

@@ -1,7 +1,7 @@
 // StreamForwarder: forwards the frames of byte streams (STREAM) by the machine that they go to. It
 // doesn't know the streams.
 //
-//   from a neighbour ──┬──► for this machine: to the handler
+//   from a neighbour ──┬──► for this machine: to StreamTransport
 //                      └──► for another one ──┬──► to the next router, over the second connection
 //   from send() ──────────────────────────────┘    of the link (stream_connections.cpp)
 //
@@ -11,12 +11,12 @@
 #pragma once
 
 #include <array>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "envelope/stream_request.h"
 #include "gossip/gossip.h"
@@ -56,24 +56,22 @@ public:
         return route != nullptr && !gossip::is_suspect(route->cost);
     }
 
-    // Sets who gets the frames for this machine. `owner`: see envelope::Frame.
-    using Handler = std::function<void(
-        base::ByteView body, const std::shared_ptr<base::Bytes>* owner, base::Instant now)>;
-    void on_message(Handler callback) { handler_ = std::move(callback); }
+    // True if the route has more links than the hop limit lets a frame cross.
+    bool is_too_far(std::string_view machine) const {
+        const gossip::LearnedRoute* route = gossip_.selected(machine);
+        return route != nullptr && route->hops >= options_.hop_limit;
+    }
+    // The address of this machine on the link that leads there; empty if there is none.
+    std::string_view own_address_to(std::string_view machine) const;
 
-    // Sets who is told when the way to another machine has changed, or when that machine has
-    // restarted. Frames may be sent from within the call.
-    using OnWayChanged = std::function<void(std::string_view machine, base::Instant now)>;
-    void on_way_changed(OnWayChanged callback) { on_way_changed_ = std::move(callback); }
-    // Sets who is told when the way stays, but has become suspect.
-    void on_way_suspect(OnWayChanged callback) { on_way_suspect_ = std::move(callback); }
-
-    // For Router. A STREAM frame has come from a neighbour.
-    void on_frame(const Connection& from, const envelope::Frame& frame, base::Instant now);
-    // For Router. The selected route or the catalog of that machine may have changed.
-    void note_changed(std::string_view machine, base::Instant now);
-    // For Router. Frames that were sent over this link may be lost.
-    void note_loss(LinkId link, base::Instant now);
+    // For Router. A STREAM frame has come from a neighbour. Returns true if it is for this machine.
+    bool on_frame(const Connection& from, const envelope::Frame& frame, base::Instant now);
+    // For Router. The selected route or the catalog of that machine may have changed. `changed` also
+    // means that the machine has restarted. There is no news before this router has sent a frame.
+    enum class WayNews : std::uint8_t { none, changed, suspect };
+    WayNews note_changed(std::string_view machine);
+    // For Router. The machines whose frames take this link.
+    std::vector<std::string> machines_behind(LinkId link) const;
 
 private:
     // A frame for another machine. Its body is `head` and then `data`.
@@ -111,9 +109,7 @@ private:
     const gossip::Gossip& gossip_;
     Traffic& traffic_;
     Tracer* tracer_ = nullptr;
-    Handler handler_;
-    OnWayChanged on_way_changed_;
-    OnWayChanged on_way_suspect_;
+    bool follows_ways_ = false;
     std::map<std::string, Way, std::less<>> ways_;  // to all machines with a route
 };
 

@@ -36,11 +36,13 @@ base::Result<Neighbour*> Tunnels::to(std::string_view machine, base::Instant now
     return &tunnel;
 }
 
+// The HELLO crosses links that may stall for `dead_after`, and then go on.
 Connection* Tunnels::open_connection(Arrival arrival, base::Instant now) {
     Connection* connection =
-        is_stopped_ ? nullptr
-                    : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
-                                           std::move(arrival), now);
+        is_stopped_
+            ? nullptr
+            : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
+                                   std::move(arrival), now, of_.options.terminal.dead_after);
     if (connection != nullptr) {
         connection->is_tunnel = true;
         of_.connections.arm(*connection);
@@ -159,11 +161,8 @@ void Tunnels::remove(const Neighbour& tunnel, const base::Error* failure) {
     of_.traffic.ended(tunnel);
     swept_.erase(tunnel.id);
     Neighbour gone = neighbours_.remove(tunnel.id);
-    if (watchers_.on_loss) {
-        watchers_.on_loss(gone.machine,
-                          neighbours_.tunnel_to(gone.machine) == nullptr ? failure : nullptr);
-    }
-    on_down_(std::move(gone));
+    const bool has_another = neighbours_.tunnel_to(gone.machine) != nullptr;
+    on_down_(std::move(gone), has_another ? nullptr : failure);
 }
 
 void Tunnels::end(LinkId id, std::string_view code, std::string_view why) {
@@ -242,12 +241,12 @@ envelope::StreamSent Tunnels::send(std::string_view machine, base::ByteView head
     return envelope::StreamSent::yes;
 }
 
-void Tunnels::on_stream_frame(const Connection& from, const envelope::Frame& frame) {
+const Neighbour* Tunnels::on_stream_frame(const Connection& from) {
     Neighbour* tunnel = neighbours_.find(from.neighbour);
-    if (tunnel != nullptr && watchers_.on_frame) {
+    if (tunnel != nullptr) {
         ++tunnel->stream_frames;
-        watchers_.on_frame(tunnel->machine, frame);
     }
+    return tunnel;
 }
 
 }  // namespace jetway::router

@@ -27,8 +27,9 @@ public:
 
     // It ends a connection with GOODBYE, and calls on_ended().
     using Close = std::function<void(Connection&, std::string_view code, std::string_view why)>;
-    // The tunnel is gone. It still has the envelopes that weren't acknowledged.
-    using OnDown = std::function<void(Neighbour tunnel)>;
+    // The tunnel is gone. It still has the envelopes that weren't acknowledged. With `failure`,
+    // there will be no other tunnel to its machine soon.
+    using OnDown = std::function<void(Neighbour tunnel, const base::Error* failure)>;
     Tunnels(Peering::Shared shared, NeighbourTable& neighbours, Close close, OnDown on_down)
         : of_(shared),
           neighbours_(neighbours),
@@ -60,17 +61,11 @@ public:
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const { return next_sweep_; }
 
-    // The messages of protected byte streams: see StreamForwarder. The callbacks must not call the
-    // router.
+    // The messages of protected byte streams: see StreamForwarder.
     envelope::StreamSent send(std::string_view machine, base::ByteView head, base::ByteView data,
                               const std::shared_ptr<base::Bytes>* owner, base::Instant now);
-    struct StreamWatchers {
-        std::function<void(std::string_view machine, const envelope::Frame& frame)> on_frame{};
-        // Messages may be lost. With `failure`, there will be no other tunnel soon.
-        std::function<void(const std::string& machine, const base::Error* failure)> on_loss{};
-    };
-    void watch_streams(StreamWatchers watchers) { watchers_ = std::move(watchers); }
-    void on_stream_frame(const Connection& from, const envelope::Frame& frame);
+    // Counts a frame that has come. Returns its tunnel, or nullptr if that is gone.
+    const Neighbour* on_stream_frame(const Connection& from);
 
 private:
     struct Failure {
@@ -87,7 +82,6 @@ private:
     NeighbourTable& neighbours_;
     Close close_;
     OnDown on_down_;
-    StreamWatchers watchers_;
     std::vector<Open> opens_;
     std::map<std::string, Failure, std::less<>> failures_;
     std::map<LinkId, std::uint64_t> swept_;  // how much each had carried at the last sweep

@@ -93,19 +93,6 @@ void Carriers::accept(router::Entry by, const std::string& terminal,
     carry(router_.accepted(std::move(from), loop_.now()), std::move(stream));
 }
 
-std::string Carriers::own_host_towards(std::string_view machine) const {
-    const gossip::LearnedRoute* route = router_.gossip().selected(machine);
-    const router::Neighbour* next =
-        route != nullptr ? router_.neighbours().find(route->link) : nullptr;
-    const auto carrier = next != nullptr ? carriers_.find(next->terminal) : carriers_.end();
-    if (carrier == carriers_.end()) {
-        return {};
-    }
-    const base::Result<base::Address> own =
-        base::parse_address(carrier->second->stream().local_name());
-    return own ? own->host : std::string();
-}
-
 void Carriers::carry(router::TerminalId id, std::unique_ptr<io::Stream> stream) {
     if (id != 0) {
         const std::string peer = stream->peer_name();
@@ -271,6 +258,9 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
     for (const router::Router::Connect& asked : effects.connects) {
         connect(asked);
     }
+    if (on_effects_) {
+        on_effects_(effects);
+    }
     write(effects.writes);
     for (const router::Forwarder::Pause& pause : effects.pauses) {
         if (const auto carrier = carriers_.find(pause.service); carrier != carriers_.end()) {
@@ -320,7 +310,7 @@ void Carriers::turn() {
         const router::Router::Effects effects = router_.take_effects();
         carry_out(effects);
         more = !effects.dials.empty() || !effects.writes.empty() || !effects.closes.empty() ||
-               !effects.connects.empty() || !effects.tunnels.empty();
+               !effects.connects.empty() || !effects.tunnels.empty() || has_stream_news();
     }
     if (router_.unmeasured() > 0) {
         router_.turn_took(loop_.since_now());
@@ -333,6 +323,13 @@ void Carriers::turn() {
     if (after_turn_.run) {
         after_turn_.run();
     }
+    if (has_stream_news()) {
+        timer_.set(loop_.now());
+    }
+}
+
+bool Carriers::has_stream_news() const {
+    return router_.stream_ends().has_news() || !before_effects_.can_be_skipped();
 }
 
 }  // namespace jetway::daemon

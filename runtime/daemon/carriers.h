@@ -80,8 +80,6 @@ public:
     void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream);
     // Connects a terminal that the router has opened to its stream. With the id 0, it closes the stream.
     void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream);
-    // The IP address of this machine on the link that leads to `machine`; empty if there is none.
-    std::string own_host_towards(std::string_view machine) const;
     // Sets where to dial a neighbour. Without a target we wait for it to dial us.
     void set_target(const std::string& peer, std::optional<transport::Target> target);
 
@@ -121,6 +119,11 @@ public:
         on_tunnel_ = std::move(callback);
     }
 
+    // Called with all effects of the router, for those that Carriers doesn't carry out itself.
+    void on_effects(std::function<void(const router::Router::Effects&)> callback) {
+        on_effects_ = std::move(callback);
+    }
+
     void attach_in_process(router::TerminalId id, InProcessClient* handler);
 
     // For Carrier and InProcessClient: their connection has ended.
@@ -146,6 +149,7 @@ private:
     };
 
     bool end_turn_quickly();
+    bool has_stream_news() const;
     void write(const std::vector<router::TerminalId>& terminals);
     void carry_out(const router::Router::Effects& effects);
     void check_link_rules(router::TerminalId id, const io::Stream& stream);
@@ -172,6 +176,7 @@ private:
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
     std::function<void(const router::Tunnels::Open&)> on_tunnel_;
+    std::function<void(const router::Router::Effects&)> on_effects_;
     bool accepts_plain_ = true;
     bool in_turn_ = false;
 };

@@ -19,6 +19,7 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     }
     if (by != router::Entry::local_listener) {
         arrival.round_trip = stream.tcp_statistics().round_trip;
+        arrival.own_address = stream.local_name();
     }
     return arrival;
 }

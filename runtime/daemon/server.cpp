@@ -34,19 +34,19 @@ transport::HandshakeLimits limits_of(const config::HandshakeBounds& bounds) {
             .is_timeout_fixed = bounds.is_timeout_fixed};
 }
 
-streams::Options options_of(const config::StreamBounds& bounds) {
-    streams::Options options;
-    options.most = bounds.most;
-    options.memory = bounds.memory;
-    options.patience = bounds.patience;
-    options.is_patience_fixed = bounds.is_patience_fixed;
+router::Options router_options(const config::MachineConfig& machine) {
+    router::Options options = machine.router;
+    options.insecure = !config::insecure_listeners(machine).empty();
+    options.streams.most = machine.streams.most;
+    options.streams.memory = machine.streams.memory;
+    options.streams.patience = machine.streams.patience;
+    options.streams.is_patience_fixed = machine.streams.is_patience_fixed;
     return options;
 }
 
-router::Options with_incarnation(router::Options options, bool insecure) {
+router::Options with_incarnation(router::Options options) {
     options.incarnation = io::wall_clock_ms();
     options.numbering = static_cast<std::uint16_t>(std::random_device()());
-    options.insecure = insecure;
     return options;
 }
 
@@ -103,17 +103,15 @@ Server::Server(io::Loop& loop, Options options)
       options_(std::move(options)),
       started_unix_ms_(io::wall_clock_ms()),
       configuration_{.loaded = 1, .last_loaded_unix_ms = started_unix_ms_},
-      router_(with_incarnation(options_.machine.router,
-                               !config::insecure_listeners(options_.machine).empty()),
-              seeded(), loop.now(), [this] { return figures(); }),
+      router_(with_incarnation(router_options(options_.machine)), seeded(), loop.now(),
+              [this] { return figures(); }),
       carriers_(loop, router_, [this](const base::Report& report) { options_.on_report(report); }),
-      streams_(carriers_, options_of(options_.machine.streams),
-               config::proxy_folder(options_.socket)),
-      ninep_(carriers_, streams_),
+      streams_(carriers_, config::proxy_folder(options_.socket)),
+      ninep_(carriers_),
       names_(carriers_, streams_),
       http_services_(carriers_, streams_),
       debug_(carriers_, options_.machine.debug_sessions),
-      admin_(carriers_, streams_),
+      admin_(carriers_),
       containers_(carriers_),
       discovery_(carriers_),
       issuing_(carriers_),
@@ -155,14 +153,24 @@ Server::Server(io::Loop& loop, Options options)
                            loop_.now());
     });
     router_.set_cpu_clock(io::cpu_time);
-    watch_state();
+    carriers_.on_effects([this](const router::Router::Effects& effects) { carry_out(effects); });
     set_targets(options_.machine);
     spans_.set_endpoint(options_.machine.router.tracing.endpoint);
 }
 
 Server::~Server() {
     loop_.on_no_files({});
-    router_.watch_state({});
+    carriers_.on_effects({});
+}
+
+void Server::carry_out(const router::Router::Effects& effects) {
+    streams_.carry_out(effects.streams);
+    if (effects.has_new_state) {
+        state_.on_change();
+    }
+    if (effects.has_new_domains) {
+        names_.on_domains_changed();
+    }
 }
 
 base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options options) {
@@ -278,7 +286,7 @@ router::ProcessFigures Server::figures() {
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
     figures.clients = {
         {"9p", ninep_.clients()}, {"debug", debug_.clients()}, {"http", admin_.clients()}};
-    figures.streams = streams_.figures();
+    figures.streams = router_.stream_ends().figures();
     figures.http_rules_problem = [this] { return streams_.proxy().problem(); };
     figures.listening = listeners_.list();
     figures.warnings = [this] {
@@ -427,12 +435,10 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
     }
     admission_.set_limits(limits_of(fresh.handshakes));
     debug_.set_client_limit(fresh.debug_sessions);
-    streams_.set_options(options_of(fresh.streams));
     set_targets(fresh);
     containers_.follow(fresh.containers);
     spans_.set_endpoint(fresh.router.tracing.endpoint);
-    router::Options options = fresh.router;
-    options.insecure = !config::insecure_listeners(fresh).empty();
+    router::Options options = router_options(fresh);
     options.links = discovery_.all_links(std::move(options.links));
     router_.reconfigure(std::move(options), loop_.now());
     for (const auto& link : changes.links.changed) {
@@ -454,7 +460,6 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
     configure_issuer();
     state_.configure(options_.machine, options_.folder);
     if (has_new_access) {
-        streams_.apply_access_rules();
         ninep_.apply_access_rules();
     }
     carriers_.set_link_rules(accepts_plain_links());
@@ -508,7 +513,7 @@ void Server::watch_shutdown() {
             return;
         }
         drain_over_ = base::never;
-        streams_.reset_protected();
+        router_.stream_ends(loop_.now()).stop_protected();
         carriers_.turn();
         router_.begin_shutdown(loop_.now());
     }
@@ -518,7 +523,7 @@ void Server::watch_shutdown() {
             shutdown_timer_.set(loop_.now() + shutdown_step);
             return;
         }
-        streams_.reset_all();
+        router_.stream_ends(loop_.now()).stop_all();
         carriers_.turn();
         router_.end_shutdown(loop_.now());
         carriers_.turn();

@@ -99,7 +99,7 @@ private:
     void use_certificates(std::shared_ptr<const io::TlsContext> tls);
     void configure_issuer();
     base::Result<void> reload_certificates();
-    void watch_state();
+    void carry_out(const router::Router::Effects& effects);
     void report_validity();
     std::string services_file() const;
     void keep_services();

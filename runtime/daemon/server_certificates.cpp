@@ -1,4 +1,4 @@
-// The part of Server that gives the certificates to all who need them, and acts on revocations.
+// The part of Server that gives the certificates to all who need them.
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/server.h"
 
@@ -43,15 +43,6 @@ void Server::report_validity() {
         report(validity(*tls_->own(), unix_seconds(), !options_.machine.security.issuer.empty()));
         validity_timer_.set(loop_.now() + report_interval);
     }
-}
-
-void Server::watch_state() {
-    const auto on_revocation = [this](const envelope::Revocation& revocation) {
-        streams_.cut_off(revocation.machine, {"forbidden", revocation.machine + " is revoked"});
-        state_.on_change();
-    };
-    router_.watch_state(
-        {[this] { state_.on_change(); }, on_revocation, [this] { names_.on_domains_changed(); }});
 }
 
 }  // namespace jetway::daemon

@@ -30,6 +30,7 @@ void ninep_session(base::ByteView bytes);
 void ninep_tree(base::ByteView bytes);
 void ninep_mount(base::ByteView bytes);
 void streams(base::ByteView bytes);
+void stream_ends(base::ByteView bytes);
 void names(base::ByteView bytes);
 void client_codec(base::ByteView bytes);
 void routing_file(base::ByteView bytes);
@@ -62,6 +63,7 @@ inline constexpr std::array targets = {
     Target{"ninep_tree", ninep_tree},
     Target{"ninep_mount", ninep_mount},
     Target{"streams", streams},
+    Target{"stream_ends", stream_ends},
     Target{"names", names},
     Target{"client_codec", client_codec},
     Target{"routing_file", routing_file},

@@ -34,6 +34,8 @@ TEST_SUITE("sim.run") {
         std::uint64_t faultless = 0;
         std::uint64_t answered = 0;
         std::uint64_t choices = 0;
+        std::uint64_t protected_served = 0;
+        std::uint64_t forbidden = 0;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             const Outcome outcome = run(seed, {.least_machines = 3, .most_machines = 12});
             CHECK_MESSAGE(outcome.violation.empty(), "jetway sim --most 12 --seed ", seed, ": ",
@@ -47,6 +49,8 @@ TEST_SUITE("sim.run") {
             faultless += sum == 0 ? 1 : 0;
             answered += outcome.answered;
             choices += outcome.choices;
+            protected_served += outcome.protected_served;
+            forbidden += outcome.forbidden;
         }
         if (JETWAY_SEEDS < 150) {
             return;  // too few runs for every kind of fault
@@ -57,6 +61,8 @@ TEST_SUITE("sim.run") {
         CHECK(faultless > 0);
         CHECK(answered > 1'000);
         CHECK(choices > 1'000);
+        CHECK(protected_served > 1'000);
+        CHECK(forbidden > 100);
     }
 }
 

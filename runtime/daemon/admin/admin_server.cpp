@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "envelope/address.h"
-#include "envelope/cursor.h"
 #include "envelope/json.h"
-#include "envelope/packer.h"
 #include "protocols/http/http.h"
 #include "router/connections/permissions.h"
 #include "runtime/daemon/admin/http_connection.h"
+#include "runtime/daemon/admin/scrape.h"
 #include "runtime/io/file.h"
 
 namespace jetway::daemon {
@@ -40,7 +38,18 @@ public:
         http_.leave();
         server_.remove(this);
     }
-    void answer(const http::HttpResponse& response) { http_.answer(response); }
+    void answer(const http::HttpResponse& response) {
+        cancel();
+        http_.answer(response);
+    }
+    void cancel() {
+        scrape = nullptr;
+        command = nullptr;
+    }
+
+    // The work on its present request.
+    std::unique_ptr<Scrape> scrape;
+    std::unique_ptr<CommandRun> command;
 
 private:
     void on_request(const http::HttpRequest& request) {
@@ -66,11 +75,9 @@ private:
     std::string owner_;
 };
 
-AdminServer::AdminServer(Carriers& carriers, ByteStreams& streams)
+AdminServer::AdminServer(Carriers& carriers)
     : carriers_(carriers),
-      streams_(streams),
-      way_requests_(carriers),
-      timeout_(carriers.loop(), [this] { on_timeout(); }),
+      requests_(carriers),
       clients_(carriers.loop(), std::min(client_limit, io::most_open_files() / 16)) {}
 
 AdminServer::~AdminServer() = default;
@@ -96,11 +103,9 @@ void AdminServer::note_denied(const Connection& client, const std::string& why) 
 }
 
 // Reads the metrics of an instance that offers them.
-void AdminServer::scrape(Connection& client, const http::Question& question) {
-    router::Router& router = carriers_.router();
-    const std::string& machine =
-        question.machine.empty() ? router.options().machine : question.machine;
-    const auto view = router.gossip().find(machine);
+void AdminServer::scrape(Connection& client, const http::Question& question,
+                         const std::string& machine) {
+    const auto view = carriers_.router().gossip().find(machine);
     std::string path;
     std::string address;
     for (const envelope::CatalogService& one : view && view->catalog != nullptr
@@ -118,129 +123,57 @@ void AdminServer::scrape(Connection& client, const http::Question& question) {
                                                 "no such instance has metrics: /sd/prometheus "
                                                 "lists those that do"}));
     }
-    const std::uint64_t id = add_pending(client, question);
-    pending_.set_deadline(id, carriers_.loop().now() + question.scrape.timeout);
-    timeout_.set(pending_.next_deadline());
-    const auto on_done = [this, id](const base::Result<http::HttpResponse>& page) {
-        const std::optional<PendingQuestion> asked = pending_.take(id);
-        if (!asked) {
-            return;
-        }
-        if (!page) {
-            return asked->client->answer(http::respond(asked->question, page.error()));
-        }
-        asked->client->answer(*page);
-    };
-    pending_.find(id)->scrape = std::make_unique<Scrape>(
-        carriers_, streams_, machine,
+    client.scrape = std::make_unique<Scrape>(
+        carriers_, machine,
         envelope::StreamRequest{
             .service = question.service, .address = address, .from = client.owner()},
-        http::ScrapePlan(question.service, *where, path, question.scrape), scraped_bytes_, on_done);
+        http::ScrapePlan(question.service, *where, path, question.scrape), question.scrape.timeout,
+        scraped_bytes_, [&client, question](const base::Result<http::HttpResponse>& page) {
+            client.answer(page ? *page : http::respond(question, page.error()));
+        });
+}
+
+void AdminServer::ask_doctor(Connection& client, const http::Question& question) {
+    doctor_clients_.emplace(&client, question);
+    if (doctor_ != nullptr) {
+        return;
+    }
+    doctor_ = std::make_unique<CommandRun>(
+        carriers_.loop(), requests_, "doctor", "", carriers_.router().options().machine,
+        [this](const base::Result<envelope::Json>& findings) {
+            doctor_ = nullptr;
+            for (const auto& [waiting, asked] : std::exchange(doctor_clients_, {})) {
+                waiting->answer(http::respond(asked, findings));
+            }
+        });
 }
 
 void AdminServer::ask(Connection& client, const http::Question& question) {
-    router::Router& router = carriers_.router();
+    const std::string& machine =
+        question.machine.empty() ? carriers_.router().options().machine : question.machine;
+    const router::ControlRequest& request = question.request;
     if (question.made_for == http::Question::For::instance) {
-        return scrape(client, question);
-    }
-    if (question.made_for == http::Question::For::doctor) {
-        return doctor_.run(&client,
-                           [&client, question](const base::Result<envelope::Json>& answer) {
-                               client.answer(http::respond(question, answer));
-                           });
-    }
-    if (router::find_request(question.request.name)->answer ==
-        router::RequestKind::Answer::reports) {
-        way_requests_.ask(&client, question.request,
-                          question.machine.empty() ? router.options().machine : question.machine,
-                          [&client, question](const base::Result<envelope::Json>& answer) {
-                              client.answer(http::respond(question, answer));
-                          });
-        return;
-    }
-    if (!question.machine.empty() && question.machine != router.options().machine) {
-        ask_elsewhere(client, question);
-        return;
-    }
-    const base::Instant now = carriers_.loop().now();
-    if (question.request.changes_router()) {
-        client.answer(
-            http::respond_packed(question, router.ask(question.request, client.arrival(), now)));
-        carriers_.turn();
-        return;
-    }
-    const std::uint64_t id = add_pending(client, question);
-    router.ask_in_turn(question.request, client.arrival(), "HTTP request " + std::to_string(id),
-                       now, [this, id](const base::Result<base::Bytes>& answer) {
-                           if (const std::optional<PendingQuestion> asked = pending_.take(id)) {
-                               asked->client->answer(http::respond_packed(asked->question, answer));
-                           }
-                       });
-}
-
-std::uint64_t AdminServer::add_pending(Connection& client, const http::Question& question) {
-    const std::uint64_t id = pending_.add(carriers_.loop().now() + ask_timeout,
-                                          {.client = &client, .question = question});
-    timeout_.set(pending_.next_deadline());
-    return id;
-}
-
-// The answer may come before this returns, for example when this router refuses the request.
-void AdminServer::ask_elsewhere(Connection& client, const http::Question& question) {
-    if (terminal_ == nullptr || !terminal_->is_open()) {
-        terminal_ = std::make_unique<InProcessClient>(
-            carriers_, std::vector<envelope::ServiceEntry>{},
-            [this](const envelope::EnvelopeView& view) {
-                std::uint64_t id = 0;
-                if (!envelope::Cursor(view.in_reply_to).read_unsigned(id)) {
-                    return;
-                }
-                const PendingQuestion* asked = pending_.find(id);
-                if (asked == nullptr || asked->question.made_for != http::Question::For::api ||
-                    !view.error.empty()) {
-                    return answer(id, envelope::answer_of(view));
-                }
-                const PendingQuestion taken = *pending_.take(id);
-                taken.client->answer(http::respond_packed(
-                    taken.question, base::Bytes(view.data.begin(), view.data.end())));
+        scrape(client, question, machine);
+    } else if (question.made_for == http::Question::For::doctor) {
+        ask_doctor(client, question);
+    } else if (router::find_request(request.name)->answer == router::RequestKind::Answer::reports) {
+        client.command = std::make_unique<CommandRun>(
+            carriers_.loop(), requests_, request.name, std::string(request.text("destination")),
+            machine, [&client, question](const base::Result<envelope::Json>& answer) {
+                client.answer(http::respond(question, answer));
             });
+    } else {
+        requests_.ask(&client, request, machine, client.arrival(),
+                      [&client, question](const RouterRequests::Answer& answer) {
+                          client.answer(http::respond_packed(question, answer.data));
+                      });
     }
-    const std::uint64_t id = add_pending(client, question);
-    base::Bytes raw_id;
-    envelope::Packer(raw_id).number(id);
-    const base::Bytes data = http::pack(question.request);
-    const std::string to = envelope::make_address("router", question.machine);
-    envelope::EnvelopeFields fields;
-    fields.destination = to;
-    fields.id = raw_id;
-    fields.data = data;
-    if (const base::Result<void> sent = terminal_->send(fields); !sent) {
-        answer(id, sent.error());
-    }
-}
-
-void AdminServer::answer(std::uint64_t id, const base::Result<envelope::Json>& answer) {
-    if (const std::optional<PendingQuestion> asked = pending_.take(id)) {
-        asked->client->answer(http::respond(asked->question, answer));
-    }
-}
-
-void AdminServer::on_timeout() {
-    while (const std::uint64_t id = pending_.due(carriers_.loop().now())) {
-        const std::string who = pending_.find(id)->scrape ? "the instance" : "the router";
-        answer(id, base::Error{"timeout", who + " did not answer in time"});
-    }
-    timeout_.set(pending_.next_deadline());
 }
 
 void AdminServer::remove(Connection* client, bool stalled) {
-    way_requests_.forget(client);
-    doctor_.cancel(client);
-    for (const std::uint64_t id : pending_.ids()) {
-        if (pending_.find(id)->client == client) {
-            pending_.take(id);
-        }
-    }
+    client->cancel();
+    requests_.cancel(client);
+    doctor_clients_.erase(client);
     if (stalled) {
         clients_.remove_stalled(client);
     } else {

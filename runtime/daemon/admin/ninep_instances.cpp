@@ -30,14 +30,14 @@ public:
     }
     ~Link() override {
         end_dial();
-        if (mesh_.stream != 0) {
-            all_.streams_.close(mesh_.stream);
+        if (mesh_.stream != nullptr) {
+            mesh_.stream->reset({"closed", "the connection was closed"}, now());
         }
     }
 
     std::string address() const { return wanted_.address.text(); }
     bool bypasses_tunnel() const {
-        return !wanted_.here && mesh_.stream == 0 &&
+        return !wanted_.here && mesh_.stream == nullptr &&
                all_.carriers_.router().options().access.protects(wanted_.service);
     }
     void end(const base::Error& why) { on_closed(why); }
@@ -51,16 +51,14 @@ public:
 
     // Writes the output of Mounts for this link, if there is room.
     void flush() {
-        streams::Streams& mesh = all_.streams_.streams_of(mesh_.stream);
         const bool writable = stream_ != nullptr ? !stream_->busy() && stream_->is_open()
-                                                 : open_ && mesh.room(mesh_.stream) > 0;
+                                                 : open_ && mesh_.stream->room() > 0;
         base::Bytes bytes = writable ? all_.mounts_.take_output(wanted_.link) : base::Bytes();
         if (bytes.empty()) {
             return;
         }
         if (stream_ == nullptr) {
-            mesh.send(mesh_.stream, bytes, nullptr);
-            all_.streams_.wake();
+            mesh_.stream->send(bytes, nullptr, now());
             return;
         }
         std::vector<io::WriteChunk> chunks(1);
@@ -74,7 +72,7 @@ private:
         explicit Mesh(Link& owner) : of(owner) {}
         void on_opened() override { of.on_opened(); }
         void on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>*) override {
-            of.all_.streams_.streams_of(stream).passed_on(stream, bytes.size());
+            stream->passed_on(bytes.size());
             of.all_.mounts_.on_bytes(of.wanted_.link, bytes, of.now());
         }
         void on_end() override { of.on_closed({"EOF", "the server closed the connection"}); }
@@ -83,7 +81,7 @@ private:
         void on_broken(const base::Error& why) override { of.on_closed(why); }
 
         Link& of;
-        streams::StreamId stream = 0;
+        std::shared_ptr<router::StreamEnd> stream;
     };
 
     base::Instant now() const { return all_.carriers_.loop().now(); }
@@ -111,13 +109,12 @@ private:
         }
     }
     void open_stream() {
-        const base::Result<streams::StreamId> stream = all_.streams_.open(
+        const auto stream = all_.carriers_.router().stream_ends(now()).open_to_instance(
             wanted_.machine,
             {.service = wanted_.service, .address = wanted_.address.text(), .from = "this router"},
             mesh_);
         if (stream) {
             mesh_.stream = *stream;
-            all_.streams_.wake();
         } else {
             on_closed(stream.error());
         }
@@ -149,11 +146,8 @@ private:
     std::unique_ptr<io::Dialler> dialler_;
 };
 
-NinepInstances::NinepInstances(Carriers& carriers, ByteStreams& streams)
-    : carriers_(carriers),
-      probes_(carriers, mounts_),
-      streams_(streams),
-      timer_(carriers.loop(), [this] {
+NinepInstances::NinepInstances(Carriers& carriers)
+    : carriers_(carriers), probes_(carriers, mounts_), timer_(carriers.loop(), [this] {
           mounts_.on_deadline(carriers_.loop().now());
           carriers_.turn();
       }) {}

@@ -19,7 +19,6 @@
 #include "faces/mounts/mount.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/instance_probes.h"
-#include "runtime/daemon/streams/byte_streams.h"
 #include "runtime/io/timer.h"
 
 namespace jetway::daemon {
@@ -31,8 +30,8 @@ public:
     static constexpr std::size_t most_dialling = 64;
     static constexpr std::size_t most_remembered = 1'024;  // addresses that can't be dialled
 
-    // Both are borrowed.
-    NinepInstances(Carriers& carriers, ByteStreams& streams);
+    // `carriers` is borrowed.
+    explicit NinepInstances(Carriers& carriers);
     ~NinepInstances();
     NinepInstances(const NinepInstances&) = delete;
     NinepInstances& operator=(const NinepInstances&) = delete;
@@ -63,7 +62,6 @@ private:
     Carriers& carriers_;
     mounts::Mounts mounts_{{}};
     InstanceProbes probes_;
-    ByteStreams& streams_;
     io::Timer timer_;
     std::unordered_map<mounts::LinkId, std::unique_ptr<Link>> links_;
     std::vector<std::unique_ptr<Link>> ended_;

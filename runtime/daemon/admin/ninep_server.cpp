@@ -95,7 +95,7 @@ private:
     base::Instant last_read_;
 };
 
-NinepServer::NinepServer(Carriers& carriers, ByteStreams& streams)
+NinepServer::NinepServer(Carriers& carriers)
     : carriers_(carriers),
       asks_([this](const envelope::EnvelopeFields& fields) -> base::Result<void> {
           if (asker_ == nullptr || !asker_->is_open()) {
@@ -105,7 +105,7 @@ NinepServer::NinepServer(Carriers& carriers, ByteStreams& streams)
           }
           return asker_->send(fields);
       }),
-      instances_(carriers, streams),
+      instances_(carriers),
       tree_(outside(), asks_, &instances_.mounts()),
       clients_(carriers.loop(), std::min(client_limit, io::most_open_files() / 8)),
       timer_(carriers.loop(), [this] {

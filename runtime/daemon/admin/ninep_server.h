@@ -27,8 +27,8 @@ public:
     static constexpr base::Duration patience = std::chrono::seconds(30);
     static constexpr std::size_t client_limit = 4'096;
 
-    // Both are borrowed and outlive it.
-    NinepServer(Carriers& carriers, ByteStreams& streams);
+    // `carriers` is borrowed and outlives it.
+    explicit NinepServer(Carriers& carriers);
     ~NinepServer();
     NinepServer(const NinepServer&) = delete;
     NinepServer& operator=(const NinepServer&) = delete;

@@ -4,17 +4,21 @@
 
 namespace jetway::daemon {
 
-Scrape::Scrape(Carriers& carriers, ByteStreams& streams, std::string machine,
-               envelope::StreamRequest instance, http::ScrapePlan plan, std::size_t& shared_bytes,
+Scrape::Scrape(Carriers& carriers, std::string machine, envelope::StreamRequest instance,
+               http::ScrapePlan plan, base::Duration timeout, std::size_t& shared_bytes,
                Done on_done)
-    : streams_(streams),
+    : carriers_(carriers),
       machine_(std::move(machine)),
       instance_(std::move(instance)),
       plan_(std::move(plan)),
       shared_bytes_(shared_bytes),
       on_done_(std::move(on_done)),
       next_turn_(carriers.loop(), [this] { on_turn(); }),
-      loop_(carriers.loop()) {
+      deadline_(carriers.loop(), [this] {
+          result_.emplace(base::Error{"timeout", "the instance did not answer in time"});
+          on_turn();
+      }) {
+    deadline_.set(carriers.loop().now() + timeout);
     send_request();
 }
 
@@ -24,21 +28,23 @@ Scrape::~Scrape() {
 
 void Scrape::send_request() {
     answer_ = std::make_unique<http::ResponseReader>("GET", shared_bytes_max);
-    const base::Result<streams::StreamId> stream = streams_.open(machine_, instance_, *this);
+    const base::Instant now = carriers_.loop().now();
+    const auto stream =
+        carriers_.router().stream_ends(now).open_to_instance(machine_, instance_, *this);
     if (!stream) {
         end_with(stream.error());
         return;
     }
     stream_ = *stream;
     const std::string request = http::request_text(plan_.request());
-    streams_.streams_of(stream_).send(stream_, base::as_bytes(request), nullptr);
-    streams_.wake();
+    stream_->send(base::as_bytes(request), nullptr, now);
 }
 
 void Scrape::close_stream() {
     shared_bytes_ -= std::exchange(own_bytes_, 0);
-    if (stream_ != 0) {
-        streams_.close(std::exchange(stream_, 0));
+    if (stream_ != nullptr) {
+        std::exchange(stream_, nullptr)
+            ->reset({"closed", "the connection was closed"}, carriers_.loop().now());
     }
 }
 
@@ -53,7 +59,7 @@ void Scrape::on_turn() {
 }
 
 void Scrape::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* /*owner*/) {
-    streams_.streams_of(stream_).passed_on(stream_, bytes.size());
+    stream_->passed_on(bytes.size());
     if (!answer_) {
         return;
     }
@@ -93,13 +99,13 @@ void Scrape::end_with(base::Result<http::HttpResponse> result) {
     if (answer_) {
         result_.emplace(std::move(result));
         answer_ = nullptr;
-        next_turn_.set(loop_.now());
+        next_turn_.set(carriers_.loop().now());
     }
 }
 
 void Scrape::send_next_request() {
     answer_ = nullptr;
-    next_turn_.set(loop_.now());
+    next_turn_.set(carriers_.loop().now());
 }
 
 }  // namespace jetway::daemon

@@ -3,8 +3,8 @@
 // what is requested, and each request has a stream of its own.
 //
 // `on_done` is called exactly once, never from the constructor, and may destroy the Scrape. The
-// destructor cancels. Errors: those of ByteStreams::open(), `http` for an answer that can't be used,
-// and those of http::ResponseReader. Left to the caller: the time limit.
+// destructor cancels. Errors: those of StreamEnds::open_to_instance(), `timeout`, `http` for an answer
+// that can't be used, and those of http::ResponseReader.
 #pragma once
 
 #include <functional>
@@ -12,7 +12,7 @@
 
 #include "faces/http/scrape_plan.h"
 #include "protocols/http/client.h"
-#include "runtime/daemon/streams/byte_streams.h"
+#include "runtime/daemon/carriers.h"
 #include "runtime/io/timer.h"
 
 namespace jetway::daemon {
@@ -26,9 +26,8 @@ public:
 
     using Done = std::function<void(const base::Result<http::HttpResponse>&)>;
     // `shared_bytes` counts what all scrapes hold. It is borrowed.
-    Scrape(Carriers& carriers, ByteStreams& streams, std::string machine,
-           envelope::StreamRequest instance, http::ScrapePlan plan, std::size_t& shared_bytes,
-           Done on_done);
+    Scrape(Carriers& carriers, std::string machine, envelope::StreamRequest instance,
+           http::ScrapePlan plan, base::Duration timeout, std::size_t& shared_bytes, Done on_done);
     ~Scrape() override;
     Scrape(const Scrape&) = delete;
     Scrape& operator=(const Scrape&) = delete;
@@ -48,19 +47,19 @@ private:
     void end_with(base::Result<http::HttpResponse> result);
     void send_next_request();
 
-    ByteStreams& streams_;
+    Carriers& carriers_;
     std::string machine_;
     envelope::StreamRequest instance_;
     http::ScrapePlan plan_;
     std::size_t& shared_bytes_;
     std::size_t own_bytes_ = 0;
     Done on_done_;
-    streams::StreamId stream_ = 0;
+    std::shared_ptr<router::StreamEnd> stream_;
     std::unique_ptr<http::ResponseReader>
         answer_;  // null while nothing more is wanted of `stream_`
     std::optional<base::Result<http::HttpResponse>> result_;
     io::Timer next_turn_;
-    io::Loop& loop_;
+    io::Timer deadline_;
 };
 
 }  // namespace jetway::daemon

@@ -20,10 +20,7 @@ EndToEnd::EndToEnd(Carriers& carriers, ByteStreams& streams,
                    std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client)
     : carriers_(carriers), streams_(streams), on_issuer_client_(std::move(on_issuer_client)) {
     carriers_.on_tunnel([this](const router::Tunnels::Open& wanted) { open_tunnel(wanted); });
-    streams_.on_router_stream(
-        [this](streams::StreamId stream, const std::string& machine, const std::string& purpose) {
-            accept(stream, machine, purpose);
-        });
+    streams_.on_router_stream([this](const auto& stream) { accept(stream); });
 }
 
 EndToEnd::~EndToEnd() {
@@ -59,10 +56,7 @@ void EndToEnd::shake_hands(std::unique_ptr<io::Stream> socket, bool is_client,
 
 void EndToEnd::connect(const std::string& machine, std::string_view purpose,
                        const std::function<void(Connected)>& done) {
-    base::Bytes request;
-    envelope::append_stream_request(request,
-                                    {.service = "router", .address = std::string(purpose)});
-    Connected socket = tls_ ? streams_.mesh_sockets().open(machine, request)
+    Connected socket = tls_ ? streams_.mesh_sockets().open(machine, purpose)
                             : base::Error{"certificate", "this router has no certificates"};
     if (!socket) {
         return done(socket.error());
@@ -90,20 +84,21 @@ void EndToEnd::open_tunnel(const router::Tunnels::Open& wanted) {
     });
 }
 
-void EndToEnd::accept(streams::StreamId stream, const std::string& machine,
-                      const std::string& purpose) {
+void EndToEnd::accept(const std::shared_ptr<router::StreamEnd>& stream) {
+    const std::string& machine = stream->use().machine;
+    const std::string& purpose = stream->use().address;
     const base::Instant began = carriers_.loop().now();
     if (!tls_ || (purpose != for_tunnel && purpose != for_issuer)) {
-        return streams_.streams().reset(stream,
-                                        {"forbidden", tls_ ? "its router doesn't know this purpose"
-                                                           : "its router uses no certificates"});
+        return stream->reset({"forbidden", tls_ ? "its router doesn't know this purpose"
+                                                : "its router uses no certificates"},
+                             began);
     }
     if (accepting_ >= accepted_handshakes_max) {
         const std::string why = "too many handshakes of tunnels are unfinished";
         carriers_.router().note_limit("tunnels", "other machines", why, began);
-        return streams_.streams().reset(stream, {"overloaded", why});
+        return stream->reset({"overloaded", why}, began);
     }
-    std::unique_ptr<io::Stream> socket = streams_.mesh_sockets().accept(stream, machine);
+    std::unique_ptr<io::Stream> socket = streams_.mesh_sockets().accept(stream);
     if (!socket) {
         return;
     }

@@ -41,7 +41,7 @@ private:
     struct Handshake;
 
     void open_tunnel(const router::Tunnels::Open& wanted);
-    void accept(streams::StreamId stream, const std::string& machine, const std::string& purpose);
+    void accept(const std::shared_ptr<router::StreamEnd>& stream);
     void shake_hands(std::unique_ptr<io::Stream> socket, bool is_client,
                      const std::function<void(Connected)>& done);
 

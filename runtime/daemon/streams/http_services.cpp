@@ -93,13 +93,14 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
         call.timeout = std::min(call.timeout, service->policy->timeout);
     }
     auto ends = io::stream_pair(carriers_.loop());
-    base::Result<std::string> machine =
-        streams_.join(std::move(ends.first), call.service, call.owner, call.traceparent);
-    if (!machine) {
-        return answer(number, machine.error());
+    const base::Result<router::StreamUse> stream = streams_.join(
+        std::move(ends.first), call.service,
+        {.owner = call.owner, .is_authorized = true, .traceparent = call.traceparent});
+    if (!stream) {
+        return answer(number, stream.error());
     }
-    call.at = std::move(*machine);
-    call.is_proxied = streams_.is_proxied(call.service);
+    call.at = stream->machine;
+    call.is_proxied = stream->purpose == router::StreamUse::Purpose::proxy;
     HttpCall::Request request{.message = std::move(call.request), .body_bytes_max = longest};
     request.message.host = envelope::split_address(call.service).service;
     call.http = std::make_unique<HttpCall>(

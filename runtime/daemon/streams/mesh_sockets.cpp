@@ -24,20 +24,17 @@ public:
         }
     }
     // Null once the stream is gone.
-    streams::Streams* streams() const {
-        return all != nullptr && !is_gone_ ? &all->streams_ : nullptr;
-    }
+    router::StreamEnd* mesh() const { return all != nullptr ? stream.get() : nullptr; }
     void reset(const base::Error& why) {
-        if (streams::Streams* mesh = streams()) {
-            mesh->reset(id, why);
-            all->wake_();
+        if (mesh() != nullptr) {
+            stream->reset(why, all->now());
             forget();
         }
     }
     void deliver();
 
     MeshSockets* all;
-    streams::StreamId id = 0;
+    std::shared_ptr<router::StreamEnd> stream;
     Socket* socket = nullptr;  // null once it is closed
     bool is_reading = false;
     bool is_busy = false;
@@ -70,14 +67,13 @@ private:
     }
     void forget() {
         list();  // keeps this alive until the next turn
-        is_gone_ = true;
-        all->ends_.erase(id);
+        stream = nullptr;
+        all->ends_.erase(shared_from_this());
     }
 
     std::deque<Received> received_;
     std::optional<base::Error> closed_;
     bool is_listed_ = false;
-    bool is_gone_ = false;
 };
 
 class MeshSockets::Socket final : public io::Stream {
@@ -93,16 +89,13 @@ public:
     void start_reading() override {
         end_->is_reading = true;
         end_->list();
-        if (end_->all != nullptr) {
-            end_->all->wake_();
-        }
     }
     void stop_reading() override { end_->is_reading = false; }
     bool busy() const override { return end_->is_busy; }
     std::size_t unfinished_bytes() const override { return 0; }
     std::size_t write(std::vector<io::WriteChunk>&& chunks) override {
         const std::vector<io::WriteChunk> taken = std::move(chunks);
-        streams::Streams* mesh = is_open() ? end_->streams() : nullptr;
+        router::StreamEnd* mesh = is_open() ? end_->mesh() : nullptr;
         if (mesh == nullptr) {
             return 0;
         }
@@ -111,11 +104,10 @@ public:
             // TlsStream uses a small buffer again.
             const bool can_share = chunk.own.empty() && chunk.view().size() >= shared_bytes_min;
             const auto owner = std::const_pointer_cast<base::Bytes>(chunk.shared.owner);
-            mesh->send(end_->id, chunk.view(), can_share ? &owner : nullptr);
+            mesh->send(chunk.view(), can_share ? &owner : nullptr, end_->all->now());
             size += chunk.view().size();
         }
-        end_->is_busy = mesh->room(end_->id) == 0;
-        end_->all->wake_();
+        end_->is_busy = mesh->room() == 0;
         return size;
     }
 
@@ -127,17 +119,17 @@ public:
         }
     }
     void end_with(base::Bytes last_words, base::Duration at_most) override {
-        streams::Streams* mesh = end_->streams();
+        router::StreamEnd* mesh = end_->mesh();
         if (std::exchange(end_->socket, nullptr) == nullptr || mesh == nullptr) {
             return;
         }
         if (!last_words.empty()) {
-            mesh->send(end_->id, last_words, nullptr);
+            mesh->send(last_words, nullptr, end_->all->now());
         }
-        mesh->end(end_->id);
+        mesh->end(end_->all->now());
         end_->list();
-        end_->all->lingering_.emplace(end_->all->loop_.now() + at_most, end_->id);
-        end_->all->wake_();
+        end_->all->lingering_.emplace(end_->all->now() + at_most, end_);
+        end_->all->timer_.set(end_->all->lingering_.begin()->first);
     }
 
     io::PeerCredentials peer_credentials() const override { return {}; }
@@ -161,14 +153,14 @@ void MeshSockets::End::deliver() {
     while (!received_.empty() && (socket == nullptr || is_reading)) {
         const Received next = std::move(received_.front());
         received_.pop_front();
-        if (streams::Streams* mesh = streams()) {
-            mesh->passed_on(id, next.bytes.size());
+        if (mesh() != nullptr) {
+            stream->passed_on(next.bytes.size());
         }
         if (socket != nullptr) {
             socket->handler()->on_read(next.bytes, next.owner);
         }
     }
-    if (socket != nullptr && is_busy && streams() != nullptr && streams()->room(id) > 0) {
+    if (socket != nullptr && is_busy && mesh() != nullptr && stream->room() > 0) {
         is_busy = false;
         socket->handler()->on_writable();
     }
@@ -179,6 +171,9 @@ void MeshSockets::End::deliver() {
     }
 }
 
+MeshSockets::MeshSockets(Carriers& carriers)
+    : carriers_(carriers), timer_(carriers.loop(), [this] { end_lingering(); }) {}
+
 MeshSockets::~MeshSockets() {
     for (End* end : alive_) {
         end->all = nullptr;
@@ -186,36 +181,39 @@ MeshSockets::~MeshSockets() {
 }
 
 base::Result<std::unique_ptr<io::Stream>> MeshSockets::open(const std::string& machine,
-                                                            base::ByteView request) {
+                                                            std::string_view purpose) {
     const auto end = std::make_shared<End>(*this);
-    const base::Result<streams::StreamId> id = streams_.open(machine, request, *end, loop_.now());
-    if (!id) {
-        return id.error();
+    router::StreamEnds::Opened stream =
+        carriers_.router().stream_ends(now()).open_to_router(machine, purpose, *end);
+    if (!stream) {
+        return stream.error();
     }
-    end->id = *id;
-    ends_.emplace(*id, end);
-    wake_();
-    return std::unique_ptr<io::Stream>(std::make_unique<Socket>(end, machine));
+    return add(end, std::move(*stream));
 }
 
-std::unique_ptr<io::Stream> MeshSockets::accept(streams::StreamId stream,
-                                                const std::string& machine) {
+std::unique_ptr<io::Stream> MeshSockets::accept(const std::shared_ptr<router::StreamEnd>& stream) {
     const auto end = std::make_shared<End>(*this);
-    if (!streams_.accept(stream, *end)) {
-        return nullptr;
-    }
-    end->id = stream;
-    ends_.emplace(stream, end);
-    return std::make_unique<Socket>(end, machine);
+    return carriers_.router().stream_ends(now()).accept(*stream, *end) ? add(end, stream) : nullptr;
 }
 
-void MeshSockets::turn() {
-    while (next_deadline() <= loop_.now()) {
-        if (const auto end = ends_.find(lingering_.begin()->second); end != ends_.end()) {
-            end->second->reset({"closed", "the other router closed the connection"});
+std::unique_ptr<io::Stream> MeshSockets::add(const std::shared_ptr<End>& end,
+                                             std::shared_ptr<router::StreamEnd> stream) {
+    end->stream = std::move(stream);
+    ends_.insert(end);
+    return std::make_unique<Socket>(end, end->stream->use().machine);
+}
+
+void MeshSockets::end_lingering() {
+    while (!lingering_.empty() && lingering_.begin()->first <= now()) {
+        if (const std::shared_ptr<End> end = lingering_.begin()->second.lock()) {
+            end->reset({"closed", "the other router closed the connection"});
         }
         lingering_.erase(lingering_.begin());
     }
+    timer_.set(lingering_.empty() ? base::never : lingering_.begin()->first);
+}
+
+void MeshSockets::turn() {
     for (const std::shared_ptr<End>& end : std::exchange(news_, {})) {
         end->deliver();
     }

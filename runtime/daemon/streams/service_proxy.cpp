@@ -19,17 +19,6 @@ constexpr base::Duration ejection_check_interval = std::chrono::milliseconds(100
 // After a reload, HAProxy's old process serves its idle connections with the old instances.
 constexpr base::Duration way_lifetime = std::chrono::minutes(11);
 
-bool has_only_http(const router::ServiceEntry& service) {
-    return service.http && std::ranges::all_of(service.offers, [](const router::Offer& offer) {
-               return offer.takes != router::Takes::streams ||
-                      offer.reach->address.scheme == envelope::InstanceAddress::Scheme::http;
-           });
-}
-
-bool needs_proxy(const router::ServiceEntry& service) {
-    return service.policy->has_http_rules() && has_only_http(service);
-}
-
 // If the instance refuses a connection, another one must do for the same rules.
 services::Wanted like(const router::Offer& offer, const services::Policy& policy) {
     for (const ingress::Detour& detour : ingress::detours_of({}, policy)) {
@@ -80,7 +69,10 @@ ServiceProxy::ServiceProxy(Carriers& carriers, std::string folder, OnConnection 
               return reader.stream == nullptr || reader.until <= now;
           });
           readers_timer_.set(readers_.empty() ? base::never : readers_.front().until);
-      }) {}
+      }) {
+    const base::Instant now = carriers_.loop().now();
+    carriers_.router().stream_ends(now).choice().use_proxy_from(now);
+}
 
 ServiceProxy::~ServiceProxy() {
     if (haproxy_ != nullptr) {
@@ -89,10 +81,6 @@ ServiceProxy::~ServiceProxy() {
         std::error_code ignored;
         std::filesystem::remove_all(folder_.path, ignored);
     }
-}
-
-bool ServiceProxy::takes(const router::ServiceEntry& service) const {
-    return needs_proxy(service) && carriers_.loop().now() >= retry_at_;
 }
 
 std::string ServiceProxy::problem() const {
@@ -319,7 +307,7 @@ void ServiceProxy::on_applied(const base::Result<haproxy::Control::Change>& done
 void ServiceProxy::give_up(const base::Error& why) {
     const base::Instant now = carriers_.loop().now();
     failure_ = why.detail;
-    retry_at_ = now + proxy_retry_delay;
+    carriers_.router().stream_ends(now).choice().use_proxy_from(now + proxy_retry_delay);
     applied_.reset();
     active_.clear();
     const base::Report report{

@@ -22,28 +22,8 @@
 
 namespace jetway::daemon {
 
-// Who opens a stream.
-struct StreamCaller {
-    std::string owner;
-    std::string peer{};
-    bool is_authorized = false;  // it serves an envelope, whose sender has passed the access rules
-    std::string traceparent{};   // of that envelope
-    std::string named{};         // see StreamTarget
-
-    friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
-};
-
-// Where a stream is to go.
-struct StreamTarget {
-    std::string to;             // `service` or `service@machine`
-    std::uint16_t port = 0;     // a further port of the instance; 0: that of its address
-    services::Wanted wanted{};  // which instances
-    std::string first{};        // the instance to try before all others
-    bool is_direct = false;     // not through HAProxy
-    // The protected service that the caller has named. Its rules can lead to another one, whose
-    // instance must be at a machine that may offer both.
-    std::string named{};
-};
+using router::StreamCaller;
+using router::StreamTarget;
 
 class ServiceProxy {
 public:
@@ -64,8 +44,6 @@ public:
     ServiceProxy(const ServiceProxy&) = delete;
     ServiceProxy& operator=(const ServiceProxy&) = delete;
 
-    // True if the service has rules, and HAProxy hasn't just failed.
-    bool takes(const router::ServiceEntry& service) const;
     // Calls `on_ready` once, as soon as HAProxy has the service's present rules and instances.
     void when_ready(const std::string& service, OnReady on_ready);
     Admitted admit(StreamCaller caller);
@@ -116,7 +94,6 @@ private:
     std::size_t callers_swept_ = 0;  // how many were left after the last sweep
     std::list<LineReader> readers_;
     std::string failure_;
-    base::Instant retry_at_{};
     base::FailureLog failures_;
     std::unique_ptr<haproxy::Control> haproxy_;
     io::Timer timer_;

@@ -1,51 +1,41 @@
-// WaitingCallers: the connections of streamed calls whose handler has not begun yet.
+// WaitingCallers: the connections of streamed calls whose handler has not begun yet, by their tickets
+// (router::CallTickets).
 //
-// Each one is found by its ticket, which is secret and works once. A caller sends nothing while it
-// waits. It closes the connection when its request has failed.
+// A caller sends nothing while it waits. It closes the connection when its request has failed.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 
 #include "runtime/io/stream.h"
-#include "runtime/io/timer.h"
 
 namespace jetway::daemon {
 
 class WaitingCallers {
 public:
-    explicit WaitingCallers(io::Loop& loop) : loop_(loop) {}
+    using OnLeft = std::function<void(const std::string& ticket)>;
+    explicit WaitingCallers(OnLeft on_left) : on_left_(std::move(on_left)) {}
 
-    void add(const std::string& ticket, std::string owner, std::unique_ptr<io::Stream> socket);
-
-    struct Caller {
-        std::string owner{};
-        std::unique_ptr<io::Stream> socket{};  // null if the ticket is unknown
-    };
-    Caller take(const std::string& ticket);
-    void reset_all(const base::Error& why);
-
-    std::size_t size() const { return all_.size(); }
-    std::size_t count(const std::string& owner) const;
+    void add(const std::string& ticket, std::unique_ptr<io::Stream> socket);
+    // Null if that caller has left.
+    std::unique_ptr<io::Stream> take(const std::string& ticket);
 
 private:
-    struct Entry final : io::StreamHandler {
-        Entry(WaitingCallers& callers, std::string key, Caller waiting);
+    struct Caller final : io::StreamHandler {
+        Caller(WaitingCallers& callers, std::string key) : of(callers), ticket(std::move(key)) {}
         void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
         void on_writable() override {}
-        void on_closed(const base::Error& why) override { end(why); }
-        void end(const base::Error& why);
+        void on_closed(const base::Error& why) override;
 
         WaitingCallers& of;
         std::string ticket;
-        Caller caller;
-        io::Timer deadline;
+        std::unique_ptr<io::Stream> socket;
     };
 
-    io::Loop& loop_;
-    std::map<std::string, std::unique_ptr<Entry>> all_;
-    std::map<std::string, std::size_t> owners_;
+    OnLeft on_left_;
+    std::map<std::string, Caller> all_;
 };
 
 }  // namespace jetway::daemon

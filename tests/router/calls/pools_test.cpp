@@ -82,6 +82,23 @@ TEST_SUITE("router.pools") {
         }
     }
 
+    TEST_CASE("no slot is kept for a machine that may not call the pool") {
+        Mesh mesh;
+        line(mesh, with_pool, [](Options& options) {
+            with_pool(options);
+            options.access.rules = {{"farm", std::vector<std::string>{"c"}}};
+        });
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& excluded = mesh.service("a");  // its file has no rules
+        submit(excluded, 1);
+        submit(excluded, 2);
+        mesh.wait(milliseconds(50));
+        CHECK(excluded.envelopes().at(0).error().code == "forbidden");
+        submit(mesh.service("c"), 3);
+        mesh.wait(milliseconds(50));
+        CHECK(worker.envelopes().size() == 1);
+    }
+
     TEST_CASE("a job waits until any worker has a free slot") {
         Mesh mesh;
         line(mesh, with_pool);

@@ -48,7 +48,6 @@ TEST_SUITE("router.ledger") {
         asker.send("echo@b");
         asker.send("nobody");
         mesh["a"].streams().send("b", Bytes{1}, Bytes(10), nullptr, mesh.now);
-        mesh["b"].streams().on_message([](ByteView, const auto*, base::Instant) {});
         mesh.wait(milliseconds(20));
         asker.envelopes();
         CHECK(web.envelopes().size() == 5);

@@ -9,19 +9,14 @@ namespace {
 
 using Sent = StreamForwarder::Sent;
 
-// a ── b ── c. The test gets the frames for c, and it is also the neighbour x of b.
+// a ── b ── c. The test is the neighbour x of b.
 struct StreamLine {
     Mesh mesh;
-    std::vector<Bytes> got;
     Peer* x = nullptr;
 
     explicit StreamLine(const std::function<void(Options&)>& change = {}) {
         line(mesh, change, change);
         mesh.wait(milliseconds(200));
-        mesh["c"].streams().on_message(
-            [this](ByteView body, const std::shared_ptr<Bytes>*, base::Instant) {
-                got.emplace_back(body.begin(), body.end());
-            });
         x = &mesh.connect("b", Entry::network_listener);
         x->hello_router("x");
         mesh.run();
@@ -54,7 +49,7 @@ TEST_SUITE("router.stream_forwarder") {
         StreamLine t;
         CHECK(t.send("a", "c") == Sent::yes);
         t.mesh.run();
-        CHECK(t.got == std::vector<Bytes>{{1, 2, 3, 4}});
+        CHECK(t.counters("c").delivered.bytes == envelope::header_size + 1 + 4);
         constexpr std::uint64_t size = envelope::header_size + 1 + 4;
         CHECK(t.counters("a").sent.bytes == size);
         CHECK(t.counters("b").forwarded.frames == 1);
@@ -70,7 +65,7 @@ TEST_SUITE("router.stream_forwarder") {
         t.mesh["a"].on_closed(t.mesh["a"].neighbours().to("b")->stream_terminal, "", t.mesh.now);
         CHECK(t.send("a", "c") == Sent::yes);
         t.mesh.run();
-        CHECK(t.got.size() == 1);
+        CHECK(t.counters("c").delivered.frames == 1);
     }
 
     TEST_CASE("there is no way to a machine without a route, nor to this one") {
@@ -107,7 +102,7 @@ TEST_SUITE("router.stream_forwarder") {
         CHECK(t.dropped(Refusal::hop_limit) == 1);
         t.from_x(100, "c", 991);
         t.mesh.run();
-        CHECK(t.got.size() == 80);
+        CHECK(t.counters("c").delivered.frames == 80);
         CHECK(t.dropped(Refusal::overloaded) == 20);
         CHECK(t.x->envelopes().empty());
         CHECK_FALSE(t.x->closed());
@@ -129,30 +124,31 @@ TEST_SUITE("router.stream_forwarder") {
         t.mesh["b"].on_bytes(from, *owner, &owner, t.mesh.now);
         CHECK(owner.use_count() == 2);
         t.mesh.run();
-        CHECK(t.got.size() == 1);
+        CHECK(t.counters("c").delivered.frames == 1);
         CHECK(owner.use_count() == 1);
     }
 
-    TEST_CASE("a new way to a machine, and its restart, are told") {
-        Mesh mesh;
-        std::vector<std::string> told;
-        mesh.add("a", {"b"}).streams().on_way_changed([&](std::string_view machine, base::Instant) {
-            told.emplace_back(machine);
-        });
-        mesh.add("b", {"c"});
-        mesh.add("c");
-        mesh.wait(milliseconds(300));
-        CHECK(std::exchange(told, {}) == std::vector<std::string>{"b", "c"});
-        mesh.service("c", {"web"});
-        mesh.wait(milliseconds(300));
-        CHECK(told.empty());
-        mesh.kill("c");
-        mesh.wait(milliseconds(300));
-        CHECK(std::exchange(told, {}) == std::vector<std::string>{"c"});
-        mesh.add("c", {}, [](Options& options) { options.incarnation = 7; });
-        mesh.wait(seconds(6));
-        REQUIRE_FALSE(told.empty());
-        CHECK(told.back() == "c");
+    TEST_CASE("a lost way to a machine, and its restart, are news") {
+        using News = StreamForwarder::WayNews;
+        StreamLine t;
+        ConnectionTable connections;
+        Traffic traffic;
+        const Router& a = t.mesh["a"];
+        StreamForwarder ways(a.options(), connections, a.neighbours(), a.gossip(), traffic);
+        CHECK(ways.note_changed("c") == News::none);
+        ways.send("c", {}, {}, nullptr, t.mesh.now);
+        CHECK(ways.machines_behind(a.neighbours().to("b")->id) ==
+              std::vector<std::string>{"b", "c"});
+        t.mesh.service("c", {"web"});
+        t.mesh.wait(milliseconds(300));
+        CHECK(ways.note_changed("c") == News::none);
+        t.mesh.kill("c");
+        t.mesh.wait(milliseconds(300));
+        CHECK(ways.note_changed("c") == News::changed);
+        CHECK(ways.note_changed("c") == News::none);
+        t.mesh.add("c", {}, [](Options& options) { options.incarnation = 7; });
+        t.mesh.wait(seconds(6));
+        CHECK(ways.note_changed("c") == News::changed);
     }
 }
 

@@ -19,6 +19,30 @@ struct Faults {
     bool resets = false;
 };
 
+class RawSocket final : public sim::StreamProgram::Socket {
+public:
+    RawSocket(Streams& streams, StreamId id) : streams_(streams), id_(id) {}
+
+    void accept(Handler& program) override { streams_.accept(id_, program); }
+    void send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) override {
+        streams_.send(id_, bytes, owner);
+    }
+    std::size_t room() const override { return streams_.room(id_); }
+    void passed_on(std::size_t bytes) override { streams_.passed_on(id_, bytes); }
+    void end() override { streams_.end(id_); }
+    void reset(const base::Error& why, bool after_sent) override {
+        after_sent ? streams_.reset_after_sent(id_, why) : streams_.reset(id_, why);
+    }
+
+private:
+    Streams& streams_;
+    StreamId id_;
+};
+
+sim::StreamPrograms::Place place_of(std::string_view machine) {
+    return machine == "a" ? 0 : 1;
+}
+
 struct Result {
     std::string wrong;  // empty if the promise held
     std::size_t finished = 0;
@@ -74,18 +98,31 @@ private:
         mesh_.start(
             machine,
             [this, machine](StreamId id, std::string_view, base::ByteView request) {
-                programs_.on_open(*mesh_.at(machine).streams, id, request);
+                programs_.on_open(place_of(machine), base::read_be<std::uint64_t>(request.data()),
+                                  std::make_unique<RawSocket>(*mesh_.at(machine).streams, id));
             },
             options);
+    }
+
+    void open(const std::string& from, const std::string& to) {
+        base::Bytes request(sizeof(std::uint64_t));
+        base::write_be(request.data(), std::uint64_t{programs_.opened()});
+        sim::StreamProgram& program = programs_.open(place_of(from));
+        Streams& streams = *mesh_.at(from).streams;
+        if (const base::Result<StreamId> id = streams.open(to, request, program, mesh_.now)) {
+            program.join(std::make_unique<RawSocket>(streams, *id));
+        } else {
+            program.kill();
+        }
     }
 
     void act(bool opens) {
         if (opens && random_.below(20) == 0) {
             const bool a = random_.below(2) == 0;
-            programs_.open(*mesh_.at(a ? "a" : "b").streams, a ? "b" : "a", mesh_.now);
+            open(a ? "a" : "b", a ? "b" : "a");
         }
         for (const char* machine : {"a", "b"}) {
-            programs_.act(*mesh_.at(machine).streams);
+            programs_.act(place_of(machine));
         }
         if (faults_.cuts && random_.below(200) == 0) {
             cut_until_ = mesh_.now + random_.below(random_.below(3) == 0 ? 30'000 : 3'000) * 1ms;
@@ -96,7 +133,7 @@ private:
         }
         if (faults_.restarts && random_.below(500) == 0) {
             const std::string machine = random_.below(2) == 0 ? "a" : "b";
-            programs_.kill(*mesh_.at(machine).streams);
+            programs_.kill(place_of(machine));
             start(machine);
         }
     }

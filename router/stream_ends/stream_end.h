@@ -1,0 +1,106 @@
+// StreamEnd: one end of a byte stream, as its program sees it.
+//
+//     program ── send(), end(), reset() ──► StreamEnd ──► streams::Streams
+//     program ◄── streams::Handler ──────── StreamEnd ◄──
+//
+// If an instance can't be reached, the end goes on with a stream to another one, which gets the
+// same first bytes. The program then only gets on_room().
+//
+// The methods are those of streams::Streams. They do nothing once the stream is gone. The router
+// must exist at each call, and a turn of it must follow.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "router/stream_ends/instance_choice.h"
+#include "router/stream_ends/stream_meter.h"
+#include "router/streams/streams.h"
+
+namespace jetway::router {
+
+class StreamEnd final : public streams::Handler, public std::enable_shared_from_this<StreamEnd> {
+public:
+    // If a program sends more before the other one is reached, its connection isn't tried again.
+    static constexpr std::size_t early_bytes_max = std::size_t{16} << 10U;
+
+    // Decides what follows from the events of a stream. StreamEnds implements it.
+    class Owner {
+    public:
+        virtual ~Owner() = default;
+        virtual base::Instant now() const = 0;
+        virtual void on_program_call() = 0;
+        // The chosen instance was reached, or an HTTP request to it has ended.
+        virtual void on_outcome(const StreamEnd& end, bool is_good, base::Instant since,
+                                base::Instant now) = 0;
+        // The stream has ended by itself, or is gone for its program. `why` is null after a clean end.
+        virtual void on_gone(StreamEnd& end, const base::Error* why, base::Instant now) = 0;
+        // The stream has broken. Returns true if it has called attach() with another one.
+        virtual bool on_broken(StreamEnd& end, const base::Error& why, bool can_repeat) = 0;
+    };
+
+    // What the choice of an instance must remember.
+    struct Attempts {
+        StreamTarget target;
+        StreamCaller caller;
+        std::vector<std::uint64_t> tried{};    // instances; the last one is in use
+        std::shared_ptr<const void> chosen{};  // see ChosenInstance
+    };
+
+    StreamEnd(Owner& owner, streams::Handler* program) : owner_(owner), program_(program) {}
+
+    const StreamUse& use() const { return record.use; }
+    // True if the router has ended the stream. Then bytes that wait for the program may be dropped.
+    bool was_cut() const { return was_cut_; }
+    bool is_reached() const { return is_reached_; }
+
+    void send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner, base::Instant now);
+    std::size_t room() const { return streams_ != nullptr ? streams_->room(id_) : 0; }
+    bool has_memory() const { return streams_ != nullptr && streams_->has_memory(); }
+    void passed_on(std::size_t bytes);
+    void end(base::Instant now);
+    void reset(const base::Error& why, base::Instant now);
+    void reset_after_sent(const base::Error& why, base::Instant now);
+
+    // The rest is for the owner.
+    struct Record {
+        StreamUse use{};
+        base::Instant since{};
+        StreamMeter meter{};
+        std::optional<Attempts> attempts{};  // only if the router chooses the instance
+        bool is_logged = false;              // its refusal or break is worth a report
+    } record;
+
+    streams::StreamId id() const { return id_; }
+    void attach(streams::Streams& streams, streams::StreamId id);
+    // Returns false if the stream is gone.
+    bool accept(streams::Handler& program);
+    // Breaks the stream. The program hears of it at tell_cut().
+    void cut(const base::Error& why);
+    void tell_cut(const base::Error& why);
+
+private:
+    void on_opened() override;
+    void on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) override;
+    void on_end() override;
+    void on_room() override { program_->on_room(); }
+    void on_finished() override;
+    void on_broken(const base::Error& why) override;
+
+    streams::Streams* begin_call();
+    void note(const StreamMeter::Seen& seen, base::Instant now);
+    void repeat_early();
+
+    Owner& owner_;
+    streams::Handler* program_;
+    streams::Streams* streams_ = nullptr;  // null once the stream is gone
+    streams::StreamId id_ = 0;
+    base::Bytes early_;       // what the program has sent before the other one was reached
+    bool can_repeat_ = true;  // `early_` has everything
+    bool is_reached_ = false;
+    bool has_ended_ = false;  // the program sends nothing more
+    bool was_cut_ = false;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,473 @@
+#include "router/stream_ends/stream_ends.h"
+
+#include <algorithm>
+
+#include "base/address.h"
+
+namespace jetway::router {
+
+namespace {
+
+// The code of a stream whose program got nothing, so that another instance may be tried.
+constexpr std::string_view not_reached_code = "no-instance";
+// In the place of an instance's address.
+constexpr std::string_view proxy_address = "http-rules";
+constexpr std::string_view proxy_address_of_message = "http-rules-message";
+
+}  // namespace
+
+// --- Streams that programs open here
+
+std::shared_ptr<StreamEnd> StreamEnds::make_end(streams::Handler* program) {
+    has_news_ = true;
+    return std::make_shared<StreamEnd>(static_cast<StreamEnd::Owner&>(*this), program);
+}
+
+StreamEnds::Opened StreamEnds::connect(std::string_view destination, const StreamCaller& caller,
+                                       streams::Handler& program) {
+    if (const std::optional<envelope::Ticket> ticket = envelope::read_ticket(destination)) {
+        return join_caller(*ticket, caller.owner, program);
+    }
+    const base::Result<StreamTarget> target = choice_.target_of(destination);
+    return target ? connect(*target, caller, program)
+                  : log_.note_refused(std::string(destination), caller.owner, target.error());
+}
+
+StreamEnds::Opened StreamEnds::connect(const StreamTarget& target, const StreamCaller& caller,
+                                       streams::Handler& program) {
+    std::shared_ptr<StreamEnd> end = make_end(&program);
+    end->record.is_logged = true;
+    if (const base::Result<void> chosen = choose(*end, {target, caller}); !chosen) {
+        log_.meter_refused(target.to);
+        return log_.note_refused(target.to, caller.owner, chosen.error());
+    }
+    return end;
+}
+
+StreamEnds::Opened StreamEnds::join_caller(const envelope::Ticket& ticket, const std::string& owner,
+                                           streams::Handler& program) {
+    const std::string service(ticket.service);
+    std::shared_ptr<StreamEnd> end = make_end(&program);
+    const base::Result<void> opened =
+        open(*end,
+             {.purpose = Purpose::call,
+              .is_protected = ticket.is_protected,
+              .machine = std::string(ticket.machine)},
+             {.service = service, .address = ticket.text(), .from = owner});
+    if (!opened) {
+        return log_.note_refused(service, owner, opened.error());
+    }
+    end->record.is_logged = true;
+    end->record.meter.count_in(log_.meter_of(service));
+    return end;
+}
+
+StreamEnds::Opened StreamEnds::open_to_instance(const std::string& machine,
+                                                const envelope::StreamRequest& instance,
+                                                streams::Handler& program) {
+    std::shared_ptr<StreamEnd> end = make_end(&program);
+    const base::Result<void> opened = open(*end, {.machine = machine}, instance);
+    return opened ? Opened(std::move(end)) : opened.error();
+}
+
+StreamEnds::Opened StreamEnds::open_to_router(const std::string& machine, std::string_view purpose,
+                                              streams::Handler& program) {
+    std::shared_ptr<StreamEnd> end = make_end(&program);
+    const base::Result<void> opened = open(*end, {.purpose = Purpose::router, .machine = machine},
+                                           {.service = "router", .address = std::string(purpose)});
+    return opened ? Opened(std::move(end)) : opened.error();
+}
+
+base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attempts) {
+    const StreamTarget& target = attempts.target;
+    const StreamCaller& caller = attempts.caller;
+    StreamUse use{.is_authorized = caller.is_authorized};
+    envelope::StreamRequest request{.from = caller.owner, .peer = caller.peer};
+    std::optional<base::Duration> response_timeout;
+    if (const ServiceEntry* proxied = choice_.proxied_service(target, of_.now)) {
+        use.purpose = Purpose::proxy;
+        use.machine = of_.options.machine;
+        request.service = proxied->name;
+        request.address = caller.is_authorized ? proxy_address_of_message : proxy_address;
+    } else {
+        const auto choose_among = [&](std::string_view destination) {
+            return choice_.choose(destination, caller.owner, attempts.tried, target.wanted,
+                                  of_.now);
+        };
+        const bool has_first = !target.first.empty() && attempts.tried.empty();
+        base::Result<ChosenInstance> instance = choose_among(has_first ? target.first : target.to);
+        if (!instance && has_first) {
+            instance = choose_among(target.to);
+        }
+        if (!instance) {
+            return instance.error();
+        }
+        use.named = target.named;
+        use.machine = instance->machine;
+        request.service = instance->service;
+        request.address = instance->address.text();
+        request.peer = routable_peer(caller.peer, instance->machine);
+        request.port = target.port;
+        request.traceparent = caller.traceparent;
+        response_timeout = target.port == 0 ? choice_.response_timeout(*instance) : std::nullopt;
+        attempts.tried.push_back(instance->id);
+        attempts.chosen = std::move(instance->stream);
+    }
+    base::Result<void> opened = open(end, std::move(use), std::move(request));
+    if (opened) {
+        end.record.attempts = std::move(attempts);
+        if (response_timeout) {
+            end.record.meter.watch_http(*response_timeout);
+        }
+    }
+    return opened;
+}
+
+// Completes `use` from the request.
+base::Result<void> StreamEnds::open(StreamEnd& end, StreamUse use,
+                                    envelope::StreamRequest request) {
+    use.opened_here = true;
+    use.service = request.service;
+    use.owner = request.from;
+    use.address = request.address;
+    // The ticket of a call says which way its caller expects.
+    use.is_protected =
+        use.purpose == Purpose::call ? use.is_protected : takes_tunnel(of_.options, use);
+    if (const Refused why = why_forbidden(of_.options, use)) {
+        return base::Error{"forbidden", *why};
+    }
+    if (of_.links.is_too_far(use.machine)) {  // relays would drop its frames without a word
+        return base::Error{"hop-limit", use.machine + " is further away than the hop limit allows"};
+    }
+    const bool takes_place = use.purpose != Purpose::router;
+    if (base::Result<void> place = takes_place ? find_place(use.owner) : base::Result<void>();
+        !place) {
+        return place;
+    }
+    StreamMeter meter;
+    if (std::string own = meter.begin_span(of_.forwarder.tracer(), use, request, of_.now);
+        !own.empty()) {
+        request.traceparent = std::move(own);
+    }
+    base::Bytes packed;
+    envelope::append_stream_request(packed, request);
+    streams::Streams& streams = of_.transport.of(use.is_protected);
+    const base::Result<streams::StreamId> stream = streams.open(use.machine, packed, end, of_.now);
+    if (!stream) {
+        return stream.error();
+    }
+    if (takes_place) {
+        places_.take(use.owner);
+    }
+    end.attach(streams, *stream);
+    end.record.use = std::move(use);
+    end.record.since = of_.now;
+    end.record.meter = std::move(meter);
+    ends_.emplace(*stream, end.shared_from_this());
+    return {};
+}
+
+// The other half of the places is for the streams of other machines.
+base::Result<void> StreamEnds::find_place(const std::string& owner) {
+    if (is_stopped_) {
+        return shutting_down();
+    }
+    if (places_.room_of(owner, of_.options.streams.most / 2) > 0) {
+        return {};
+    }
+    const std::string why = owner + " has " + std::to_string(places_.used_by(owner)) +
+                            " byte streams, and the other places are kept for others: raise "
+                            "limits.streams";
+    of_.limits.note("streams", owner, why, of_.now);
+    return base::Error{"overloaded", why};
+}
+
+// Servers learn nothing from a loopback address, so the address of this machine takes its place.
+std::string StreamEnds::routable_peer(const std::string& peer, const std::string& machine) const {
+    const base::Result<base::Address> address = base::parse_address(peer);
+    const bool is_ip = address && !address->is_unix_socket();
+    if (is_ip && !base::is_loopback_host(address->host)) {
+        return peer;
+    }
+    const base::Result<base::Address> own = base::parse_address(of_.links.own_address_to(machine));
+    if (!own || own->host.empty()) {
+        return is_ip ? peer : std::string();
+    }
+    return base::Address{.host = own->host, .port = is_ip ? address->port : std::uint16_t{0}}
+        .place();
+}
+
+// --- Streamed calls
+
+base::Result<std::string> StreamEnds::issue_ticket(std::string_view destination,
+                                                   const std::string& owner,
+                                                   std::string_view secret) {
+    if (const base::Result<void> place = find_place(owner); !place) {
+        log_.note_refused();
+        return place.error();
+    }
+    places_.take(owner);
+    return tickets_.issue(destination, owner, secret, of_.now);
+}
+
+std::optional<std::string> StreamEnds::take_ticket(const std::string& ticket) {
+    std::optional<std::string> owner = tickets_.take(ticket);
+    if (owner) {
+        places_.give_back(*owner);
+    }
+    return owner;
+}
+
+void StreamEnds::end_tickets(base::Instant until, const base::Error& why) {
+    while (const std::string* ticket = tickets_.due(until)) {
+        take_ticket(effects_.ended_tickets.emplace_back(*ticket, why).first);
+    }
+}
+
+// --- Streams that come from a machine
+
+void StreamEnds::take(const StreamTransport::Asked& asked) {
+    streams::Streams& streams = of_.transport.of(asked.is_protected);
+    const base::Result<envelope::StreamRequest> request =
+        envelope::read_stream_request(asked.request);
+    if (!request) {
+        return streams.reset(asked.stream, request.error());
+    }
+    Incoming incoming{.end = make_end(nullptr)};
+    StreamEnd& end = *incoming.end;
+    end.record.since = of_.now;
+    end.record.use = {.is_protected = asked.is_protected,
+                      .service = request->service,
+                      .machine = asked.machine,
+                      .address = request->address,
+                      .peer = request->peer};
+    if (const base::Result<void> admitted = admit(end, *request, incoming); !admitted) {
+        return streams.reset(asked.stream, admitted.error());
+    }
+    end.record.is_logged = end.use().purpose != Purpose::router;
+    end.attach(streams, asked.stream);
+    ends_.emplace(asked.stream, incoming.end);
+    effects_.incoming.push_back(std::move(incoming));
+}
+
+// Finds out what the stream is for, and whether it is allowed.
+base::Result<void> StreamEnds::admit(StreamEnd& end, const envelope::StreamRequest& request,
+                                     Incoming& incoming) {
+    StreamUse& use = end.record.use;
+    if (const std::optional<envelope::Ticket> ticket = envelope::read_ticket(request.address)) {
+        use.purpose = Purpose::call;
+        use.service = ticket->service;
+        use.address = ticket->text();
+        if (const Refused why = ticket->is_protected && !use.is_protected
+                                    ? envelope::needs_tunnel(use.service, of_.options.machine)
+                                    : why_forbidden(of_.options, use)) {
+            log_.note_refused();
+            return base::Error{"forbidden", *why};
+        }
+        const std::optional<std::string> owner = take_ticket(use.address);
+        if (!owner) {
+            return base::Error{"cancelled", "the caller no longer waits"};
+        }
+        use.owner = *owner;
+    } else if (request.service == "router" && !use.is_protected) {
+        use.purpose = Purpose::router;
+    } else if (use.is_protected && use.machine == of_.options.machine &&
+               request.address.starts_with(proxy_address)) {
+        use.purpose = Purpose::proxy;
+        use.owner = request.from;
+        use.is_authorized = true;  // its other end is here, and was checked
+        incoming.caller = {request.from, request.peer, request.address == proxy_address_of_message};
+        const ServiceEntry* service = of_.forwarder.table().service(request.service);
+        if (service != nullptr && of_.options.access.find(service->name) != nullptr) {
+            incoming.caller.named = service->name;
+        }
+    } else {
+        return admit_to_instance(end, request, incoming);
+    }
+    return {};
+}
+
+base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
+                                                 const envelope::StreamRequest& request,
+                                                 Incoming& incoming) {
+    StreamUse& use = end.record.use;
+    use.owner = request.from + " at " + use.machine;
+    use.is_authorized = true;  // if it is from here, its other end was checked
+    if (const Refused why = why_forbidden(of_.options, use)) {
+        log_.note_refused();
+        log_.meter_refused(use.service);
+        of_.forwarder.refusal_log().note(Refusal::forbidden, use.service, use.owner, "streams",
+                                         *why, of_.now);
+        return base::Error{"forbidden", *why};
+    }
+    const Registration* instance = of_.services.registrations().find(use.service, use.address);
+    if (instance == nullptr) {
+        return base::Error{std::string(not_reached_code),
+                           "`" + use.service + "` is not at " + use.address + " any more"};
+    }
+    incoming.address = instance->where;
+    incoming.is_checked_port = request.port == 0;
+    if (request.port != 0) {
+        if (std::ranges::count(instance->service.capabilities,
+                               envelope::port_capability(request.port)) == 0) {
+            return base::Error{std::string(not_reached_code),
+                               "`" + use.service + "` has no port " + std::to_string(request.port)};
+        }
+        incoming.address.port = request.port;
+    } else if (instance->where.scheme == envelope::InstanceAddress::Scheme::http) {
+        end.record.meter.watch_http(of_.options.request_timeout);
+    }
+    end.record.meter.begin_span(of_.forwarder.tracer(), use, request, of_.now);
+    return {};
+}
+
+bool StreamEnds::accept(StreamEnd& end, streams::Handler& program) {
+    if (!end.accept(program)) {
+        end.reset({"ECONNRESET", "the other end has given up"}, of_.now);
+        return false;
+    }
+    if (end.use().purpose == Purpose::instance) {
+        end.record.meter.count_in(log_.meter_of(end.use().service));
+    }
+    return true;
+}
+
+void StreamEnds::on_dial_failed(StreamEnd& end, const base::Error& why) {
+    const StreamUse& use = end.use();
+    std::string detail = why.detail;
+    if (use.purpose == Purpose::proxy) {
+        log_.report("HTTP rules are not applied", use.service, use.owner, why);
+    } else {
+        log_.meter_refused(use.service);
+        detail = use.service + " at " + of_.options.machine + ": " + detail;
+    }
+    end.reset({std::string(not_reached_code), detail}, of_.now);
+}
+
+// --- How streams end
+
+void StreamEnds::on_outcome(const StreamEnd& end, bool is_good, base::Instant since,
+                            base::Instant now) {
+    const std::optional<StreamEnd::Attempts>& attempts = end.record.attempts;
+    if (attempts && !attempts->tried.empty() &&
+        choice_.on_outcome(end.use().service, attempts->tried.back(), end.use().owner, is_good,
+                           since, now)) {
+        effects_.has_opened_breaker = true;
+    }
+}
+
+bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repeat) {
+    std::optional<StreamEnd::Attempts> attempts;
+    if (can_repeat && why.code == not_reached_code && end.record.attempts) {
+        on_outcome(end, false, end.record.since, of_.now);
+        attempts = end.record.attempts;
+        attempts->target.is_direct = true;
+    }
+    on_gone(end, &why, of_.now);
+    if (attempts && choose(end, std::move(*attempts))) {
+        return true;
+    }
+    // Programs break their connections all the time. Anything else is worth a report.
+    if (end.record.is_logged && (!end.is_reached() || !why.code.starts_with('E'))) {
+        log_.report(end.is_reached() ? "stream broken" : "stream refused", end.use().service,
+                    end.use().owner, why);
+    }
+    return false;
+}
+
+void StreamEnds::on_gone(StreamEnd& end, const base::Error* why, base::Instant now) {
+    const StreamUse& use = end.use();
+    log_.note_finished(end, why, now);
+    end.record.meter.finish(of_.forwarder.tracer(), use, why, now);
+    end.record.attempts.reset();
+    if (use.opened_here && use.purpose != Purpose::router) {
+        places_.give_back(use.owner);
+    }
+    ends_.erase(end.id());
+}
+
+template <typename Why>
+void StreamEnds::cut_if(const Why& why_cut) {
+    const std::size_t earlier = cut_.size();
+    for (const auto& [stream, end] : ends_) {
+        if (std::optional<base::Error> why = why_cut(end->use())) {
+            cut_.emplace_back(end, std::move(*why));
+        }
+    }
+    for (std::size_t i = earlier; i < cut_.size(); ++i) {
+        cut_[i].first->cut(cut_[i].second);
+    }
+}
+
+void StreamEnds::apply_access_rules() {
+    cut_if([this](const StreamUse& use) {
+        const Refused why = why_forbidden(of_.options, use);
+        return why ? std::optional(base::Error{"forbidden", *why}) : std::nullopt;
+    });
+}
+
+base::Error StreamEnds::shutting_down() const {
+    return {"shutdown", "the router of " + of_.options.machine + " is shutting down"};
+}
+
+void StreamEnds::stop_protected() {
+    cut_if([this](const StreamUse& use) {
+        return use.is_protected && use.purpose != Purpose::proxy ? std::optional(shutting_down())
+                                                                 : std::nullopt;
+    });
+}
+
+void StreamEnds::stop_all() {
+    is_stopped_ = true;
+    end_tickets(of_.now + CallTickets::lifetime, shutting_down());
+    cut_if([this](const StreamUse& use) {
+        return use.purpose != Purpose::router ? std::optional(shutting_down()) : std::nullopt;
+    });
+}
+
+void StreamEnds::turn() {
+    for (const auto& [end, why] : std::exchange(cut_, {})) {
+        end->tell_cut(why);
+    }
+    if (tickets_.next_deadline() <= of_.now) {
+        end_tickets(of_.now, {"timeout", "no handler has taken the call"});
+    }
+    for (const StreamTransport::Asked& asked : of_.transport.take_asked()) {
+        take(asked);
+    }
+    has_news_ = !cut_.empty();
+    of_.transport.turn();
+}
+
+const StreamUse* StreamEnds::use_of(streams::StreamId stream) const {
+    const auto found = ends_.find(stream);
+    return found != ends_.end() ? &found->second->use() : nullptr;
+}
+
+std::vector<streams::Streams::View> StreamEnds::list() const {
+    std::vector<streams::Streams::View> all = of_.transport.of(false).list();
+    std::ranges::copy(of_.transport.of(true).list(), std::back_inserter(all));
+    return all;
+}
+
+ProcessFigures::Streams StreamEnds::figures() const {
+    using streams::Counters;
+    const streams::Streams& open = of_.transport.of(false);
+    const streams::Streams& tunnelled = of_.transport.of(true);
+    const auto sum = [&](std::uint64_t Counters::*counter) {
+        return open.counters().*counter + tunnelled.counters().*counter;
+    };
+    return {
+        .open = of_.transport.size(),
+        .held_bytes = open.held() + tunnelled.held(),
+        .events = {{"opened", sum(&Counters::opened)},
+                   {"asked", sum(&Counters::asked)},
+                   {"finished", sum(&Counters::finished)},
+                   {"broken", sum(&Counters::broken)},
+                   {"refused", sum(&Counters::refused) + log_.refused() + of_.transport.forged()}},
+        .sent_bytes = sum(&Counters::bytes_sent),
+        .received_bytes = sum(&Counters::bytes_received),
+        .repeated_bytes = sum(&Counters::bytes_repeated)};
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,88 @@
+#include "router/stream_ends/stream_meter.h"
+
+namespace jetway::router {
+
+// Streams that belong to an envelope start no trace.
+std::string StreamMeter::begin_span(Tracer& tracer, const StreamUse& use,
+                                    const envelope::StreamRequest& request, base::Instant now) {
+    if (!tracer.is_on() || use.purpose != StreamUse::Purpose::instance) {
+        return {};
+    }
+    const bool starts_trace = use.opened_here && !use.is_authorized && tracer.samples();
+    const tracing::SpanIds ids =
+        starts_trace ? tracer.start_trace(now) : tracer.continue_trace(request.traceparent);
+    if (ids.empty()) {
+        return {};
+    }
+    using Side = tracing::Span::Kind;
+    span_ =
+        std::make_unique<tracing::Span>(ids, use.opened_here ? Side::client : Side::server,
+                                        use.opened_here ? "connect" : "accept", use.service, now);
+    span_->set("jetway.source", use.owner)
+        .set("jetway.instance", request.address)
+        .set("jetway.peer", use.machine);
+    return ids.own.text();
+}
+
+void StreamMeter::count_in(std::shared_ptr<ServiceMeter> service) {
+    service_ = std::move(service);
+    if (service_ != nullptr) {
+        ++service_->connections;
+        ++service_->open_connections;
+    }
+}
+
+StreamMeter::Seen StreamMeter::on_bytes(bool is_from_caller, base::ByteView bytes,
+                                        base::Instant now) {
+    (is_from_caller ? caller_bytes_ : server_bytes_) += bytes.size();
+    if (service_ != nullptr) {
+        (is_from_caller ? service_->bytes_in : service_->bytes_out) += bytes.size();
+    }
+    if (watch_ && is_from_caller) {
+        watch_->on_request_bytes(now);
+    }
+    return watch_ && !is_from_caller
+               ? count(watch_->on_response_bytes(bytes), &ServiceMeter::failed, now)
+               : std::nullopt;
+}
+
+StreamMeter::Seen StreamMeter::on_end(bool is_of_caller, base::Instant now) {
+    if (!watch_) {
+        return std::nullopt;
+    }
+    return is_of_caller ? count(watch_->on_caller_end(now), &ServiceMeter::timed_out, now)
+                        : count(watch_->on_server_end(), &ServiceMeter::failed, now);
+}
+
+StreamMeter::Seen StreamMeter::count(Seen seen, std::uint64_t ServiceMeter::*failures,
+                                     base::Instant now) {
+    if (seen && service_ != nullptr) {
+        ++service_->requests;
+        service_->add_response_time(now - seen->began);
+        (*service_).*failures += seen->is_good ? 0U : 1U;
+    }
+    return seen;
+}
+
+void StreamMeter::finish(Tracer& tracer, const StreamUse& use, const base::Error* why,
+                         base::Instant now) {
+    if (span_ != nullptr) {
+        span_->set("jetway.bytes_sent", use.is_server() ? server_bytes_ : caller_bytes_)
+            .set("jetway.bytes_received", use.is_server() ? caller_bytes_ : server_bytes_);
+        // An errno name means that a program has reset its connection, as many do.
+        if (why != nullptr && !why->code.starts_with('E')) {
+            span_->fail(why->code, why->detail);
+        }
+        tracer.end(*span_, now);
+    }
+    if (service_ != nullptr) {
+        --service_->open_connections;
+        if (watch_ && watch_->awaits_response()) {  // the caller has given up
+            ++service_->requests;
+            ++service_->timed_out;
+        }
+    }
+    *this = {};
+}
+
+}  // namespace jetway::router
