@@ -2,9 +2,6 @@
 add_executable(jetway-relay relay.cpp)
 target_link_libraries(jetway-relay PRIVATE jetway_base)
 
-add_executable(jetway-micro micro.cpp)
-target_link_libraries(jetway-micro PRIVATE jetway_router benchmark::benchmark)
-
 add_executable(jetway-scale scale.cpp full_table.cpp)
 target_link_libraries(jetway-scale PRIVATE jetway_sim CLI11::CLI11)
 
