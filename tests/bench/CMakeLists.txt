@@ -1,6 +1,6 @@
 # The programs that measure speed. tests/bench/run and the other scripts in this folder use them.
 add_executable(jetway-relay relay.cpp)
-target_link_libraries(jetway-relay PRIVATE jetway_base)
+target_link_libraries(jetway-relay PRIVATE jetway_envelope library::libuv)
 
 add_executable(jetway-scale scale.cpp full_table.cpp)
 target_link_libraries(jetway-scale PRIVATE jetway_sim CLI11::CLI11)
@@ -13,9 +13,6 @@ target_link_libraries(jetway-stream-load PRIVATE jetway_flags Threads::Threads)
 
 add_executable(jetway-wan-link wan_link.cpp)
 target_link_libraries(jetway-wan-link PRIVATE jetway_flags)
-
-add_executable(jetway-floor floor.cpp)
-target_link_libraries(jetway-floor PRIVATE jetway_envelope library::libuv)
 
 add_executable(jetway-compare-load compare_load.cpp)
 target_link_libraries(jetway-compare-load PRIVATE jetway_envelope CLI11::CLI11)

@@ -132,7 +132,8 @@ class Systems(contextlib.ExitStack):
         return System(["proxy", ports[0], ports[-1]], processes)
 
     def floors(self, count=1):
-        return self.proxies(count, lambda *ports: [self.build / "tests/bench/jetway-floor", *ports])
+        return self.proxies(count, lambda own, following: [
+            self.build / "tests/bench/jetway-relay", f"tcp://127.0.0.1:{own}", "--next", f"tcp://127.0.0.1:{following}"])
 
     def haproxies(self, count=1):
         def command_for(*ports):
