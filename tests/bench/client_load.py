@@ -1,4 +1,4 @@
-"""The Python askers and services of tests/bench/clients: client_load.py SYSTEM ADDRESS ask|serve|proxy
+"""The Python askers and services of tests/bench/clients: client_load.py SYSTEM ADDRESS ask|serve
 
 Redis uses publish and subscribe. ZeroMQ uses DEALER sockets and its proxy. There, a message begins with the number of
 its request, or with ONE_WAY.
@@ -7,15 +7,13 @@ its request, or with ONE_WAY.
 import asyncio
 import itertools
 import json
-import pathlib
 import sys
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "clients/python"))
-
-import jetway.blocking  # noqa: E402
-import redis.asyncio  # noqa: E402
-import zmq.asyncio  # noqa: E402
+import benchlib  # noqa: F401  (makes the client importable)
+import jetway.blocking
+import redis.asyncio
+import zmq.asyncio
 
 SYSTEM, ADDRESS, ROLE = sys.argv[1:]
 OTHER = "ask" if ROLE == "serve" else "serve"
@@ -27,13 +25,6 @@ def dealer(context):
     socket = context.socket(zmq.DEALER)
     socket.connect(f"ipc://{ADDRESS}.{ROLE}")
     return socket.send, socket.recv
-
-
-def proxy():
-    ends = [zmq.Context.instance().socket(zmq.DEALER) for _ in range(2)]
-    for end, role in zip(ends, ("ask", "serve")):
-        end.bind(f"ipc://{ADDRESS}.{role}")
-    zmq.proxy(*ends)
 
 
 def connect_blocking():
@@ -145,6 +136,4 @@ async def measure():
     return rates
 
 
-if ROLE == "proxy":
-    proxy()
 print(json.dumps(measure_blocking() if SYSTEM.endswith("-blocking") else asyncio.run(measure())))

@@ -15,12 +15,11 @@ import functools
 import itertools
 import json
 import os
-import pathlib
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "clients/python"))
-import jetway  # noqa: E402
+import benchlib  # noqa: F401  (makes the client importable)
+import jetway
 
 REQUEST_PORT, STREAM_PORT, NATS_PORT = 7001, 7002, 4222
 SERVICES = ("small", "bulk")
