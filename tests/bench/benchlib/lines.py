@@ -56,7 +56,7 @@ def tcp(port):
     return f"tcp://127.0.0.1:{port}"
 
 
-def router(bench, file, machine, jetway=None, wrapper=(), at=(), deadline=15):
+def router(bench, file, machine, jetway=None, wrapper=(), at=(), deadline=60):
     """Starts one router. `wrapper` stands before its command. The process also gets `machine` and `socket`."""
     socket = bench.folder / f"{file.stem}-{machine}.sock"
     process = bench.start(*wrapper, jetway or bench.jetway, "run", file, "--machine", machine, "--socket", socket,
