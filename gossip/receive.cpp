@@ -1,6 +1,7 @@
 // The part of Gossip that handles announcements. It first reads the whole announcement, then stores
 // its routes and catalogs, and then selects the route to each machine that changed.
 #include <algorithm>
+#include <set>
 #include <tuple>
 
 #include "gossip/gossip.h"
@@ -29,6 +30,22 @@ constexpr std::uint8_t most_misnamed = 3;
 bool newer(const envelope::Catalog& a, const envelope::Catalog& b) {
     return std::forward_as_tuple(a.incarnation, a.revision, a.raw.size(), a.raw) >
            std::forward_as_tuple(b.incarnation, b.revision, b.raw.size(), b.raw);
+}
+
+// Where rules have removed services, a false catalog wins that is shorter than the whole one. Its
+// machine knows it by a service that the whole one doesn't have.
+bool has_invented_service(const envelope::Catalog& heard, const envelope::Catalog& own) {
+    if (heard.incarnation != own.incarnation || heard.revision != own.revision ||
+        heard.raw == own.raw) {
+        return false;
+    }
+    std::set<std::string_view> names;
+    for (const envelope::CatalogService& entry : own.services) {
+        names.insert(entry.service.name);
+    }
+    return std::ranges::any_of(heard.services, [&names](const envelope::CatalogService& entry) {
+        return !names.contains(entry.service.name);
+    });
 }
 
 // Only the sender's own route has cost 0 and no hops.
@@ -349,7 +366,8 @@ void Gossip::count_catalog(LinkId id, Link& link, Record& record, const CatalogI
 }
 
 void Gossip::hear_own_catalog(Link& link, const envelope::Catalog& catalog, base::Instant now) {
-    if (!newer(catalog, *own_->second.catalog)) {
+    const envelope::Catalog& own = *own_->second.catalog;
+    if (!newer(catalog, own) && !has_invented_service(catalog, own)) {
         return;
     }
     if (own_number_.incarnations.hear(catalog.incarnation, now)) {

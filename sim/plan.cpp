@@ -219,12 +219,6 @@ Plan draw_plan(base::Random& random, base::Random& policies, std::size_t least, 
     if (!plan.has(Fault::corrupt) && more.next() % 3 == 0) {
         plan.access.draw(more, plan.topology, plan.options);
     }
-    // Otherwise a rogue's jobs would ask for a slot for an hour, and the mesh would never come to rest.
-    if (const auto pool = plan.topology.policies.find("s0");
-        plan.access.is_on() && pool != plan.topology.policies.end() &&
-        pool->second.kind == services::Policy::Kind::pool) {
-        pool->second.timeout = std::chrono::seconds(20);
-    }
     if (plan.streams) {
         draw_streams(plan, more);
     }

@@ -260,6 +260,8 @@ private:
             if (!names.empty() || plan_.traffic) {
                 services.push_back(std::make_unique<Service>(host, names, ledger_, plan_.answers));
                 Service& service = *services.back();
+                // A rogue's jobs would ask for a slot for an hour, and the mesh would never rest.
+                service.set_job_timeout(plan_.access.is_rogue(world.host(host).name) ? 20'000 : 0);
                 world.at(world.now() + milliseconds(random_.below(1500)),
                          [&service, &world] { service.attach(world); });
             }

@@ -100,6 +100,9 @@ public:
     // `padding` makes the envelope longer by so many bytes.
     void send_to(World& world, const std::string& destination, std::size_t padding = 0);
 
+    // Its requests to `s0`, which may be a pool, get this `timeoutMs`.
+    void set_job_timeout(std::uint32_t milliseconds) { timeout_ms_ = milliseconds; }
+
     // For how many destinations it has got a HOLD and no RESUME yet.
     std::size_t holding() const;
     bool attached() const { return connection != 0; }
@@ -127,6 +130,7 @@ private:
     void drop_held();
     void on_hold(World& world, const envelope::Frame& frame);
 
+    std::uint32_t timeout_ms_ = 0;
     bool wanted_ = false;
     bool answers_;
     std::map<std::string, std::vector<HeldEnvelope>, std::less<>> held_;  // by destination

@@ -87,7 +87,8 @@ const std::set<std::string> pure = {"base",
                                     "sim",
                                     "router/discovery",
                                     "protocols/http",
-                                    "protocols/tracing"};
+                                    "protocols/tracing",
+                                    "protocols/enrollment"};
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {

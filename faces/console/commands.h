@@ -24,4 +24,8 @@ Made make_members(const Words& words);
 Made make_decisions(const Words& words);
 Made make_doctor(const Words& words);
 
+// One ping or one trace with `--json`. They leave it to the router to refuse the destination.
+CommandPtr make_json_ping(std::string destination);
+CommandPtr make_json_trace(std::string destination);
+
 }  // namespace jetway::console

@@ -169,6 +169,11 @@ private:
 
 }  // namespace
 
+CommandPtr make_json_ping(std::string destination) {
+    return std::make_unique<PingCommand>(
+        PingOptions{.destination = std::move(destination), .count = 1, .json = true});
+}
+
 Made make_ping(const Words& words) {
     PingOptions options{.destination = words.word(0), .json = words.has("--json")};
     const std::string count = words.has("--count") ? words.value("--count") : words.word(1);

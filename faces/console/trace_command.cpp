@@ -227,6 +227,11 @@ private:
 
 }  // namespace
 
+CommandPtr make_json_trace(std::string destination) {
+    return std::make_unique<TraceCommand>(
+        TraceOptions{.destination = std::move(destination), .json = true});
+}
+
 Made make_trace(const Words& words) {
     TraceOptions options{.destination = words.word(0),
                          .reply_to = words.value("--reply-to"),

@@ -15,17 +15,10 @@ namespace jetway::http {
 namespace {
 
 std::string query_encoded(std::string_view text) {
-    constexpr std::string_view digits = "0123456789ABCDEF";
-    std::string encoded;
-    for (const char c : text) {
-        const auto byte = static_cast<unsigned char>(c);
-        if ((byte < 0x80 && std::isalnum(byte) != 0) || c == '-' || c == '.' || c == '_') {
-            encoded += c;
-        } else {
-            encoded += {'%', digits[byte / 16U], digits[byte % 16U]};
-        }
-    }
-    return encoded;
+    return percent_encoded(text, [](unsigned char byte) {
+        return (byte < 0x80 && std::isalnum(byte) != 0) || byte == '-' || byte == '.' ||
+               byte == '_';
+    });
 }
 
 std::string with_parameters(std::string target, const ScrapeOptions& options) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocols/http/parser.h"
+#include "protocols/http/query.h"
 
 namespace jetway::http {
 
@@ -11,17 +12,7 @@ namespace {
 
 // Percent-encodes the bytes that a request line can't have.
 std::string escaped_target(std::string_view path) {
-    constexpr std::string_view digits = "0123456789ABCDEF";
-    std::string target;
-    for (const char c : path) {
-        const auto byte = static_cast<unsigned char>(c);
-        if (byte > ' ' && byte <= '~') {
-            target += c;
-        } else {
-            target += {'%', digits[byte / 16U], digits[byte % 16U]};
-        }
-    }
-    return target;
+    return percent_encoded(path, [](unsigned char byte) { return byte > ' ' && byte <= '~'; });
 }
 
 bool has_unknown_transfer_coding(const HttpHead& head) {

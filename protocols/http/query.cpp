@@ -86,4 +86,15 @@ bool is_address(std::string_view host) {
     return ipv6 || (all_of("0123456789.") && std::count(host.begin(), host.end(), '.') == 3);
 }
 
+std::string percent_encoded(std::string_view text, bool (*may_stay)(unsigned char)) {
+    constexpr std::string_view digits = "0123456789ABCDEF";
+    std::string encoded;
+    for (const char c : text) {
+        const auto byte = static_cast<unsigned char>(c);
+        encoded += may_stay(byte) ? std::string{c}
+                                  : std::string{'%', digits[byte / 16U], digits[byte % 16U]};
+    }
+    return encoded;
+}
+
 }  // namespace jetway::http

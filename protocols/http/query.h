@@ -26,4 +26,7 @@ std::string_view host_of(std::string_view field);
 // True for an IP address, false for a name, which DNS could lead anywhere.
 bool is_address(std::string_view host);
 
+// Writes each byte as `%XX`, unless it may stay.
+std::string percent_encoded(std::string_view text, bool (*may_stay)(unsigned char));
+
 }  // namespace jetway::http

@@ -2,6 +2,7 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
+#include "base/hex.h"
 #include "router/control/answers.h"
 #include "router/stream_ends/stream_ends.h"
 
@@ -10,12 +11,9 @@ namespace jetway::router {
 namespace {
 
 std::string hexadecimal(std::uint64_t number) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    std::string text(16, '0');
-    for (auto digit = text.rbegin(); number != 0; ++digit, number >>= 4U) {
-        *digit = digits[number & 15U];
-    }
-    return text;
+    std::array<std::uint8_t, sizeof(number)> bytes{};
+    base::write_be(bytes.data(), number);
+    return base::to_hex(bytes);
 }
 
 }  // namespace

@@ -250,11 +250,6 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
             on_probe_(probe);
         }
     }
-    for (const router::Tunnels::Open& wanted : effects.tunnels) {
-        if (on_tunnel_) {
-            on_tunnel_(wanted);
-        }
-    }
     for (const router::Router::Connect& asked : effects.connects) {
         connect(asked);
     }

@@ -115,10 +115,6 @@ public:
         on_probe_ = std::move(callback);
     }
 
-    void on_tunnel(std::function<void(const router::Tunnels::Open&)> callback) {
-        on_tunnel_ = std::move(callback);
-    }
-
     // Called with all effects of the router, for those that Carriers doesn't carry out itself.
     void on_effects(std::function<void(const router::Router::Effects&)> callback) {
         on_effects_ = std::move(callback);
@@ -175,7 +171,6 @@ private:
     std::vector<router::TerminalId> writes_;  // scratch of end_turn_quickly()
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
-    std::function<void(const router::Tunnels::Open&)> on_tunnel_;
     std::function<void(const router::Router::Effects&)> on_effects_;
     bool accepts_plain_ = true;
     bool in_turn_ = false;

@@ -164,6 +164,9 @@ Server::~Server() {
 }
 
 void Server::carry_out(const router::Router::Effects& effects) {
+    for (const router::Tunnels::Open& wanted : effects.tunnels) {
+        end_to_end_.open_tunnel(wanted);
+    }
     streams_.carry_out(effects.streams);
     if (effects.has_new_state) {
         state_.on_change();

@@ -164,6 +164,12 @@ class Asking(Admin):
                 self.assertEqual([hop["machineId"] for hop in answer["legs"][0]["hops"]], list("abc")[2 - hops:])
         status, answer = self.api("ping?destination=nosuch")
         self.assertEqual((status, answer["error"]["code"]), (404, "no-route"))
+        status, answer = self.api("trace?destination=nosuch&at=b")
+        self.assertEqual((status, answer["outcome"], answer["legs"][0]["at"]), (200, "refused", "b"))
+        status, answer = self.api("trace?destination=web@*")
+        self.assertEqual((status, answer["legs"][0]["code"]), (200, "bad-envelope"))
+        status, answer = self.api("ping?destination=web@*")
+        self.assertEqual((status, answer["error"]["code"]), (400, "bad-envelope"))
 
     def test_a_machine_that_does_not_answer_is_a_timeout(self):
         self.start()

@@ -28,6 +28,12 @@ TEST_SUITE("sim.run") {
         }
     }
 
+    TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
+        for (const std::uint64_t seed : {3'531U, 4'116U}) {
+            CHECK(run(seed, {}).violation == "");
+        }
+    }
+
     // `jetway sim` runs all fixed seeds. These are enough with a sanitizer.
     TEST_CASE("meshes with faults keep every invariant, and settle") {
         std::array<std::uint64_t, fault_names.size()> faults{};

@@ -23,23 +23,17 @@ base::Duration CommandRun::timeout() const {
 }
 
 void CommandRun::start() {
-    console::Words words{verb_, {destination_}, {{"--json", ""}}};
-    if (verb_ == "ping") {
-        words.options.emplace("--count", "1");
-    }
-    const bool is_doctor = verb_ == "doctor";
-    console::Made made = is_doctor         ? console::make_doctor({verb_, {}, words.options})
-                         : verb_ == "ping" ? console::make_ping(words)
-                                           : console::make_trace(words);
-    if (!is_doctor && !envelope::valid_address(destination_)) {
+    if (verb_ == "doctor") {
+        command_ = std::move(*console::make_doctor({verb_, {}, {{"--json", ""}}}));
+    } else if (envelope::valid_address(destination_)) {
+        command_ = verb_ == "ping" ? console::make_json_ping(destination_)
+                                   : console::make_json_trace(destination_);
+    } else {
         result_ =
             base::Error{"bad-request", verb_ + " needs `destination`: service or service@machine"};
-    } else if (!made) {
-        result_ = base::Error{"bad-request", made.error().detail};
-    } else {
-        command_ = std::move(*made);
-        command_->start(*this);
+        return;
     }
+    command_->start(*this);
 }
 
 std::uint64_t CommandRun::ask(console::Request request) {

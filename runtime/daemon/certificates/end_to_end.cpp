@@ -19,12 +19,10 @@ struct EndToEnd::Handshake {
 EndToEnd::EndToEnd(Carriers& carriers, ByteStreams& streams,
                    std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client)
     : carriers_(carriers), streams_(streams), on_issuer_client_(std::move(on_issuer_client)) {
-    carriers_.on_tunnel([this](const router::Tunnels::Open& wanted) { open_tunnel(wanted); });
     streams_.on_router_stream([this](const auto& stream) { accept(stream); });
 }
 
 EndToEnd::~EndToEnd() {
-    carriers_.on_tunnel({});
     streams_.on_router_stream({});
 }
 

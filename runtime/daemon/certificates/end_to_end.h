@@ -36,11 +36,11 @@ public:
     // `done` is called once, perhaps from here.
     void connect(const std::string& machine, std::string_view purpose,
                  const std::function<void(Connected)>& done);
+    void open_tunnel(const router::Tunnels::Open& wanted);
 
 private:
     struct Handshake;
 
-    void open_tunnel(const router::Tunnels::Open& wanted);
     void accept(const std::shared_ptr<router::StreamEnd>& stream);
     void shake_hands(std::unique_ptr<io::Stream> socket, bool is_client,
                      const std::function<void(Connected)>& done);

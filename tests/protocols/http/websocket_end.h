@@ -7,11 +7,11 @@
 #include <string>
 #include <vector>
 
-#include "../envelope/hex.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
 #include "protocols/http/websocket.h"
 #include "protocols/http/websocket_message.h"
+#include "tests/envelope/hex.h"
 
 namespace jetway::http {
 

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <cstring>
 
-#include "../envelope/hex.h"
 #include "base/random.h"
 #include "protocols/http/websocket_message.h"
+#include "tests/envelope/hex.h"
 
 namespace jetway::http {
 

@@ -10,9 +10,9 @@ namespace {
 
 // A link that is sampled once a second.
 struct SampledLink {
-    void pass(int seconds, int round_trip_ms, std::uint64_t loss_percent = 0,
+    void pass(int samples, int round_trip_ms, std::uint64_t loss_percent = 0,
               std::uint64_t bytes_per_second = 500) {
-        for (int second = 0; second < seconds; ++second) {
+        for (int second = 0; second < samples; ++second) {
             now += std::chrono::seconds(1);
             bytes += bytes_per_second;
             const base::TcpStatistics before = tcp;
