@@ -3,33 +3,27 @@
 // One thread is both the caller and the service, with a connection each. It keeps a number of
 // messages in flight, and prints their rate and round trips as JSON. The messages are prepared, so
 // it needs little time of its own.
-#include <arpa/inet.h>
-#include <netinet/tcp.h>
 #include <poll.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <chrono>
 #include <cstring>
 #include <deque>
 
 #include "base/ensure.h"
 #include "tests/bench/compare_wire.h"
+#include "tests/bench/load.h"
 
 namespace jetway::bench {
 namespace {
 
-using Clock = std::chrono::steady_clock;
 constexpr std::size_t write_size = std::size_t{256} << 10U;
 constexpr int silence_timeout_ms = 20'000;
 
 struct Options {
     std::string system;
-    std::uint16_t caller_port = 0;
-    std::uint16_t service_port = 0;
-    std::string near = "a";
+    std::string caller;
+    std::string service;
     std::string far = "a";
     std::size_t size = 64;
     std::size_t outstanding = 0;
@@ -39,22 +33,6 @@ struct Options {
     bool is_one_way = false;
     bool is_lockstep = false;
 };
-
-int open_socket(std::uint16_t port, bool listens) {
-    const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
-    const int on = 1;
-    ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-    ::setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_port = htons(port);
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    const auto* at = reinterpret_cast<const sockaddr*>(&address);
-    ensure(listens ? ::bind(fd, at, sizeof(address)) == 0 && ::listen(fd, 1) == 0
-                   : ::connect(fd, at, sizeof(address)) == 0,
-           "the port is right");
-    return fd;
-}
 
 // A connection. It sends the same messages again and again, and counts those that come.
 class End {
@@ -169,13 +147,13 @@ void await_way(End& from, End& to, int timeout_ms) {
 }
 
 void measure(End& caller, End& service, const Options& options, std::size_t window) {
-    std::deque<Clock::time_point> began;
-    std::vector<Clock::duration> round_trips;
+    std::deque<base::Duration> began;
+    cli::Latencies round_trips;
     std::size_t sent = 0;
     std::size_t done = 0;
-    const Clock::time_point start = Clock::now();
-    const auto end = start + std::chrono::duration<double>(options.seconds);
-    Clock::time_point now = start;
+    const Seconds end(options.seconds);
+    const Stopwatch watch;
+    base::Duration now{};
     for (;;) {
         const bool may_send = now < end && (!options.is_lockstep || sent == done);
         const std::size_t more =
@@ -194,39 +172,29 @@ void measure(End& caller, End& service, const Options& options, std::size_t wind
         ensure(answered <= began.size(), "nothing is refused");
         done += options.is_one_way ? arrived : answered;
         ensure(done <= sent, "nothing comes twice");
-        now = Clock::now();
+        now = watch.elapsed();
         for (std::size_t i = 0; i < answered; ++i) {
             if ((done - i) % window == 0) {
-                round_trips.push_back(now - began.front());
+                round_trips.add(now - began.front());
             }
             began.pop_front();
         }
     }
-    std::sort(round_trips.begin(), round_trips.end());
-    const auto percentile = [&round_trips](std::size_t percent) {
-        using Microseconds = std::chrono::duration<double, std::micro>;
-        return round_trips.empty()
-                   ? 0.0
-                   : Microseconds(round_trips[round_trips.size() * percent / 100]).count();
-    };
-    std::printf("{\"count\": %zu, \"rate\": %f, \"p50\": %f, \"p99\": %f}\n", done,
-                static_cast<double>(done) / std::chrono::duration<double>(now - start).count(),
-                percentile(50), percentile(99));
+    print_results(done, now, round_trips);
 }
 
 void run(const Options& options) {
     const bool wants_answer = !options.is_one_way;
-    Wire wire =
-        options.system == "nats" ? nats_wire(options.size, wants_answer)
-        : options.system == "zeromq"
-            ? zeromq_wire(options.size)
-            : jetway_wire(options.size, wants_answer, options.services, options.near, options.far);
+    Wire wire = options.system == "nats" ? nats_wire(options.size, wants_answer)
+                : options.system == "zeromq"
+                    ? zeromq_wire(options.size)
+                    : jetway_wire(options.size, wants_answer, options.services, options.far);
     const bool is_proxy = options.system == "proxy";
     if (is_proxy) {
         wire.caller_greeting = wire.service_greeting = {};
     }
-    const int service_fd = open_socket(options.service_port, is_proxy);
-    End caller(open_socket(options.caller_port, false), wire, wire.requests, wire.caller_greeting);
+    const int service_fd = (is_proxy ? listen_at : dial)(address_of(options.service));
+    End caller(dial(address_of(options.caller)), wire, wire.requests, wire.caller_greeting);
     End service(is_proxy ? ::accept(service_fd, nullptr, nullptr) : service_fd, wire, {wire.answer},
                 wire.service_greeting);
     caller.send(0);
@@ -249,8 +217,8 @@ int main(int argc, char** argv) {
     app.add_option("SYSTEM", options.system)
         ->required()
         ->check(CLI::IsMember({"jetway", "nats", "zeromq", "proxy"}));
-    app.add_option("CALLER_PORT", options.caller_port)->required();
-    app.add_option("SERVICE_PORT", options.service_port, "a proxy dials it")->required();
+    app.add_option("CALLER_ADDRESS", options.caller)->required();
+    app.add_option("SERVICE_ADDRESS", options.service, "a proxy dials it")->required();
     app.add_option("--far", options.far, "the service's machine; the caller's is `a`");
     app.add_option("--size", options.size, "bytes of payload")->check(CLI::Range(8, 1 << 17));
     app.add_option("--outstanding", options.outstanding, "messages in flight; default: 1 MiB");

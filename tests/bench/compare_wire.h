@@ -34,6 +34,26 @@ inline std::string frame_of(envelope::Kind kind, base::ByteView body) {
     return std::string(base::as_text(frame));
 }
 
+inline std::string hello_frame(const std::vector<std::string>& services) {
+    envelope::Hello hello;
+    hello.protocol = {envelope::protocol_version};
+    for (const std::string& name : services) {
+        hello.services.push_back({.name = name, .capabilities = {}, .version = {}});
+    }
+    base::Bytes body;
+    envelope::append_hello(body, hello);
+    return frame_of(envelope::Kind::hello, body);
+}
+
+inline std::string envelope_frame(envelope::EnvelopeFields fields, base::ByteView payload) {
+    base::Bytes data;
+    envelope::Packer(data).binary(payload);
+    fields.data = data;
+    base::Bytes body;
+    envelope::append_envelope(body, fields);
+    return frame_of(envelope::Kind::envelope, body);
+}
+
 inline Unit next_frame(std::string_view text) {
     if (text.size() < envelope::header_size) {
         return {};
@@ -49,29 +69,12 @@ inline Unit next_frame(std::string_view text) {
     return unit;
 }
 
-// The receiver has `services` names, up to 10, at the machine `far`. The caller is at `near`.
+// The receiver has `services` names, up to 10, at the machine `far`. The caller is at `a`.
 inline Wire jetway_wire(std::size_t size, bool wants_answer, std::size_t services,
-                        const std::string& near, const std::string& far) {
-    base::Bytes data;
-    envelope::Packer(data).binary(base::Bytes(size, 0x5a));
+                        const std::string& far) {
+    const base::Bytes payload(size, 0x5a);
     const base::Bytes id{1};
-    const auto pack = [&data](envelope::EnvelopeFields fields) {
-        fields.data = data;
-        base::Bytes body;
-        envelope::append_envelope(body, fields);
-        return frame_of(envelope::Kind::envelope, body);
-    };
-    const auto greeting = [](const std::vector<std::string>& names) {
-        envelope::Hello hello;
-        hello.protocol = {envelope::protocol_version};
-        for (const std::string& name : names) {
-            hello.services.push_back({.name = name, .capabilities = {}, .version = {}});
-        }
-        base::Bytes body;
-        envelope::append_hello(body, hello);
-        return frame_of(envelope::Kind::hello, body);
-    };
-    const std::string caller = "caller@" + near;
+    const std::string caller = "caller@a";
     Wire wire;
     std::vector<std::string> names;
     envelope::EnvelopeFields request;
@@ -79,16 +82,16 @@ inline Wire jetway_wire(std::size_t size, bool wants_answer, std::size_t service
     request.id = wants_answer ? base::ByteView(id) : base::ByteView();
     for (std::size_t i = 0; i < services; ++i) {
         request.destination = names.emplace_back("service-" + std::to_string(i));
-        wire.requests.push_back(pack(request));
+        wire.requests.push_back(envelope_frame(request, payload));
     }
     const std::string service = names.front() + "@" + far;
     envelope::EnvelopeFields answer;
     answer.source = service;
     answer.destination = caller;
     answer.in_reply_to = id;
-    wire.answer = pack(answer);
-    wire.caller_greeting = greeting({"caller"});
-    wire.service_greeting = greeting(names);
+    wire.answer = envelope_frame(answer, payload);
+    wire.caller_greeting = hello_frame({"caller"});
+    wire.service_greeting = hello_frame(names);
     wire.next = next_frame;
     return wire;
 }

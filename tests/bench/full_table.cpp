@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdio>
 #include <ctime>
+#include <limits>
 #include <string>
 #include <vector>
 
@@ -17,12 +19,7 @@ namespace jetway::bench {
 namespace {
 
 constexpr std::size_t part_size = std::size_t{1} << 20U;  // larger announcements are split
-
-double cpu_milliseconds() {
-    timespec now{};
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
-    return static_cast<double>(now.tv_sec) * 1e3 + static_cast<double>(now.tv_nsec) / 1e6;
-}
+constexpr int rounds = 5;                                 // the fastest counts
 
 std::size_t allocated() {
     const struct mallinfo2 info = mallinfo2();
@@ -71,47 +68,46 @@ std::vector<base::Bytes> announcement(std::size_t machines, std::size_t services
     return parts;
 }
 
+struct Cost {
+    std::clock_t time;  // to read the announcement, select the routes, and build the route table
+    double bytes;       // without the route table
+};
+
+Cost learn(const std::vector<base::Bytes>& parts) {
+    const base::Instant now{std::chrono::seconds(1)};
+    gossip::Gossip gossip({}, "us", 1);
+    gossip.on_link_up(1, "neighbour", 1, now);
+    const std::size_t before = allocated();
+    const std::clock_t begin = std::clock();
+    for (const base::Bytes& part : parts) {
+        gossip.on_announce(1, part, now);
+    }
+    const auto bytes = static_cast<double>(allocated() - before);
+    router::RouteTable table("us");
+    for (const gossip::Gossip::MachineView& machine : gossip.machines()) {
+        table.set_machine(machine.machine, machine);
+    }
+    table.finish();
+    return {std::clock() - begin, bytes};
+}
+
 }  // namespace
 
-FullTable measure_full_table(std::size_t machines, std::size_t services, std::size_t rounds) {
-    FullTable best;
-    for (std::size_t round = 0; round < rounds; ++round) {
-        for (const bool with_services : {false, true}) {
-            const std::vector<base::Bytes> parts =
-                announcement(machines, with_services ? services : 0);
-            const base::Instant now{std::chrono::seconds(1)};
-            gossip::Gossip gossip({}, "us", 1);
-            gossip.on_link_up(1, "neighbour", 1, now);
-            const std::size_t before = allocated();
-            const double begin = cpu_milliseconds();
-            for (const base::Bytes& part : parts) {
-                gossip.on_announce(1, part, now);
-            }
-            const double learned = cpu_milliseconds();
-            const auto bytes = static_cast<double>(allocated() - before);
-            router::RouteTable table("us");
-            for (const gossip::Gossip::MachineView& machine : gossip.machines()) {
-                table.set_machine(machine.machine, machine);
-            }
-            table.finish();
-            const double built = cpu_milliseconds();
-            if (!with_services) {
-                best.bytes_a_machine = bytes / static_cast<double>(machines);
-                continue;
-            }
-            best.bytes_a_service = (bytes - best.bytes_a_machine * static_cast<double>(machines)) /
-                                   static_cast<double>(services);
-            best.milliseconds =
-                round == 0 ? learned - begin : std::min(best.milliseconds, learned - begin);
-            best.table_milliseconds =
-                round == 0 ? built - learned : std::min(best.table_milliseconds, built - learned);
-            best.announced_bytes = 0;
-            for (const base::Bytes& part : parts) {
-                best.announced_bytes += part.size();
-            }
-        }
+void print_full_table(std::size_t machines, std::size_t services) {
+    Cost bare{};
+    Cost full{};
+    std::clock_t fastest = std::numeric_limits<std::clock_t>::max();
+    for (int round = 0; round < rounds; ++round) {
+        bare = learn(announcement(machines, 0));
+        full = learn(announcement(machines, services));
+        fastest = std::min(fastest, full.time);
     }
-    return best;
+    std::printf(
+        "a full table from one neighbour: learned and built in %.1f ms of CPU time; "
+        "%.0f bytes a machine, %.0f bytes a service\n",
+        static_cast<double>(fastest) * 1e3 / CLOCKS_PER_SEC,
+        bare.bytes / static_cast<double>(machines),
+        (full.bytes - bare.bytes) / static_cast<double>(services));
 }
 
 }  // namespace jetway::bench

@@ -1,7 +1,7 @@
 // jetway-relay: the least that a router on libuv could do. It is the benchmarks' baseline, which
 // docs/performance.md calls the floor.
 //
-//     jetway-relay ENDPOINT... [--next ENDPOINT]      unix://PATH or tcp://IPV4:PORT
+//     jetway-relay ENDPOINT... [--next ENDPOINT]      unix://PATH or tcp://IP:PORT
 //
 // It pairs the first accepted connection with the second, the third with the fourth, and so on.
 // With --next, it pairs each accepted connection with a new one to that endpoint. This makes a
@@ -15,13 +15,12 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
-#include <cstdio>
-#include <cstdlib>
-#include <string>
+#include <optional>
 #include <utility>
 
 #include "envelope/cursor.h"
 #include "envelope/frame.h"
+#include "tests/bench/load.h"
 
 namespace {
 
@@ -29,17 +28,8 @@ using namespace jetway;
 
 constexpr int unix_buffer = 1 << 20;
 
-struct Endpoint {
-    uv_handle_type type = UV_UNKNOWN_HANDLE;
-    std::string path;  // of UV_NAMED_PIPE
-    sockaddr_in ip{};  // of UV_TCP
-
-    const sockaddr* address() const { return reinterpret_cast<const sockaddr*>(&ip); }
-};
-
 struct End {
     uv_any_handle socket{};
-    uv_connect_t dial{};
     End* other = nullptr;
     envelope::FrameReader reader{UINT32_MAX};
     base::Bytes output;
@@ -50,7 +40,8 @@ struct End {
 };
 
 struct Relay {
-    Endpoint next;           // without a type, accepted connections are paired with each other
+    // Without `next`, accepted connections are paired with each other.
+    std::optional<io::SocketAddress> next;
     End* waiting = nullptr;  // it is read only when it has a partner
 };
 
@@ -162,25 +153,16 @@ End& make_end(uv_handle_type type) {
 
 void check(int status, const char* what) {
     if (status < 0) {
-        std::fprintf(stderr, "jetway-relay: %s: %s\n", what, uv_strerror(status));
-        std::exit(1);
+        errx(1, "%s: %s", what, uv_strerror(status));
     }
 }
 
-void on_dialled(uv_connect_t* dial, int status) {
-    check(status, "connect to --next");
-    pair(*static_cast<End*>(dial->handle->data), *static_cast<End*>(dial->data));
-}
-
-void dial_for(End& accepted, const Endpoint& next) {
-    End& end = make_end(next.type);
-    end.dial.data = &accepted;
-    if (next.type == UV_TCP) {
-        check(uv_tcp_connect(&end.dial, &end.socket.tcp, next.address(), on_dialled),
-              "connect to --next");
-    } else {
-        uv_pipe_connect(&end.dial, &end.socket.pipe, next.path.c_str(), on_dialled);
-    }
+// Hands a socket for this address to libuv.
+End& adopt(int fd, const io::SocketAddress& address) {
+    const bool is_tcp = address.family() != AF_UNIX;
+    End& end = make_end(is_tcp ? UV_TCP : UV_NAMED_PIPE);
+    check(is_tcp ? uv_tcp_open(&end.socket.tcp, fd) : uv_pipe_open(&end.socket.pipe, fd), "open");
+    return end;
 }
 
 bool has_hung_up(End& end) {
@@ -194,8 +176,8 @@ void on_connection(uv_stream_t* listener, int status) {
     Relay& relay = *static_cast<Relay*>(listener->loop->data);
     End& accepted = make_end(listener->type);
     uv_accept(listener, accepted.stream());
-    if (relay.next.type != UV_UNKNOWN_HANDLE) {
-        dial_for(accepted, relay.next);
+    if (relay.next) {
+        pair(adopt(bench::dial(*relay.next), *relay.next), accepted);
     } else if (relay.waiting == nullptr) {
         relay.waiting = &accepted;
     } else if (has_hung_up(*relay.waiting)) {
@@ -203,34 +185,6 @@ void on_connection(uv_stream_t* listener, int status) {
     } else {
         pair(*std::exchange(relay.waiting, nullptr), accepted);
     }
-}
-
-void listen_at(const Endpoint& endpoint) {
-    End& end = make_end(endpoint.type);
-    check(endpoint.type == UV_TCP ? uv_tcp_bind(&end.socket.tcp, endpoint.address(), 0)
-                                  : uv_pipe_bind(&end.socket.pipe, endpoint.path.c_str()),
-          "bind");
-    check(uv_listen(end.stream(), 64, on_connection), "listen");
-}
-
-[[noreturn]] void usage() {
-    std::fprintf(stderr,
-                 "usage: jetway-relay ENDPOINT... [--next ENDPOINT]\n"
-                 "An endpoint is unix://PATH or tcp://IPV4:PORT.\n");
-    std::exit(2);
-}
-
-Endpoint parse_endpoint(const std::string& text) {
-    if (text.starts_with("unix://")) {
-        return {.type = UV_NAMED_PIPE, .path = text.substr(7), .ip = {}};
-    }
-    const std::size_t colon = text.rfind(':');
-    sockaddr_in ip{};
-    if (!text.starts_with("tcp://") ||
-        uv_ip4_addr(text.substr(6, colon - 6).c_str(), std::atoi(&text[colon + 1]), &ip) != 0) {
-        usage();
-    }
-    return {.type = UV_TCP, .path = {}, .ip = ip};
 }
 
 }  // namespace
@@ -241,13 +195,15 @@ int main(int argc, char** argv) {
     uv_default_loop()->data = &relay;
     for (int i = 1; i < argc; ++i) {
         if (std::string_view(argv[i]) == "--next" && i + 1 < argc) {
-            relay.next = parse_endpoint(argv[++i]);
+            relay.next = bench::address_of(argv[++i]);
         } else {
-            listen_at(parse_endpoint(argv[i]));
+            const io::SocketAddress address = bench::address_of(argv[i]);
+            End& listener = adopt(bench::listen_at(address), address);
+            check(uv_listen(listener.stream(), 64, on_connection), "listen");
         }
     }
     if (uv_loop_alive(uv_default_loop()) == 0) {  // nothing listens
-        usage();
+        errx(2, "expected ENDPOINT... [--next ENDPOINT], each unix://PATH or tcp://IP:PORT");
     }
     return uv_run(uv_default_loop(), UV_RUN_DEFAULT);
 }

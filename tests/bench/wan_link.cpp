@@ -1,10 +1,7 @@
 // jetway-wan-link: emulates a wide-area link, packet by packet. It needs root, but not netem.
 //
-//     jetway-wan-link BITS_A_SECOND ROUND_TRIP JITTER QUEUE LOSS STALL STALL_PERIOD
-//
-// Times are in seconds, and LOSS is a probability. The round trip varies by JITTER, up and down.
 // Each direction has a drop-tail queue, then a bottleneck, then random loss and delay. Packets stay
-// in order. In the middle of each STALL_PERIOD, the bottleneck sends nothing for the time STALL.
+// in order. The bottleneck can stall at regular times.
 //
 // The program makes two network namespaces, each with a TUN device `wan`, and prints their paths on
 // one line. They have no names, so they vanish with their last process. Then it obeys its input:
@@ -14,6 +11,7 @@
 //          were more than 10 ms late because the program got no CPU
 //
 // It ends when its input ends.
+#include <err.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
 #include <net/if.h>
@@ -22,14 +20,13 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
 #include <cmath>
 #include <cstdio>
-#include <cstdlib>
-#include <cstring>
 #include <deque>
 #include <optional>
 #include <random>
@@ -46,24 +43,9 @@ constexpr double jitter_period = 0.100;
 constexpr double longest_wait = 60;
 constexpr std::chrono::milliseconds batch_time{1};
 
-[[noreturn]] void fail(const char* what) {
-    std::fprintf(stderr, "jetway-wan-link: %s: %s\n", what, std::strerror(errno));
-    std::exit(1);
-}
-
 double seconds_now() {
     const auto now = std::chrono::steady_clock::now().time_since_epoch();
     return std::chrono::duration<double>(now).count();
-}
-
-double parse_number(const char* text) {
-    char* end = nullptr;
-    const double number = std::strtod(text, &end);
-    if (end == text || *end != '\0' || !std::isfinite(number) || number < 0) {
-        std::fprintf(stderr, "jetway-wan-link: '%s' must be a number, 0 or more\n", text);
-        std::exit(2);
-    }
-    return number;
 }
 
 struct Profile {
@@ -90,18 +72,18 @@ struct Endpoint {
 // Moves this process into a new network namespace, and makes the TUN device there.
 Endpoint make_endpoint() {
     if (unshare(CLONE_NEWNET) != 0) {
-        fail("can't make a network namespace");
+        err(1, "can't make a network namespace");
     }
     const int netns = open("/proc/self/ns/net", O_RDONLY);
     if (netns < 0) {
-        fail("can't open the network namespace");
+        err(1, "can't open the network namespace");
     }
     const int tun = open("/dev/net/tun", O_RDWR | O_NONBLOCK);
     ifreq request{};
     request.ifr_flags = IFF_TUN | IFF_NO_PI;
     std::snprintf(request.ifr_name, sizeof(request.ifr_name), "wan");
     if (tun < 0 || ioctl(tun, TUNSETIFF, &request) != 0) {
-        fail("can't make a device with /dev/net/tun");
+        err(1, "can't make a device with /dev/net/tun");
     }
     return {netns, tun};
 }
@@ -236,7 +218,7 @@ void emulate(const Profile& profile, int near, int far) {
         const timespec timeout{static_cast<time_t>(wait),
                                static_cast<long>(std::fmod(wait, 1.0) * 1e9)};
         if (ppoll(inputs.data(), inputs.size(), &timeout, nullptr) < 0 && errno != EINTR) {
-            fail("can't wait for packets");
+            err(1, "can't wait for packets");
         }
         if (inputs[0].revents == 0) {
             continue;
@@ -256,31 +238,24 @@ void emulate(const Profile& profile, int near, int far) {
     }
 }
 
-int usage() {
-    std::fputs(
-        "usage: jetway-wan-link BITS_A_SECOND ROUND_TRIP JITTER QUEUE LOSS STALL STALL_PERIOD\n"
-        "The rate must be above 0, JITTER at most ROUND_TRIP, LOSS at most 1, and STALL at most\n"
-        "STALL_PERIOD.\n",
-        stderr);
-    return 2;
-}
-
 }  // namespace
 
 int main(int argc, char** argv) {
-    if (argc != 8) {
-        return usage();
-    }
-    const Profile profile{.bytes_per_second = parse_number(argv[1]) / 8,
-                          .round_trip = parse_number(argv[2]),
-                          .jitter = parse_number(argv[3]),
-                          .queue = parse_number(argv[4]),
-                          .loss = parse_number(argv[5]),
-                          .stall = parse_number(argv[6]),
-                          .stall_period = parse_number(argv[7])};
-    if (profile.bytes_per_second <= 0 || profile.jitter > profile.round_trip || profile.loss > 1 ||
-        profile.stall > profile.stall_period) {
-        return usage();
+    Profile profile{};
+    CLI::App app("Emulates a wide-area link. Times are in seconds");
+    const auto add = [&app](const char* name, double& value, const char* help) {
+        return app.add_option(name, value, help)->check(CLI::NonNegativeNumber);
+    };
+    add("--bytes-per-second", profile.bytes_per_second, "")->required()->check(CLI::PositiveNumber);
+    add("--round-trip", profile.round_trip, "");
+    add("--jitter", profile.jitter, "by how much the round trip varies, up and down");
+    add("--queue", profile.queue, "how long a full queue takes to drain");
+    add("--loss", profile.loss, "a probability")->check(CLI::Range(0.0, 1.0));
+    add("--stall", profile.stall, "for how long the bottleneck sends nothing");
+    add("--stall-period", profile.stall_period, "there is a stall in the middle of each");
+    CLI11_PARSE(app, argc, argv);
+    if (profile.jitter > profile.round_trip || profile.stall > profile.stall_period) {
+        errx(2, "--jitter must be at most --round-trip, and --stall at most --stall-period");
     }
     const Endpoint near = make_endpoint();
     const Endpoint far = make_endpoint();

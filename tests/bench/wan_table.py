@@ -1,6 +1,8 @@
-"""Turns the results of tests/bench/wan into a Markdown table."""
+"""Prints the results of tests/bench/wan as a table."""
 
 import math
+
+from benchlib import report
 
 MISSING, ERROR = "missing", "error"  # in place of a result
 
@@ -71,10 +73,10 @@ def profile_rows(results, profile, tools, reference):
                                              if (profile, load, tool) in results]) for tool in tools]
 
 
-def markdown(results, profiles, tools, reference):
+def print_results(results, profiles, tools, reference):
     """`results` is {(profile, measurement, tool): result}. Ratios are to the tool `reference`."""
-    rows = [["link", "", *tools], ["---"] * (len(tools) + 2)]
+    rows = []
     for profile in profiles:
         filled = [(title, cells) for title, cells in profile_rows(results, profile, tools, reference) if any(cells)]
         rows += [["" if index else profile, title, *cells] for index, (title, cells) in enumerate(filled)]
-    return "\n".join(f"| {' | '.join(row)} |".replace("  ", " ") for row in rows).replace(" --- ", "---")
+    report.print_table({"link": "", "": "", **dict.fromkeys(tools, "s")}, rows)

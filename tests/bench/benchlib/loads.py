@@ -4,6 +4,7 @@ import json
 import re
 import sys
 
+from .lines import tcp
 from .processes import free_ports, installed
 
 
@@ -39,7 +40,7 @@ def jetway_bench(bench, *options, seconds=None):
 def compare_load(bench, line, *options):
     """Runs jetway-compare-load. `cpu` is the line's CPU time for a message, in nanoseconds."""
     far = ["--far", line.processes[-1].machine] if line.protocol == "jetway" else []
-    command = [bench.program("compare-load"), line.protocol, line.ports[0], line.ports[-1], *far, *options]
+    command = [bench.program("compare-load"), line.protocol, tcp(line.ports[0]), tcp(line.ports[-1]), *far, *options]
     before = line.cpu_seconds()
     figures = json.loads(bench.output(*command, timeout=120))
     return {**figures, "cpu": 1e9 * (line.cpu_seconds() - before) / figures["count"]}
@@ -48,18 +49,19 @@ def compare_load(bench, line, *options):
 def stream_server(bench):
     """Starts the other end of stream_load(), and returns its port."""
     (port,) = free_ports(1)
-    bench.start(bench.program("stream-load"), "serve", port, at=[port])
+    bench.start(bench.program("stream-load"), "serve", tcp(port), at=[port])
     return port
 
 
 def await_streams(bench, line):
-    bench.wait_for_success(bench.program("stream-load"), "round-trips", line.ports[0], 0.01)
+    bench.wait_for_success(bench.program("stream-load"), "round-trips", tcp(line.ports[0]), "--seconds", 0.01)
 
 
 def stream_load(bench, line, kind, *arguments):
-    """Runs jetway-stream-load. Throughput is in MiB a second."""
-    figure = float(bench.output(bench.program("stream-load"), kind, line.ports[0], *arguments, bench.options.seconds))
-    return figure / (1 << 20) if kind == "throughput" else figure
+    """Runs jetway-stream-load. Returns MiB a second, the median round trip in µs, or connections a second."""
+    command = [bench.program("stream-load"), kind, tcp(line.ports[0]), *arguments, "--seconds", bench.options.seconds]
+    figures = json.loads(bench.output(*command))
+    return {"throughput": figures["rate"] / (1 << 20), "round-trips": figures["p50"]}.get(kind, figures["rate"])
 
 
 def wrk(bench, port, *options, path="/", seconds=None):

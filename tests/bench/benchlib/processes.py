@@ -15,9 +15,9 @@ from pathlib import Path
 import harness
 
 
-def installed(name):
-    """The path of a program that Debian has in a package of the same name."""
-    return shutil.which(name) or sys.exit(f"{name} is missing: apt-get install {name}")
+def installed(name, package=None):
+    """The path of a program that Debian has in this package, or in one of the same name."""
+    return shutil.which(name) or sys.exit(f"{name} is missing: apt-get install {package or name}")
 
 
 def free_ports(count):
@@ -39,7 +39,7 @@ class Process(subprocess.Popen):
     def __init__(self, command, log, **how):
         self.log = log
         with log.open("wb") as output:
-            super().__init__(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, **how)
+            super().__init__(command, **{"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, **how})
 
     def text(self):
         return self.log.read_text(errors="replace")

@@ -26,7 +26,7 @@ def in_turns(rounds, subjects, measure):
 
 def at_once(subjects, measure):
     """Measures all subjects at the same time, for differences that are smaller than the noise between rounds."""
-    with concurrent.futures.ThreadPoolExecutor() as pool:
+    with concurrent.futures.ThreadPoolExecutor(len(subjects) or 1) as pool:
         return list(pool.map(measure, subjects))
 
 
