@@ -7,13 +7,9 @@ import sys
 import threading
 
 import msgpack
-from plain import AFTER_LENGTH, HEADER, HELLO, PING, PONG
+from plain import HEADER, HELLO, PING, PONG, frame
 
 NAMES_PER_CONNECTION = 4000
-
-
-def frame(kind, body):
-    return HEADER.pack(AFTER_LENGTH + len(body), kind, 0, 0, 0) + body
 
 
 class IdleClients:
