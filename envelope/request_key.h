@@ -28,7 +28,7 @@ public:
     // The same key for all ids that a careless client could confuse, such as 7, "7" and the byte `7`.
     RequestKey without_type() const;
 
-    // For tables that can bear a rare collision.
+    // A table may keep only this, if it can bear a rare collision.
     std::uint64_t hash() const;
     struct Hash {
         std::size_t operator()(const RequestKey& key) const { return key.hash(); }

@@ -43,7 +43,7 @@ bool Access::is_secret(std::string_view service, std::string_view caller) const 
     return (protects_all_ || has_rule(service)) && caller != rogue_;
 }
 
-// What the rogue does with its own services is its own matter.
+// The rogue may call its own instances, since no other router sees that.
 bool Access::forbids(std::string_view service, std::string_view caller,
                      std::string_view provider) const {
     return has_rule(service) &&

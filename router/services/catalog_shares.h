@@ -1,7 +1,7 @@
 // CatalogShares: how much of this machine's catalog the services of each user take.
 //
 // Neighbours accept a catalog of at most 8 MiB. Services that clients attach may take half of that.
-// Of this half, each user gets its base::FairShare, however many connections it opens.
+// Each user gets its base::FairShare of this half, however many connections it opens.
 // The other 4 MiB are for what the deployment lists and for what is registered by request.
 #pragma once
 

@@ -40,7 +40,7 @@ public:
         virtual bool on_broken(StreamEnd& end, const base::Error& why, bool can_repeat) = 0;
     };
 
-    // What the choice of an instance must remember.
+    // A retry needs these to choose the next instance.
     struct Attempts {
         StreamTarget target;
         StreamCaller caller;

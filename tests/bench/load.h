@@ -1,4 +1,4 @@
-// What the benchmark programs share: blocking sockets, a stopwatch, and the line of results.
+// The benchmark programs share these blocking sockets, this stopwatch and this line of results.
 // An error ends the program.
 #pragma once
 

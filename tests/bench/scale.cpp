@@ -48,7 +48,7 @@ public:
         return settle("the start", begin);
     }
 
-    // What a settled mesh announces in one direction of a link, without PINGs.
+    // A settled mesh announces so much in one direction of a link, without PINGs.
     double bytes_a_link_and_heartbeat() {
         const base::Duration interval = router::Options().gossip.interval;
         world_.run_until(world_.now() + 2 * interval);
