@@ -347,13 +347,27 @@ private:
         return sum;
     }
 
+    static std::size_t waiting_jobs(const World& world) {
+        std::size_t sum = 0;
+        for (HostId host = 0; host < world.hosts(); ++host) {
+            const router::Router* router = world.host(host).router.get();
+            sum += router != nullptr ? router->forwarder().calls().pools().waiting() : 0;
+        }
+        return sum;
+    }
+
     // The mesh has settled if the checker finds nothing, and again two heartbeats later, without a
     // router asking for a full announcement in between.
     void wait_for_rest(World& world, Checker& checker, base::Instant since) {
-        const base::Instant last = since + (plan_.has(Fault::corrupt) ? quiet_damaged : quiet);
+        base::Instant last = since + (plan_.has(Fault::corrupt) ? quiet_damaged : quiet);
         std::string unsettled;
         while (world.now() < last && checker.violation().empty()) {
+            const std::size_t jobs = waiting_jobs(world);
             world.run_until(world.now() + look);
+            if (waiting_jobs(world) <
+                jobs) {  // a far pool works off a burst one round trip at a time
+                last = std::max(last, world.now() + quiet);
+            }
             unsettled = checker.unsettled(world);
             if (!unsettled.empty()) {
                 continue;

@@ -36,7 +36,8 @@ StreamMeter::Seen StreamMeter::on_bytes(bool is_from_caller, base::ByteView byte
                                         base::Instant now) {
     (is_from_caller ? caller_bytes_ : server_bytes_) += bytes.size();
     if (service_ != nullptr) {
-        (is_from_caller ? service_->bytes_in : service_->bytes_out) += bytes.size();
+        service_->bytes_in += is_from_caller ? bytes.size() : 0;
+        service_->bytes_out += is_from_caller ? 0 : bytes.size();
     }
     if (watch_ && is_from_caller) {
         watch_->on_request_bytes(now);

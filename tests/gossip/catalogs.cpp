@@ -408,10 +408,20 @@ TEST_SUITE("gossip.own_machine") {
         t.meet(1, "b");
         t.wait(milliseconds(40));
         const std::uint64_t revision = t.gossip.find("a")->catalog->revision;
-        // Rules of a router may have removed services. This is no lie, and a shorter one never holds.
-        t.say(1, {{"a", 1, 1, 1}}, {}, {Table::catalog("a", 100, revision, "b")});
+        // Rules of a router may have removed services. This is no lie.
+        envelope::Catalog filtered = Table::catalog("a", 100, revision);
+        filtered.services.clear();
+        t.say(1, {{"a", 1, 1, 1}}, {}, {filtered});
         CHECK(t.sent().empty());
-        t.say(1, {}, {}, {Table::catalog("a", 100, revision, "bank-of-a-liar-with-a-long-name")});
+        // A false one that is shorter than ours would still beat the filtered one.
+        std::string invented;
+        SUBCASE("longer") {
+            invented = "bank-of-a-liar-with-a-long-name";
+        }
+        SUBCASE("shorter") {
+            invented = "b";
+        }
+        t.say(1, {}, {}, {Table::catalog("a", 100, revision, invented)});
         const auto sent = t.sent().at(1);
         REQUIRE(sent[0].catalogs.size() == 1);
         CHECK(sent[0].catalogs[0].incarnation == 101);
