@@ -160,11 +160,14 @@ private:
             return {};
         }
         const auto lost = [this](const std::vector<std::uint64_t>& numbers, const char* what) {
-            return numbers.empty() ? std::string()
-                                   : std::to_string(numbers.size()) + " envelopes were " + what +
-                                         ", and no link died; the first was " +
-                                         std::to_string(numbers.front()) + " to " +
-                                         ledger_.entries().at(numbers.front()).destination;
+            return numbers.empty()
+                       ? std::string()
+                       : std::to_string(numbers.size()) + " envelopes were " + what +
+                             ", and no link died; the first was " +
+                             std::to_string(numbers.front()) + " from " +
+                             plan_.topology.machines[ledger_.entries().at(numbers.front()).from]
+                                 .name +
+                             " to " + ledger_.entries().at(numbers.front()).destination;
         };
         std::vector<std::uint64_t> unanswered = ledger_.unanswered(begin + links_up());
         std::erase_if(unanswered, [this](std::uint64_t number) {
@@ -260,8 +263,11 @@ private:
             if (!names.empty() || plan_.traffic) {
                 services.push_back(std::make_unique<Service>(host, names, ledger_, plan_.answers));
                 Service& service = *services.back();
-                // A rogue's jobs would ask for a slot for an hour, and the mesh would never rest.
-                service.set_job_timeout(plan_.access.is_rogue(world.host(host).name) ? 20'000 : 0);
+                // Jobs that can't get a slot would ask for an hour, and the mesh would never rest.
+                if (plan_.access.is_rogue(world.host(host).name) ||
+                    plan_.options.hop_limit < world.hosts()) {
+                    service.set_job_timeout(20'000);
+                }
                 world.at(world.now() + milliseconds(random_.below(1500)),
                          [&service, &world] { service.attach(world); });
             }

@@ -18,6 +18,12 @@ constexpr base::Duration grant_lifetime = std::chrono::seconds(5);
 constexpr std::size_t first_fan_out = 4;
 constexpr base::Duration fan_out_interval = std::chrono::milliseconds(20);
 constexpr std::size_t pools_max = 4'096;
+// When a service gets another policy, the jobs that still wait leave in batches of this size.
+constexpr std::size_t leftover_batch = 64;
+
+bool is_pool(const Destination& to) {
+    return to.service != nullptr && to.service->policy->kind == services::Policy::Kind::pool;
+}
 
 bool takes_jobs(const Offer& offer, const Destination& to) {
     return offer.up() && offer.takes == Takes::envelopes && to.wanted.can(offer.capabilities.get());
@@ -92,7 +98,8 @@ std::vector<TerminalId> WorkerPools::free_slots(const Destination& to, std::size
             continue;
         }
         const std::size_t running = jobs_.running(offer.here, to.service->name);
-        for (std::size_t load = running; load < offer.slots && load - running < wanted; ++load) {
+        const std::size_t most = is_pool(to) ? offer.slots : running + leftover_batch;
+        for (std::size_t load = running; load < most && load - running < wanted; ++load) {
             slots.emplace_back(load, offer.here);
         }
     }
@@ -131,7 +138,8 @@ void WorkerPools::fill_slots(const std::string& name, Pool& pool, const Destinat
         const MachineEntry* machine = table().machine(one.machine);
         return one.expires <= now || machine == nullptr || !machine->reachable();
     };
-    std::erase_if(pool.grants, is_over);
+    // Under another policy, a job arrives without giving its grant back.
+    std::erase_if(pool.grants, [&](const Grant& grant) { return !is_pool(to) || is_over(grant); });
     auto own = std::ranges::find(pool.wants, options_.machine, &Want::machine);
     if (own == pool.wants.end()) {
         own = pool.wants.insert(own, {.machine = options_.machine, .expires = base::never});

@@ -62,6 +62,13 @@ bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
     const Decision decision =
         decider(transit.view, now)
             .among_machines(find(transit), transit.view.destination, false, 0);
+    // Two neighbours that each know of another suspect link would hand it back and forth until its
+    // hops are used up. So it goes back only while half of them are left.
+    const Connection* from = connections_.find(transit.from);
+    if (from != nullptr && decision.outcome == Decision::Outcome::forwarded &&
+        from->neighbour == decision.link && transit.hops <= options_.hop_limit / 2) {
+        return false;
+    }
     return decision.outcome == Decision::Outcome::delivered ||
            (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound());
 }

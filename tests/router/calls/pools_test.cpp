@@ -99,6 +99,23 @@ TEST_SUITE("router.pools") {
         CHECK(worker.envelopes().size() == 1);
     }
 
+    TEST_CASE("the jobs that wait are sent when the service gets another policy") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        for (const char* machine : {"a", "c"}) {
+            Peer& caller = mesh.service(machine);
+            for (std::uint64_t id = 1; id <= 10; ++id) {
+                submit(caller, id);
+            }
+        }
+        mesh.wait(milliseconds(50));
+        CHECK(worker.envelopes().size() == 1);
+        ask(mesh, "c", asking("policy", {{"service", "farm"}, {"policy", "nearest"}}));
+        mesh.wait(milliseconds(50));
+        CHECK(worker.envelopes().size() == 19);
+    }
+
     TEST_CASE("a job waits until any worker has a free slot") {
         Mesh mesh;
         line(mesh, with_pool);
