@@ -10,6 +10,7 @@ using std::chrono::seconds;
 
 constexpr base::Duration busy_time = seconds(3);
 constexpr base::Duration slow_delivery_time = seconds(7);  // on top of that
+constexpr base::Duration tunnel_setup_time = seconds(15);
 constexpr std::uint64_t quiet_seconds_max = 150;           // an idle stream asks once a minute
 constexpr std::size_t quiet_machines_max = 6;  // the pings of more take too long to simulate
 constexpr int requests_per_round = 10;
@@ -87,6 +88,13 @@ std::string wrong_without_faults(World& world, const Plan& plan, StreamLoad& loa
                                             [](const Link& link) { return link.bandwidth > 0; });
     if (plan.wide_area || has_slow_links) {
         world.run_until(world.now() + slow_delivery_time);
+    }
+    // A new tunnel takes three more round trips, over links that may be far.
+    const auto is_on_its_way = [&](const auto& one) {
+        return one.first > earlier && one.second.delivered + one.second.refused == 0;
+    };
+    if (plan.access.is_on() && std::ranges::any_of(ledger.entries(), is_on_its_way)) {
+        world.run_until(world.now() + tunnel_setup_time);
     }
     for (const auto& [number, entry] : ledger.entries()) {
         const bool is_lost = (number > earlier || plan.rides_out()) &&

@@ -86,7 +86,15 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     mesh_.reachable.clear();
     mesh_.members.clear();
     for (const auto& [name, machine] : machines_) {
-        mesh_.reachable.insert(mesh_.reachable.end(), name);
+        // Suspect routes can last for `dead_after`. A seed behind them is probed before that.
+        const auto view = router.gossip().find(name);
+        const bool is_doubted = view && !view->routes.empty() && !mesh_.neighbours.contains(name) &&
+                                std::ranges::all_of(view->routes, [](const auto& one) {
+                                    return gossip::is_suspect(one.cost);
+                                });
+        if (!is_doubted) {
+            mesh_.reachable.insert(mesh_.reachable.end(), name);
+        }
         if (name != mesh_.self && !machine.address.empty()) {
             mesh_.members.push_back({name, machine.address});
         }
