@@ -117,7 +117,10 @@ bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& m
 
 void LinkChoice::restore_dropped(const MeshView& mesh, base::Instant now) {
     std::erase_if(dropped_, [&](const Dropped& one) {
-        if (mesh.reachable.contains(one.machine.name)) {
+        // While all our links are suspect, a member isn't reachable. The drop hasn't caused that.
+        if (mesh.reachable.contains(one.machine.name) ||
+            std::ranges::find(mesh.members, one.machine.name, &KnownMachine::name) !=
+                mesh.members.end()) {
             return now - one.at >= drop_watch_time;
         }
         add_bridge(one.machine, now);

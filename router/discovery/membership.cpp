@@ -68,9 +68,13 @@ void Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
 }
 
 void Membership::read_mesh(const router::Router& router, base::Instant now) {
+    // Suspect links keep their routes for `dead_after`. If all are, the seeds are probed before that.
+    bool is_cut_off = router.neighbours().size() > 0;
     mesh_.neighbours.clear();
-    router.neighbours().for_each(
-        [this](const router::Neighbour& one) { mesh_.neighbours.insert(one.machine); });
+    router.neighbours().for_each([&](const router::Neighbour& one) {
+        mesh_.neighbours.insert(one.machine);
+        is_cut_off = is_cut_off && one.is_suspect;
+    });
     const std::uint64_t version = router.gossip().table_version();
     const bool has_news = std::exchange(mesh_version_, version) != version;
     if (has_news) {
@@ -86,13 +90,7 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     mesh_.reachable.clear();
     mesh_.members.clear();
     for (const auto& [name, machine] : machines_) {
-        // Suspect routes can last for `dead_after`. A seed behind them is probed before that.
-        const auto view = router.gossip().find(name);
-        const bool is_doubted = view && !view->routes.empty() && !mesh_.neighbours.contains(name) &&
-                                std::ranges::all_of(view->routes, [](const auto& one) {
-                                    return gossip::is_suspect(one.cost);
-                                });
-        if (!is_doubted) {
+        if (!is_cut_off || name == mesh_.self || mesh_.neighbours.contains(name)) {
             mesh_.reachable.insert(mesh_.reachable.end(), name);
         }
         if (name != mesh_.self && !machine.address.empty()) {
