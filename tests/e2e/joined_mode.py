@@ -12,7 +12,7 @@ import re
 import yaml
 from harness import SLOW, Client, Router, free_addresses, run_jetway, until
 
-FULL_MESH_MAX = 5  # with the default of 4 `neighbours`
+FULL_MESH_MAX = 3  # each machine dials two others
 
 
 class Reader(yaml.SafeLoader):
