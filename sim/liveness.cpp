@@ -11,8 +11,8 @@ using std::chrono::seconds;
 constexpr base::Duration busy_time = seconds(3);
 constexpr base::Duration slow_delivery_time = seconds(7);  // on top of that
 constexpr base::Duration tunnel_setup_time = seconds(15);
-constexpr std::uint64_t quiet_seconds_max = 150;           // an idle stream asks once a minute
-constexpr std::size_t quiet_machines_max = 6;  // the pings of more take too long to simulate
+constexpr std::uint64_t quiet_seconds_max = 150;  // an idle stream asks once a minute
+constexpr std::size_t quiet_machines_max = 6;     // the pings of more take too long to simulate
 constexpr int requests_per_round = 10;
 
 // True if the destination doesn't exist, or if an access rule, a breaker or a short queue has refused
