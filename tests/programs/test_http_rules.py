@@ -1,5 +1,6 @@
 """HTTP rules between services, with curl and nginx on three machines: docs/http-rules.md."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -113,7 +114,8 @@ class Routing(WebMesh):
             return [int(pid) for pid in found.stdout.split()]
         self.curl(WEB)
         for pid in processes():
-            os.kill(pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # a worker ends with its master
+                os.kill(pid, signal.SIGKILL)
         until(lambda: logged(self.a, "HAProxy has ended"))
         self.assertEqual(self.curl("http://web/api/v2"), {"c:8002": 1})
         self.a.kill()
