@@ -110,6 +110,14 @@ def answer_or_refusal(mesh, name, arguments):
         return {"refused": error.code}
 
 
+def in_order(mesh, cases):
+    """The answer to `undrain` lists only a drain that is done, so this waits for that."""
+    for name, tries in cases.items():
+        if name == "undrain":
+            until(lambda: mesh.a.ask("drain")["done"], 30, "the drain")
+        yield name, tries
+
+
 def request_facts(mesh):
     index = {row["path"].rpartition("/")[2]: row for row in json.loads(mesh.http("GET /").text)["requests"]}
     for name, row in index.items():
@@ -123,9 +131,9 @@ def request_facts(mesh):
     plain = {name: [{}] for name, row in index.items() if not any(one["required"] for one in row["arguments"])}
     cases = {name: plain[name] for name in plain if name not in REQUESTS} | REQUESTS
     cases = {name: cases[name] for name in cases if name in index}
-    for name, tries in cases.items():
+    for name, tries in in_order(mesh, cases):
         yield f"request {name}", fields(*(answer_or_refusal(mesh, name, args) for args in tries))
-    for name, tries in cases.items():
+    for name, tries in in_order(mesh, cases):
         queries = [urllib.parse.urlencode(args).replace("+", "%20").replace("=True", "=true") for args in tries]
         responses = [mesh.http(f"POST /api/v1/{name}?{query}") for query in queries]
         yield f"/api/v1/{name}", fields(*(json.loads(response.text) for response in responses))
