@@ -34,6 +34,7 @@ public:
         std::string doing;  // "serving"
         int concurrency = 1;
         base::Duration time_limit{};  // zero: none
+        base::Duration shutdown_timeout{};  // the same
     };
 
     explicit Service(Options options)
@@ -54,7 +55,7 @@ public:
     void stop() {
         stopping_ = true;
         if (client_) {
-            client_->stop();
+            client_->stop(options_.shutdown_timeout);
         }
     }
 
@@ -77,7 +78,7 @@ public:
         }
         runtime_.wait_until([this] { return loop().lingering() == 0; },
                             runtime_.now() + std::chrono::milliseconds(500));
-        return exit_yes;
+        return client_->has_given_up_jobs() ? exit_negative : exit_yes;
     }
 
 private:
@@ -226,6 +227,7 @@ struct ServeOptions {
     bool json = false;
     bool raw = false;
     bool always_finishes = false;
+    base::Duration shutdown_timeout{};
 };
 
 base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOptions& options) {
@@ -347,7 +349,8 @@ int run_serve(const ServeOptions& options) {
     Service service({.router = options.router,
                      .entry = options.entry,
                      .doing = "serving",
-                     .concurrency = options.jobs});
+                     .concurrency = options.jobs,
+                     .shutdown_timeout = options.shutdown_timeout});
     QueuedOutput output(service.loop());
     std::map<std::uint64_t, StreamedCommand> streams;  // their commands end before they do
     ExecPool pool(service.loop(), options.exec);
@@ -363,9 +366,9 @@ int run_serve(const ServeOptions& options) {
         client::Client& client = service.client();
         streams.try_emplace(job, service.loop(), client.access(), std::string(view.stream), pool,
                             job, command_for(view, job, client, options),
-                            [&streams, &client, job](const base::Result<void>& joined) {
-                                client.answer(
-                                    job, joined ? base::Result(base::ByteView()) : joined.error());
+                            [&streams, &client, job](const base::Result<void>& done) {
+                                client.answer(job,
+                                              done ? base::Result(base::ByteView()) : done.error());
                                 streams.erase(job);
                             });
     };
@@ -403,7 +406,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "command. When the caller cancels or times out, the command gets SIGTERM, unless you\n"
         "give --always-finish. A stream that breaks always ends its command.\n\n"
         "The service waits for its router, and reconnects when the router restarts.\n"
-        "After SIGTERM or Ctrl-C, it first answers the pending requests.\n\n"
+        "After SIGTERM or Ctrl-C, it takes no new jobs, and finishes those that it has. A second\n"
+        "signal or --shutdown-timeout gives them up; the exit code is then 1.\n\n"
         "Examples:\n"
         "  jetway serve pty-server --echo\n"
         "  jetway serve upper --exec 'tr a-z A-Z'\n"
@@ -423,6 +427,9 @@ void add_serve(CLI::App& verb, Context& context) {
         ->check(CLI::Range(1, 1'000));
     const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
                                             "how long a command may run; streams have no default");
+    add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
+                 "give up the jobs so long after SIGTERM; without it, they all finish")
+        ->default_str("");
     verb.add_flag("--always-finish", options->always_finishes,
                   "let a command finish after its caller's timeout or cancel; --limit still holds");
     verb.add_option("--version", options->entry.version, "the version, for split and rollout")

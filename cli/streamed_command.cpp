@@ -17,7 +17,7 @@ StreamedCommand::StreamedCommand(io::Loop& loop, client::RouterAccess access, st
       job_(std::move(job)),
       on_done_(std::move(on_done)),
       done_(loop, [this] {
-          const base::Result<void> result = caller_ || !failure_ ? base::Result<void>() : *failure_;
+          const base::Result<void> result = failure_ ? *failure_ : base::Result<void>();
           std::exchange(on_done_, {})(result);
       }) {
     access.options.timeout = caller_dial_timeout;

@@ -18,7 +18,7 @@ namespace jetway::cli {
 
 class StreamedCommand final : private io::StreamHandler {
 public:
-    // Has an error only if the caller was not reached. It may destroy the StreamedCommand.
+    // Has an error if the command has failed, or the caller was not reached. It may destroy the StreamedCommand.
     using OnDone = std::function<void(const base::Result<void>&)>;
 
     // `job.on_done` hears how the command has ended.

@@ -28,11 +28,15 @@ public:
     void on_read(base::ByteView /*bytes*/, const std::shared_ptr<base::Bytes>& /*owner*/) override {
     }
     void on_writable() override {}
-    void on_closed(const base::Error& why) override { failure = {"link-lost", why.detail}; }
+    void on_closed(const base::Error& why) override {
+        failure = {"link-lost", why.detail};
+        is_sent_back = why.code == "restarting";
+    }
 
     std::unique_ptr<transport::DataStream> stream;
     std::function<void()> on_joined;
     std::optional<base::Error> failure;
+    bool is_sent_back = false;
 };
 
 }  // namespace
@@ -69,12 +73,16 @@ base::Result<base::Bytes> prepare_streamed_input(const PayloadOptions& options) 
     return has_data ? read_payload(options) : base::Bytes();
 }
 
-int request_streamed(client::Client& client, envelope::EnvelopeFields fields,
-                     base::Duration timeout) {
+namespace {
+
+// Returns the exit code, or nothing if the router restarts before the handler has begun.
+std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields fields,
+                                base::Instant deadline) {
     client::Runtime& runtime = client.runtime();
     const std::string destination(fields.destination);
     const std::string about = "request to " + destination;
     client::RouterAccess access = client.access();
+    access.options.timeout = deadline - runtime.now();
     std::optional<WaitingCall> call;
     std::optional<base::Error> refusal;
     const client::ServiceDialler dialler(
@@ -88,7 +96,7 @@ int request_streamed(client::Client& client, envelope::EnvelopeFields fields,
     }
 
     fields.stream = dialler.ticket();
-    const std::uint64_t id = client.ask(fields, runtime.now() + timeout, [&](const auto& answer) {
+    const std::uint64_t id = client.ask(fields, deadline, [&](const auto& answer) {
         if (!answer) {
             refusal = answer.error();
         }
@@ -106,6 +114,10 @@ int request_streamed(client::Client& client, envelope::EnvelopeFields fields,
     runtime.wait_until([&] { return !call->stream || call->failure || refusal; }, base::never);
     if (call->stream) {
         client.forget(id);
+        if (call->is_sent_back && !refusal) {
+            client.cancel_handler(destination, id);
+            return std::nullopt;
+        }
         return fail(about, refusal.value_or(call->failure.value_or(base::Error{})));
     }
     std::optional<base::Error> broken = piping.run();
@@ -119,6 +131,18 @@ int request_streamed(client::Client& client, envelope::EnvelopeFields fields,
         broken = {"link-lost", "the stream broke: " + broken->code + ": " + broken->detail};
     }
     return broken ? fail(about, *broken) : exit_yes;
+}
+
+}  // namespace
+
+int request_streamed(client::Client& client, envelope::EnvelopeFields fields,
+                     base::Duration timeout) {
+    const base::Instant deadline = client.runtime().now() + timeout;
+    while (true) {
+        if (const std::optional<int> exit_code = try_streamed(client, fields, deadline)) {
+            return *exit_code;
+        }
+    }
 }
 
 }  // namespace jetway::cli

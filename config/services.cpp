@@ -133,8 +133,6 @@ void read_policy(const Section& section, router::ConfiguredService& service) {
         if (const auto done = policy.set(option.name, option_text(option, *node, problems));
             !done) {
             problems.add(node->place, std::string(option.name) + ": " + done.error().detail);
-        } else if (const auto fits = policy.check(); !fits) {
-            problems.add(node->place, std::string(option.name) + ": " + fits.error().detail);
         }
         service.policy = std::move(policy);
     }

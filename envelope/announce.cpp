@@ -21,9 +21,9 @@ constexpr std::array<std::string_view, 4> health_names = {"up", "detached", "unh
 constexpr std::array<std::string_view, 10> announce_keys = {
     "machineId", "incarnation", "full",     "more",        "wantFull",
     "digest",    "routes",      "catalogs", "catalogPart", "requests"};
-constexpr std::array<std::string_view, 9> catalog_keys = {"machineId", "incarnation", "revision",
-                                                          "addresses", "stopping",    "services",
-                                                          "started",   "uptimeMs",    "calls"};
+constexpr std::array<std::string_view, 11> catalog_keys = {
+    "machineId", "incarnation", "revision", "addresses", "stopping", "services",
+    "started",   "uptimeMs",    "calls",    "jobs",      "continues"};
 
 bool read_name(Cursor& cursor, std::string& to) {
     std::string_view name;
@@ -187,6 +187,8 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "uptimeMs"    ? cursor.read_unsigned(catalog.uptime_ms)
             : key == "stopping"    ? cursor.read_boolean(catalog.stopping)
             : key == "calls"       ? cursor.read_boolean(catalog.calls)
+            : key == "jobs"        ? cursor.read_boolean(catalog.jobs)
+            : key == "continues"   ? cursor.read_unsigned(catalog.continues)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
             : key == "addresses"
                 ? read_list(cursor, catalog.addresses,
@@ -376,7 +378,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
     packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U) +
-               (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U));
+               (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U) +
+               (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -386,6 +389,12 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.calls) {
         packer.text("calls").boolean(true);
+    }
+    if (catalog.jobs) {
+        packer.text("jobs").boolean(true);
+    }
+    if (catalog.continues != 0) {
+        packer.text("continues").number(catalog.continues);
     }
     if (catalog.stopping) {
         packer.text("stopping").boolean(true);

@@ -58,6 +58,11 @@ struct CatalogService {
 
 inline constexpr std::size_t max_addresses = 8;  // of a machine
 
+// Routers act on these values of `reason` (docs/protocol.md, "ANNOUNCE").
+inline constexpr std::string_view reason_router_stops = "its router stops";
+inline constexpr std::string_view reason_worker_restarts = "jobs wait for its next worker";
+inline constexpr std::string_view reason_breaker_open = "its breaker is open";
+
 // All services of one machine. `raw` is the map as it was received, with its unknown keys. Routers
 // pass `raw` on to their other neighbours.
 struct Catalog {
@@ -71,6 +76,8 @@ struct Catalog {
     std::uint64_t started = 0;
     std::uint64_t uptime_ms = 0;
     bool calls = false;  // its router knows streamed calls, worker pools and `service@**`
+    bool jobs = false;   // its router knows the notices that return and watch jobs
+    std::uint64_t continues = 0;  // the incarnation before it, whose jobs it has taken over
     base::Bytes raw;
 };
 

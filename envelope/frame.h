@@ -35,6 +35,8 @@ enum class Kind : std::uint8_t {
     enroll = 17,
     cancel = 18,
     value = 19,
+    work = 20,
+    returned = 21,  // RETURN
 };
 
 namespace flag {

@@ -17,10 +17,11 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 21> hello_keys = {
-    "protocol",     "role",    "machineId", "incarnation",  "services", "token",   "session",
-    "received",     "address", "limits",    "catalogParts", "streams",  "carries", "connect",
-    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",   "accept"};
+constexpr std::array<std::string_view, 22> hello_keys = {
+    "protocol", "role",     "machineId",    "incarnation", "services",     "token",
+    "session",  "received", "address",      "limits",      "catalogParts", "streams",
+    "carries",  "connect",  "introduction", "to",          "pieces",       "idlePings",
+    "records",  "calls",    "accept",       "jobs"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -128,6 +129,9 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
+    }
+    if (key == "jobs") {
+        return cursor.read_boolean(hello.jobs);
     }
     if (key == "accept") {
         return read_short_text(cursor, hello.accept);
@@ -271,7 +275,7 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
                (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
                (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U) +
-               (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U));
+               (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -318,6 +322,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.calls) {
         packer.text("calls").boolean(true);
+    }
+    if (hello.jobs) {
+        packer.text("jobs").boolean(true);
     }
     if (!hello.accept.empty()) {
         packer.text("accept").text(hello.accept);

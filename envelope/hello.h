@@ -46,6 +46,7 @@ struct Hello {
     bool records = false;         // this router understands RECORDS
     bool calls = false;           // the sender understands CANCEL and streamed calls
     std::string accept{};         // the destination whose handler shall join this connection
+    bool jobs = false;            // this router understands WORK and client sessions
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

@@ -138,6 +138,13 @@ void Gossip::set_stopping(base::Instant now) {
     revise_own_catalog();
 }
 
+void Gossip::set_continues(std::uint64_t incarnation, base::Instant now) {
+    begin_call(now);
+    make_own_catalog();
+    continues_ = incarnation;
+    revise_own_catalog();
+}
+
 // Makes a new revision with the same services.
 void Gossip::revise_own_catalog() {
     const envelope::Catalog& present = *own_->second.catalog;
@@ -178,7 +185,8 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->services = std::move(services);
     catalog->addresses = own_addresses_;
     catalog->stopping = stopping_;
-    catalog->calls = true;
+    catalog->calls = catalog->jobs = true;
+    catalog->continues = continues_;
     if (incarnation != incarnation_) {
         catalog->started = incarnation_;
         catalog->uptime_ms = uptime_ms();

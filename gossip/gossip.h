@@ -108,6 +108,8 @@ public:
     void set_transit(bool carries, base::Instant now);
     // For shutdown: our catalog says from now on that this router stops.
     void set_stopping(base::Instant now);
+    // Our catalog says from now on that this router has taken over the jobs of that incarnation.
+    void set_continues(std::uint64_t incarnation, base::Instant now);
     // For shutdown: retracts this machine and every route that we announced.
     void retract_self(base::Instant now);
     void on_deadline(base::Instant now);
@@ -289,6 +291,7 @@ private:
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
+    std::uint64_t continues_ = 0;
     bool name_lost_ = false;
     bool withdrawn_ = false;
     bool transit_ = true;

@@ -4,7 +4,6 @@
 
 #include "envelope/address.h"
 #include "envelope/hello.h"
-#include "envelope/packer.h"
 
 namespace jetway::router {
 
@@ -15,14 +14,6 @@ namespace {
 
 // If nobody needs the route table, this many changes wait until they are applied.
 constexpr std::uint64_t most_changes = 4'096;
-
-envelope::Hello hello_to_client(const Options& options) {
-    envelope::Hello hello = our_hello(options);
-    // Only routers want to know.
-    hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = hello.records = false;
-    hello.calls = true;
-    return hello;
-}
 
 }  // namespace
 
@@ -107,7 +98,8 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
                       const std::shared_ptr<base::Bytes>* owner, base::Instant now) {
     now_ = now;
     Connection* connection = connections_.find(id);
-    if (connection == nullptr || connection->terminal.state() == terminal::State::closing) {
+    if (connection == nullptr || connection->terminal.state() == terminal::State::closing ||
+        connection->is_handed_over) {
         return;
     }
     const std::uint64_t pongs = connection->terminal.counters().pongs;
@@ -118,6 +110,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
     }
     const bool has_pong = connection->terminal.counters().pongs != pongs;
     if (has_pong) {
+        connection->busy_until.reset();
         services_.end_probe(id, services::ProbeOutcome::answered, now);
         record_services();
     }
@@ -210,58 +203,6 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
     } else if (limits_.allows_router(connection, hello.machine_id, now_)) {
         peering_.on_hello(connection, hello, now_);
     }
-}
-
-void Router::greet_service(Connection& connection, const envelope::Hello& hello) {
-    if (connection.arrival.by != Entry::local_listener) {
-        close(connection, "forbidden",
-              "services attach at a local terminal; this one is for routers");
-        return;
-    }
-    if (!hello.connect.empty() || !hello.accept.empty()) {
-        const std::string& destination = hello.connect.empty() ? hello.accept : hello.connect;
-        if (const Refused why = why_not_connect(connection.arrival, hello.token, destination,
-                                                connection.terminal.name(), now_)) {
-            close(connection, "forbidden", *why);
-        } else {
-            (hello.connect.empty() ? connection.accept : connection.connect) = destination;
-            connections_.list_for_connect(connection);
-        }
-        return;
-    }
-    if (connection.rules != nullptr) {
-        if (const Refused why =
-                router::why_not_connect(*connection.rules, connection.arrival, hello.token)) {
-            close(connection, "forbidden", *why);
-            return;
-        }
-    }
-    if (const Refused why = why_not_attach(connection, hello.services)) {
-        close(connection, "forbidden", *why);
-        return;
-    }
-    if (const Refused why = services_.why_no_room(connection.terminal.id(), hello.services,
-                                                  connection.owner, now_)) {
-        close(connection, "forbidden", *why);
-        return;
-    }
-    connection.client =
-        std::string(envelope::client_prefix) + std::to_string(connection.terminal.id());
-    connection.address = envelope::make_address(connection.client, options_.machine);
-    envelope::Packer(connection.source_entry).text("source").text(connection.address);
-    connection.terminal.accept(connection.client, hello);
-    connection.knows_calls = hello.calls;
-    forwarder_.tracer().choose_next(connection.forwarding, now_);
-    envelope::Hello ours = hello_to_client(options_);
-    ours.address = connection.address;
-    connection.terminal.say_hello(ours, now_);
-    connections_.list_for_write(connection);
-    if (is_stopping()) {
-        forwarder_.hold_all(connection.terminal.id(), now_);
-    }
-    services_.attach(connection.terminal.id(), hello.services, now_, connection.owner);
-    record_services();
-    connections_.arm(connection);
 }
 
 void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
@@ -385,6 +326,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::cancel:
             on_cancel(connection, frame.body);
             break;
+        case Kind::work:
+            on_work(connection, frame.body);
+            break;
         case Kind::attach:
             on_attach(connection, frame.body);
             break;
@@ -433,46 +377,6 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         forwarder_.on_hold(*neighbour, *destination, now_);
     } else {
         forwarder_.on_resume(*neighbour, *destination, now_);
-    }
-}
-
-void Router::on_cancel(Connection& connection, base::ByteView body) {
-    if (const std::optional<envelope::Cancel> cancel = envelope::read_cancel_of_client(body)) {
-        refresh();
-        forwarder_.calls().on_cancel(connection, *cancel, now_);
-    } else {
-        ++connection.terminal.counters().skipped;
-    }
-}
-
-void Router::on_attach(Connection& connection, base::ByteView body) {
-    const std::size_t most = options_.terminal.services;
-    base::Result<std::vector<envelope::ServiceEntry>> services = envelope::read_attach(body, most);
-    if (!services) {
-        forwarder_.refuse_to(connection, Refusal::forbidden, services.error().detail, now_);
-        return;
-    }
-    const Attachments::Names& names = services_.attachments().names(connection.terminal.id());
-    const std::string only = services->size() == 1 ? services->front().name : std::string();
-    const auto refuse = [&](const std::string& why) {
-        forwarder_.refuse_to(connection, Refusal::forbidden, why, now_, only);
-    };
-    std::set<std::string_view> added;
-    for (const envelope::ServiceEntry& service : *services) {
-        if (!names.contains(service.name)) {
-            added.insert(service.name);
-        }
-    }
-    if (names.size() + added.size() > most) {
-        refuse("at most " + std::to_string(most) + " services a connection");
-    } else if (const Refused why = why_not_attach(connection, *services)) {
-        refuse(*why);
-    } else if (const Refused full = services_.why_no_room(connection.terminal.id(), *services,
-                                                          connection.owner, now_)) {
-        refuse(*full);
-    } else {
-        services_.attach(connection.terminal.id(), *services, now_, connection.owner);
-        record_services();
     }
 }
 
@@ -547,6 +451,9 @@ void Router::on_deadline(base::Instant now) {
     if (services_.next_drain_check() <= now) {
         check_drains();
     }
+    if (services_.next_awaited_review() <= now) {
+        review_awaited_workers();
+    }
     peering_.settle_contests(now);
     peering_.end_suspended(now);
     tunnels_.on_deadline(now);
@@ -578,11 +485,11 @@ base::Instant Router::next_deadline() const {
     if (forwarder_.has_pieces_due()) {
         return now_;
     }
-    return std::min({connections_.next_deadline(), peering_.next_deadline(),
-                     gossip_.next_deadline(), forwarder_.next_deadline(),
-                     services_.next_drain_check(), services_.next_probe(), feed_.next_deadline(),
-                     forwarder_.refusal_log().next_report(), requests_.next_deadline(),
-                     tunnels_.next_deadline(), stream_ends_.next_deadline()});
+    return std::min(
+        {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
+         forwarder_.next_deadline(), services_.next_drain_check(), services_.next_awaited_review(),
+         services_.next_probe(), feed_.next_deadline(), forwarder_.refusal_log().next_report(),
+         requests_.next_deadline(), tunnels_.next_deadline(), stream_ends_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -617,8 +524,7 @@ void Router::end_turn(base::Instant now) {
         stream_ends_.turn();
     }
     if (!forwarder_.calls().pools().empty()) {
-        refresh();
-        forwarder_.calls().pools().turn(now);
+        pool_turn();
     }
     // A link takes the next announcement when the one before it has been written. So a slow link
     // never has more than one in its queue.
@@ -650,25 +556,6 @@ void Router::end_turn(base::Instant now) {
     collect_events();
     requests_.end_turn(now);
     forwarder_.send_pieces(now);
-}
-
-// Returns the clients that have sent nothing but their HELLO, as they must.
-std::vector<Router::Connect> Router::take_connects() {
-    std::vector<Connect> all;
-    for (const TerminalId id : connections_.take_connects()) {
-        Connection* client = connections_.find(id);
-        if (client == nullptr || client->terminal.state() == terminal::State::closing) {
-            continue;
-        }
-        if (client->terminal.unfinished() > 0) {
-            close(*client, "bad-frame", "a frame came before HELLO was answered");
-        } else {
-            const bool is_accepting = client->connect.empty();
-            all.push_back({id, client->owner, is_accepting ? client->accept : client->connect,
-                           hello_to_client(options_), is_accepting});
-        }
-    }
-    return all;
 }
 
 void Router::review_output(const std::vector<TerminalId>& writes) {

@@ -31,6 +31,7 @@
 #include "router/events/history.h"
 #include "router/forwarding/forwarder.h"
 #include "router/forwarding/stream_forwarder.h"
+#include "router/handover.h"
 #include "router/links/connection_limits.h"
 #include "router/links/mesh_records.h"
 #include "router/links/peering.h"
@@ -78,6 +79,7 @@ public:
         std::string service;
         envelope::Hello hello;
         bool is_accepting = false;  // `accept`: the handler of `service` will join it
+        bool can_retry = false;     // it makes its call again if the router restarts
     };
     struct Effects {
         std::vector<std::size_t> dials;        // configured links to dial, by index
@@ -206,6 +208,14 @@ public:
         }
     }
 
+    // Shutdown, just before the first step: takes nothing more from the clients with a session, and
+    // returns their envelopes that wait. Call it until it returns true.
+    bool hand_over_clients(base::Instant now);
+    // Call the first one just before end_shutdown(), and the second one at the next router, before its
+    // first connection. `age` is the time in between.
+    Handover take_handover(base::Instant now);
+    void take_over(Handover handover, base::Duration age, base::Instant now);
+
     // Shutdown, first step: retracts all routes and refuses new connections.
     void begin_shutdown(base::Instant now);
     // True when nothing is left to write.
@@ -313,23 +323,31 @@ private:
     void on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) override;
     std::optional<std::string> next_hop_to_namesake(const envelope::Hello& hello) const override;
 
-    void greet_service(Connection& connection, const envelope::Hello& hello);
-    std::vector<Connect> take_connects();
     void excuse_silence();
     void on_envelope(Connection& connection, const envelope::Frame& frame);
-    void on_attach(Connection& connection, base::ByteView body);
     void on_announce(Connection& connection, base::ByteView body);
     void on_stream_frame(const Connection& connection, const envelope::Frame& frame);
     void on_hold(Connection& connection, const envelope::Frame& frame);
-    void on_cancel(Connection& connection, base::ByteView body);
     void collect_events();
     void on_ended(Connection& connection);
     void record(const Cause& cause);
     void refresh() override;
+    // clients.cpp
+    void greet_service(Connection& connection, const envelope::Hello& hello);
+    void continue_session(Connection& client, const ClientSession& session);
+    std::vector<Connect> take_connects();
+    void on_attach(Connection& connection, base::ByteView body);
+    void on_cancel(Connection& connection, base::ByteView body);
+    void on_work(Connection& connection, base::ByteView body);
     // serving.cpp
+    bool is_excused_by_work(Connection& client, bool is_silent);
+    bool is_pool(const std::string& service) const;
+    void pool_turn();
+    void review_awaited_workers();
     void deploy_services();
     void detach(Connection& connection, const std::vector<std::string>& names);
     void probe_services();
+    services::WorkInProgress work_in_progress() const;
     void check_drains();
     services::LocalServices::Activity activity_of(TerminalId client) const;
     void record_services();
@@ -352,6 +370,7 @@ private:
     Options options_;
     base::Instant now_;
     ConnectionTable connections_;
+    ClientSessions sessions_;
     services::LocalServices services_;
     gossip::Gossip gossip_;
     Traffic traffic_;
@@ -369,6 +388,7 @@ private:
     Requests requests_;
     std::function<void(std::string_view)> watch_;
     base::Instant stopping_since_ = base::never;
+    bool was_drained_ = false;    // by command, before it began to stop
     bool has_new_state_ = false;  // see Effects
     bool has_new_domains_ = false;
     bool has_news_ = true;  // see has_only_forwarded()

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "envelope/digest.h"
+#include "envelope/packer.h"
 #include "router/control/service_requests.h"
+#include "router/control/work_survey.h"
 #include "router/router.h"
 
 namespace jetway::router {
@@ -60,11 +62,53 @@ void Router::record_services() {
         if (client != nullptr) {
             client->unhealthy = !services_.attachments().healthy(change.client);
         }
+        if (change.cause == services::ServiceChange::Cause::attach && client != nullptr) {
+            forwarder_.returning().forget_instance(change.service, client->client_number);
+        }
+        const bool has_left = (change.cause == services::ServiceChange::Cause::detach ||
+                               change.cause == services::ServiceChange::Cause::drain) &&
+                              (!change.state || change.state->up == 0);
+        if (has_left && is_pool(change.service)) {
+            services_.await_worker(change.service, Returning::patience, now_);
+        }
         history_.note_service(options_.machine, change.service, change.state,
                               {event_of(change.cause), client != nullptr ? client->client : "", {}},
                               now_);
     }
     std::move(changes.reports.begin(), changes.reports.end(), std::back_inserter(feed_.reports()));
+}
+
+// The route table may be behind, so this also asks what has been set here.
+bool Router::is_pool(const std::string& service) const {
+    const ServiceEntry* known = table_.service(service);
+    const services::PolicySettings::Setting* ours = services_.policies().find(service);
+    return (known != nullptr && known->policy->kind == services::Policy::Kind::pool) ||
+           (ours != nullptr && ours->policy.kind == services::Policy::Kind::pool);
+}
+
+void Router::review_awaited_workers() {
+    std::set<std::string> busy;
+    forwarder_.calls().pools().running().jobs().for_each([&busy](const PoolJob& job) {
+        if (job.client != 0) {
+            busy.insert(job.service);
+        }
+    });
+    services_.review_awaited([&busy](const std::string& name) { return busy.contains(name); },
+                             Returning::patience, now_);
+}
+
+void Router::pool_turn() {
+    WorkerPools& pools = forwarder_.calls().pools();
+    for (const WorkerBreakers::Change& change : pools.running().breakers().take_changes(now_)) {
+        services_.set_ejected(change.worker, change.service, change.is_ejected);
+        if (const Connection* worker = connections_.find(change.worker);
+            worker != nullptr && change.is_ejected) {
+            feed_.reports().push_back(
+                breaker_opened(change.service, worker->client, "its jobs fail"));
+        }
+    }
+    refresh();
+    pools.turn(now_);
 }
 
 // Tells gossip if the services have changed. It asks for the catalog when it needs it.
@@ -77,9 +121,12 @@ void Router::announce_services() {
 std::vector<envelope::CatalogService> Router::own_catalog() const {
     std::vector<envelope::CatalogService> services = services_.catalog();
     for (envelope::CatalogService& one : services) {
-        if (is_stopping() && one.health != envelope::Health::detached) {
+        const bool was_in_use = one.health != envelope::Health::draining ||
+                                (!was_drained_ && one.instance != 0 &&
+                                 !services_.drains().services().contains(one.service.name));
+        if (is_stopping() && one.health != envelope::Health::detached && was_in_use) {
             one.health = envelope::Health::draining;
-            one.reason = "its router stops";
+            one.reason = envelope::reason_router_stops;
         }
     }
     return services;
@@ -99,6 +146,26 @@ void Router::detach(Connection& connection, const std::vector<std::string>& name
     record_services();
 }
 
+// A job can keep a program from answering PINGs. A pool's worker gets no more jobs than it has slots
+// anyway. Any other instance is excused only if nobody could take over, and only until the jobs that
+// it had when it fell silent are due.
+bool Router::is_excused_by_work(Connection& client, bool is_silent) {
+    if (!is_silent) {
+        client.busy_until.reset();
+        return false;
+    }
+    client.busy_until = client.busy_until.value_or(client.forwarding.work.owed_until());
+    refresh();
+    const auto is_only_instance = [this](const std::string& name) {
+        const ServiceEntry* service = table_.service(name);
+        return service != nullptr && std::ranges::count_if(service->offers, &Offer::up) == 1;
+    };
+    return forwarder_.calls().pools().running().jobs().is_busy(client.terminal.id()) ||
+           (now_ < *client.busy_until &&
+            std::ranges::any_of(services_.attachments().names(client.terminal.id()),
+                                is_only_instance));
+}
+
 void Router::probe_services() {
     while (const auto due = services_.prober().due(now_)) {
         Connection& connection = *connections_.find(due->id);
@@ -114,13 +181,15 @@ void Router::probe_services() {
         }
         // A client that reads slowly isn't dead, and some clients know nothing of PINGs.
         const bool knows_pings = terminal.counters().pings + terminal.counters().pongs > 0;
-        const bool excused = !knows_pings || terminal.output().size() > 0 ||
+        const bool is_silent = terminal.last_heard() <= *due->begun;
+        const bool excused = is_excused_by_work(connection, is_silent) || !knows_pings ||
+                             terminal.output().size() > 0 ||
                              forwarder_.flow().paused(connection.terminal.id()) ||
                              forwarder_.flow().congested(due->id);
         services_.end_probe(due->id,
-                            terminal.last_heard() > *due->begun ? ProbeOutcome::answered
-                            : excused                           ? ProbeOutcome::excused
-                                                                : ProbeOutcome::silent,
+                            !is_silent ? ProbeOutcome::answered
+                            : excused  ? ProbeOutcome::excused
+                                       : ProbeOutcome::silent,
                             now_);
     }
     record_services();
@@ -130,11 +199,30 @@ void Router::probe_services() {
 
 LocalServices::Activity Router::activity_of(TerminalId client) const {
     const Connection& connection = *connections_.find(client);
-    return {connection.terminal.output().size(), connection.forwarding.last_envelope};
+    return {connection.terminal.output().size(), connection.forwarding.last_envelope,
+            connection.owner};
+}
+
+services::WorkInProgress Router::work_in_progress() const {
+    return survey_work(connections_, services_.attachments(),
+                       forwarder_.calls().pools().running().jobs(), stream_ends_.uses(), now_);
 }
 
 void Router::check_drains() {
+    const WorkerPools& pools = forwarder_.calls().pools();
     LocalServices::RouterActivity activity;
+    if (!is_stopping()) {
+        activity.work = work_in_progress();
+        connections_.for_each([this](Connection& client) {
+            if (!client.session.empty() && client.terminal.up() &&
+                client.forwarding.work.begin_asking()) {
+                base::Bytes nil;
+                envelope::Packer(nil).nil();
+                client.terminal.send_control(envelope::Kind::work, nil, now_);
+                connections_.list_for_write(client);
+            }
+        });
+    }
     activity.client = [this](TerminalId client) { return activity_of(client); };
     activity.on_detached = [this](TerminalId client, const std::string& service) {
         Connection& connection = *connections_.find(client);
@@ -143,7 +231,8 @@ void Router::check_drains() {
                              "`" + service + "` is drained, and detached here (jetway drain)", now_,
                              service);
     };
-    activity.has_queued = forwarder_.waiting() > 0 || tunnels_.has_unacknowledged();
+    activity.has_queued = forwarder_.waiting() > pools.waiting() || tunnels_.has_unacknowledged() ||
+                          pools.waiting_without_session() > 0;
     activity.last_transit = forwarder_.last_transit();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
@@ -208,7 +297,10 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
          .services = services_,
          .table = forwarder_.table(),
          .activity = [this](TerminalId client) { return activity_of(client); },
-         .now = now_});
+         .now = now_,
+         .work = [this] { return work_in_progress(); },
+         .outgoing_streams = [this] { return count_outgoing(stream_ends_.uses()); },
+         .neighbour_groups = [this] { return group_neighbours(gossip_, neighbours()); }});
 }
 
 // Tries the requests on a copy of the services. The copy replaces the present services only if all

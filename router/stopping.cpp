@@ -1,4 +1,5 @@
 // The part of Router that ends it: docs/protocol.md, "When a router stops".
+#include "envelope/packer.h"
 #include "router/router.h"
 
 namespace jetway::router {
@@ -6,11 +7,13 @@ namespace jetway::router {
 void Router::announce_stop(base::Instant now) {
     begin_call(now);
     stopping_since_ = now;
+    was_drained_ = services_.drains().all() != nullptr;
     connections_.for_each([this](const Connection& connection) {
         if (!connection.terminal.is_router() && connection.terminal.up()) {
             forwarder_.hold_all(connection.terminal.id(), now_);
         }
     });
+    stream_ends_.send_callers_back();
     gossip_.set_services([this] { return own_catalog(); }, now);
     gossip_.set_stopping(now);
 }
@@ -19,6 +22,9 @@ std::vector<std::string> Router::expected_names(base::Instant now) const {
     Returning expected = forwarder_.returning();
     for (const auto& [name, instances] : services_.attachments().instances()) {
         expected.note(name, now);
+        if (services_.drains().of(name) == nullptr) {
+            expected.note(envelope::make_address(name, options_.machine), now);
+        }
     }
     if (is_stopping()) {
         expected.note_all(table_, gossip_, now);
@@ -39,6 +45,80 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
         }
     });
     return quiet_now;
+}
+
+bool Router::hand_over_clients(base::Instant now) {
+    begin_call(now);
+    refresh();
+    connections_.for_each([&](Connection& client) {
+        if (client.client_number != 0 && !client.session.empty() && client.terminal.up() &&
+            !std::exchange(client.is_handed_over, true)) {
+            base::Bytes received;
+            envelope::Packer(received).number(client.forwarding.envelopes_in);
+            client.terminal.send_control(envelope::Kind::ack, received, now);
+            connections_.list_for_write(client);
+        }
+    });
+    forwarder_.calls().pools().begin_stop(now);
+    forwarder_.calls().pools().turn(now);
+    return !forwarder_.hand_back(now) && !tunnels_.has_unacknowledged();
+}
+
+Handover Router::take_handover(base::Instant now) {
+    Handover handover{.machine = options_.machine,
+                      .incarnation = options_.incarnation,
+                      .made_at = now,
+                      .clients = sessions_.take_all(now),
+                      .jobs = forwarder_.calls().pools().running().take_all(),
+                      .protected_calls = forwarder_.protected_calls().store()};
+    connections_.for_each([&](const Connection& client) {
+        if (!client.is_handed_over || !client.terminal.up()) {
+            return;
+        }
+        const ForwardingState& state = client.forwarding;
+        ClientSession session{.session = client.session,
+                              .owner = client.owner,
+                              .number = client.client_number,
+                              .received = state.envelopes_in,
+                              .services = {state.detached.begin(), state.detached.end()},
+                              .protected_callers = state.protected_callers.store(),
+                              .has_called_protected = state.has_called_protected};
+        for (const std::string& name : services_.attachments().names(client.terminal.id())) {
+            session.services.push_back(name);
+            if (!was_drained_) {
+                session.attached.push_back(name);
+            }
+        }
+        handover.clients.push_back(std::move(session));
+    });
+    return handover;
+}
+
+void Router::take_over(Handover handover, base::Duration age, base::Instant now) {
+    begin_call(now);
+    if (handover.machine != options_.machine || age >= ClientSessions::lifetime) {
+        return;
+    }
+    sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
+    forwarder_.protected_calls().restore(handover.protected_calls);
+    if (age >= Returning::patience) {  // the other routers have given up these jobs
+        return;
+    }
+    for (const ClientSession& client : handover.clients) {
+        forwarder_.returning().note(
+            std::string(envelope::client_prefix) + std::to_string(client.number), now);
+        for (const std::string& service : client.attached) {
+            forwarder_.returning().note_instance(service, client.number, now);
+        }
+    }
+    for (const PoolJob& job : handover.jobs) {
+        if (job.client != 0) {
+            services_.await_worker(job.service, Returning::patience, now);
+        }
+    }
+    forwarder_.calls().pools().running().restore(std::move(handover.jobs),
+                                                 now - age - handover.made_at, now);
+    gossip_.set_continues(handover.incarnation, now);
 }
 
 void Router::begin_shutdown(base::Instant now) {
@@ -68,6 +148,7 @@ void Router::end_shutdown(base::Instant now) {
     begin_call(now);
     refresh();
     forwarder_.refuse_unacknowledged(now);
+    requests_.dismiss_own_followers(now);
     connections_.for_each([&](Connection& connection) {
         if (connection.terminal.state() != terminal::State::closing) {
             close(connection, "shutdown", "this router is shutting down");

@@ -159,6 +159,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::attach:
         case Kind::detach:
         case Kind::cancel:
+        case Kind::work:
             return !is_router();
         default:
             return false;

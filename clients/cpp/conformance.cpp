@@ -246,6 +246,9 @@ private:
     void connect(const json& order) {
         jetway::Options options;
         options.timeout = duration(order);
+        if (order.contains("shutdown_timeout")) {
+            options.shutdown_timeout = duration({{"timeout", order.at("shutdown_timeout")}});
+        }
         options.on_connect = [](const std::string& address) {
             say({{"event", "connected"}, {"address", address}});
         };

@@ -21,6 +21,7 @@ Made make_drain(const Words& words);  // also for `undrain`
 Made make_events(const Words& words);
 Made make_ledger(const Words& words);
 Made make_members(const Words& words);
+Made make_pools(const Words& words);
 Made make_decisions(const Words& words);
 Made make_doctor(const Words& words);
 

@@ -248,7 +248,16 @@ private:
     void slow(const RouterAnswers& router) {
         for (const Json& row : list_at(router.terminals, "terminals")) {
             const std::uint64_t held = number_at(row, "heldMs");
-            if (held < slow_ms) {
+            const std::uint64_t missed = number_at(row, "missedEvents");
+            const bool is_stalled = flag_at(row, "stalled");
+            if (missed > 0 || is_stalled) {
+                add(is_stalled ? Severity::error : Severity::warning, router.machine,
+                    "listener " + text_at(row, "name") + " of " + joined_at(row, "services") +
+                        (is_stalled ? " makes no progress" : " made no progress for a while") +
+                        ", and has lost " + format_plural(missed, "event"),
+                    at("terminals", router.machine));
+            }
+            if (held < slow_ms || is_stalled) {
                 continue;
             }
             const std::string services = joined_at(row, "services");

@@ -14,20 +14,65 @@ namespace {
 using envelope::Json;
 
 constexpr base::Duration poll_interval = std::chrono::milliseconds(100);
+constexpr base::Duration progress_interval = std::chrono::seconds(10);
 
-// "web (2 instances, 1.5 KiB queued)"
-std::string progress_text(const Json& answer) {
+// "2 instances, 1 job for 12 s, 1.5 KiB queued"
+std::string service_text(const Json& service, bool has_ages) {
+    std::string text;
+    const auto add = [&text](bool is_so, const std::string& part) {
+        text += !is_so ? "" : text.empty() ? part : ", " + part;
+    };
+    const std::uint64_t instances = number_at(service, "instances");
+    const std::uint64_t jobs = number_at(service, "jobs");
+    const std::uint64_t streams = number_at(service, "streams");
+    const std::uint64_t queued = number_at(service, "queuedBytes");
+    const std::string unreported = joined_at(service, "unreported");
+    add(instances > 0, format_plural(instances, "instance"));
+    add(jobs > 0, format_plural(jobs, "job"));
+    add(jobs > 0 && has_ages, "the oldest for " + format_age(number_at(service, "oldestJobMs")));
+    add(streams > 0, format_plural(streams, "open stream"));
+    add(queued > 0, format_bytes(queued) + " queued");
+    add(has_ages && !unreported.empty() && number_at(service, "quietMs") > 1'000,
+        "no word from " + unreported);
+    return text;
+}
+
+std::string progress_text(const Json& answer, bool has_ages) {
     std::string text;
     for (const Json& service : list_at(answer, "services")) {
-        const std::uint64_t instances = number_at(service, "instances");
-        if (text_at(service, "state") == "draining" && instances > 0) {
-            const std::uint64_t queued = number_at(service, "queuedBytes");
-            text += (text.empty() ? "" : ", ") + text_at(service, "name") + " (" +
-                    format_plural(instances, "instance") +
-                    (queued > 0 ? ", " + format_bytes(queued) + " queued" : "") + ")";
+        const std::string details = service_text(service, has_ages);
+        if (text_at(service, "state") == "draining" && !details.empty()) {
+            text += (text.empty() ? "" : ", ") + text_at(service, "name") + " (" + details + ")";
         }
     }
     return text.empty() ? "envelopes on their way" : text;
+}
+
+// What a stop of the drained router would still break.
+std::vector<std::string> warnings_of(const Json& answer, const std::string& machine) {
+    constexpr std::size_t groups_shown = 5;
+    std::vector<std::string> warnings;
+    const Json& groups = list_at(answer, "separated");
+    std::string between;
+    for (std::size_t i = 0; i < std::min(groups.size(), groups_shown); ++i) {
+        between += i == 0 ? "" : i + 1 == groups.size() ? " and " : ", ";
+        between += groups[i].is_array() && !groups[i].empty() && groups[i][0].is_string()
+                       ? groups[i][0].get<std::string>()
+                       : "?";
+    }
+    if (groups.size() > groups_shown) {
+        between += " and " + format_plural(groups.size() - groups_shown, "other machine");
+    }
+    if (!between.empty()) {
+        warnings.push_back(machine + " is the only relay between " + between +
+                           ", which can't reach each other until `jetway undrain all`");
+    }
+    if (const std::uint64_t streams = number_at(answer, "outgoingStreams"); streams > 0) {
+        warnings.push_back("programs at " + machine + " have " +
+                           format_plural(streams, "open stream") +
+                           " to other services, which a stop would break");
+    }
+    return warnings;
 }
 
 bool is_drained(const Json& answer, const std::string& service) {
@@ -73,18 +118,26 @@ public:
             return;
         }
         if (options_.undo || is_drained(*answer, options_.service)) {
+            const std::vector<std::string> warnings = options_.undo || !options_.service.empty()
+                                                          ? std::vector<std::string>()
+                                                          : warnings_of(*answer, machine);
+            for (const std::string& warning : warnings) {
+                host.print_progress(printable("warning: " + warning));
+            }
             host.print(options_.json ? json_line(*answer) + "\n"
-                                     : printable(result(machine)) + "\n");
+                                     : printable(result(machine, warnings.empty())) + "\n");
             host.finish();
             return;
         }
-        const std::string progress = progress_text(*answer);
+        const std::string progress = printable(progress_text(*answer, true));
         if (host.now() >= deadline_) {
             host.fail(about, {"timeout", "not drained in time: " + progress +
                                              "; it goes on draining until `undrain`"});
             return;
         }
-        if (progress != std::exchange(last_progress_, progress)) {
+        const std::string counts = progress_text(*answer, false);
+        if (counts != std::exchange(last_progress_, counts) || host.now() >= next_progress_) {
+            next_progress_ = host.now() + progress_interval;
             host.print_progress("draining " + progress + " at " + machine);
         }
         next_ = host.now() + poll_interval;
@@ -106,16 +159,18 @@ private:
                   .timeout = std::chrono::seconds(5)});
     }
 
-    std::string result(const std::string& machine) const {
+    std::string result(const std::string& machine, bool is_safe) const {
         const std::string what = options_.service.empty() ? "router " + machine : options_.service;
         return options_.undo ? what + " is in use again"
                : options_.service.empty()
-                   ? what + " is drained: you can stop it without losing messages"
+                   ? what + (is_safe ? " is drained: you can stop it without losing messages"
+                                     : " is drained: its services have finished their work")
                    : what + " is drained at " + machine;
     }
 
     DrainOptions options_;
     std::string last_progress_;
+    base::Instant next_progress_{};
     base::Instant next_ = base::never;
     base::Instant deadline_ = base::never;
 };

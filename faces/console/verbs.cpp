@@ -35,6 +35,14 @@ const std::vector<Verb>& own_verbs() {
         {.name = "services",
          .examples = {"services", "services --json | jq -r '.services[].name'"}},
         {.name = "streams", .examples = {"streams", "streams --at machine-c --json"}},
+        {.name = "pools",
+         .words = "[SERVICE]",
+         .more = "Asks every machine, since jobs wait at their callers' routers.\n",
+         .examples = {"pools", "pools render --json"},
+         .most = 1,
+         .kinds = {Kind::service},
+         .options = {json_option},
+         .make = make_pools},
         {.name = "terminals", .examples = {"terminals", "terminals --at machine-c"}},
         {.name = "neighbours", .examples = {"neighbours", "neighbours --at machine-b --json"}},
         {.name = "explain",
@@ -174,8 +182,8 @@ const std::vector<Verb>& own_verbs() {
         {.name = "drain",
          .words = "SERVICE|all",
          .more = "Other routers stop choosing a drained service. Traffic in flight still\n"
-                 "arrives. Then the service is detached, and gets an error envelope that\n"
-                 "says so.\n"
+                 "arrives. The drain waits for the service's jobs and open streams. Then the\n"
+                 "service is detached until `undrain`, and gets an error envelope that says so.\n"
                  "Exit codes: 0 drained, 1 no such service, 5 not in time, 6 not\n"
                  "permitted.\n",
          .examples = {"drain gpu-server --quiet 5s", "drain --all --timeout 1m",

@@ -50,6 +50,7 @@ public:
         about();
         envelopes();
         services();
+        pools();
         spans();
         stream_ends();
         streams();
@@ -449,6 +450,34 @@ private:
         for (const auto& [service, count] : breakers) {
             out_.add({{"service", service}}, count);
         }
+    }
+
+    void pools() {
+        const Json& all = at(all_, "workerPools");
+        const auto column = [&](std::string_view key, double unit = 1) {
+            for (const Json& row : at(all, "pools")) {
+                out_.add({{"service", text(row, "name")}}, number(row, key) / unit);
+            }
+        };
+        const auto workers = [&](std::string_view key) {
+            for (const Json& row : at(all, "workers")) {
+                out_.add({{"service", text(row, "service")},
+                          {"terminal", text(row, "terminal")},
+                          {"state", text(row, "state")}},
+                         number(row, key));
+            }
+        };
+        gauge("jetway_pool_waiting_jobs", "Jobs that wait at this router for a free worker.");
+        column("waiting");
+        gauge("jetway_pool_oldest_waiting_seconds",
+              "How long the oldest of these jobs has waited.");
+        column("oldestWaitingMs", 1'000);
+        gauge("jetway_pool_worker_slots", "Slots of each worker at this router.");
+        workers("slots");
+        gauge("jetway_pool_worker_busy_slots", "Jobs that each worker at this router has.");
+        workers("busy");
+        counter("jetway_missed_events_total", "Events that stalled listeners here have lost.",
+                number(all_, "missedEvents"));
     }
 
     void spans() {

@@ -134,6 +134,8 @@ constexpr std::string_view after_rules = R"(
 
 backend services from usual
     timeout server 70s
+    # A client that hangs up cancels its request.
+    option abortonclose
     # A client can't take all places.
     stick-table type ipv6 size 100k expire 1h store conn_cur
     http-request track-sc1 var(sess.client),ipmask(32,64)

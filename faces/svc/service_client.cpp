@@ -79,12 +79,26 @@ base::Result<RequestId> ServiceClient::request(const ServiceRequest& request, ba
     if (!request.owner->take(request.owner->requests)) {
         return error("EAGAIN", "too many of your requests wait for an answer");
     }
-    const RequestId id = pending_.add(now + request.timeout, {std::move(on_answer), request.owner});
+    const RequestId id = pending_.add(
+        now + request.timeout,
+        {std::move(on_answer), request.owner, request.destination, request.has_reader});
     if (const base::Result<void> sent = send(request, id); !sent) {
-        cancel(id);
+        take(id);
         return sent.error();
     }
     return id;
+}
+
+void ServiceClient::abandon(RequestId id) {
+    if (const Pending* pending = pending_.find(id);
+        pending != nullptr && abandoned_.size() < most) {
+        abandoned_.push_back({pending->destination, id, pending->has_reader});
+    }
+}
+
+void ServiceClient::cancel(RequestId id) {
+    abandon(id);
+    take(id);
 }
 
 // Empty if the request isn't pending.
@@ -115,6 +129,7 @@ void ServiceClient::on_envelope(const envelope::EnvelopeView& envelope) {
 
 void ServiceClient::on_deadline(base::Instant now) {
     while (const RequestId id = pending_.due(now)) {
+        abandon(id);
         answer(id, error("ETIMEDOUT"));
     }
 }

@@ -10,6 +10,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/pending_requests.h"
@@ -29,6 +31,7 @@ struct ServiceRequest {
     std::string reply_to;  // if it is set, the answer goes there and not to us
     base::Duration timeout = std::chrono::seconds(30);
     std::shared_ptr<Owner> owner;  // who asks
+    bool has_reader = false;       // a read waits for its answer
 };
 
 class ServiceClient {
@@ -40,6 +43,13 @@ public:
     using OnAnswer = std::function<void(base::Result<base::Bytes>)>;
     using Send = std::function<base::Result<void>(const envelope::EnvelopeFields&)>;
 
+    // A request whose answer nobody will read.
+    struct Abandoned {
+        std::string destination;
+        RequestId id = 0;
+        bool had_reader = false;
+    };
+
     // `send` adds the source and passes the envelope to the router.
     explicit ServiceClient(Send send) : send_(std::move(send)) {}
 
@@ -50,7 +60,9 @@ public:
     // Sends it without waiting for an answer.
     base::Result<void> send(const ServiceRequest& request) { return send(request, std::nullopt); }
     // The answer is dropped when it comes.
-    void cancel(RequestId id) { take(id); }
+    void cancel(RequestId id);
+    std::vector<Abandoned> take_abandoned() { return std::exchange(abandoned_, {}); }
+    bool has_abandoned() const { return !abandoned_.empty(); }
 
     void on_envelope(const envelope::EnvelopeView& envelope);
     void on_deadline(base::Instant now);
@@ -69,7 +81,11 @@ private:
     struct Pending {
         OnAnswer on_answer;
         std::shared_ptr<Owner> owner;
+        std::string destination;
+        bool has_reader = false;
     };
+    void abandon(RequestId id);
+    std::vector<Abandoned> abandoned_;
     base::PendingRequests<Pending> pending_;
     std::uint64_t dropped_ = 0;
 };

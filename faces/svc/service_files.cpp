@@ -76,7 +76,8 @@ ServiceRequest RequestFile::take_request() {
 }
 
 void RequestFile::send() {
-    const ServiceRequest request = take_request();
+    ServiceRequest request = take_request();
+    request.has_reader = true;
     reset(State::pending);
     const base::Result<RequestId> id = tree().service_client().request(
         request, tree().now(),

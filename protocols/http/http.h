@@ -70,6 +70,8 @@ public:
 
     // True if no request is being answered, and nothing waits to be read or written.
     bool wants_input() const;
+    // True while a request waits for its answer, and nothing else has come.
+    bool only_waits() const { return state_ == State::asked && input_.empty(); }
     // True if the connection must be closed after the last output is written.
     bool ended() const { return state_ == State::ended; }
 

@@ -26,6 +26,8 @@ void Calls::on_request(const Transit& transit, const Destination& to, const Deci
     const bool first = decision.machine != nullptr;  // this router bound it
     const bool to_here = envelope::split_address(view.answer_to()).machine == options_.machine;
     const bool comes_back = decision.terminal != 0 || to_here;
+    // WorkerBreakers judges the workers of a pool.
+    const bool is_pool = policy.kind == services::Policy::Kind::pool;
     ServiceBalance& balance = *to.service->balancing;
     if (first && !balance.breakers.empty()) {
         balance.breakers.took(breaker_of(decision.machine->name), now);
@@ -33,21 +35,28 @@ void Calls::on_request(const Transit& transit, const Destination& to, const Deci
     balance.breakers_here.took(decision.terminal, now);
     // The caller's own router tells it that the time is over.
     const bool tells = policy.timeout > base::Duration{} && first && to_here;
+    if (is_pool && !tells) {
+        return;
+    }
     InFlight::Late late = tells ? InFlight::Late::told : InFlight::Late::failed;
     base::Duration timeout = tells ? policy.timeout : options_.request_timeout;
     if (const std::chrono::milliseconds own(view.timeout_ms); own.count() > 0 && own < timeout) {
         late = InFlight::Late::given_up;
         timeout = own;
     }
+    if (!view.stream.empty()) {  // its timeout is only for the handler to begin
+        late = InFlight::Late::given_up;
+    }
     const Pick* pick = decision.picks != nullptr ? &decision.picks->front() : nullptr;
     in_flight_.began(view.answer_to(), view.id, now + timeout,
                      {.service = to.service->balancing,
                       .machine = first ? decision.machine->name : std::string(),
                       .terminal = decision.terminal,
-                      .caller = comes_back ? services::caller_number(view.source) : 0,
+                      .caller = comes_back && !is_pool ? services::caller_number(view.source) : 0,
                       .began = now,
                       .late = late,
-                      .version = pick != nullptr ? pick->among[pick->chosen].version : 0});
+                      .version = pick != nullptr ? pick->among[pick->chosen].version : 0,
+                      .is_streamed = !view.stream.empty()});
 }
 
 std::uint32_t Calls::answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller) {
@@ -86,7 +95,7 @@ void Calls::on_refused(const envelope::EnvelopeView& view, Refusal refusal) {
 void Calls::on_answer(const Transit& answer, base::Instant now) {
     const envelope::EnvelopeView& view = answer.view;
     in_flight_.note_answer(view, now);
-    pools_.note_answer(answer);
+    pools_.note_answer(answer, now);
     if (answer.origin == Origin::router) {
         return;
     }
@@ -104,6 +113,7 @@ void Calls::end_span_of(std::uint64_t request, base::ByteView error, base::Insta
 }
 
 void Calls::on_deadline(base::Instant now) {
+    pools_.expire_copies(now);
     for (const InFlight::Expired& one : in_flight_.on_deadline(now)) {
         envelope::EnvelopeFields fields;
         fields.destination = one.answer_to;
@@ -122,33 +132,43 @@ void Calls::on_deadline(base::Instant now) {
 bool Calls::take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
                           base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
-    if (to.service == nullptr || to.service->policy->kind != services::Policy::Kind::pool ||
-        view.id.empty() || view.is_answer() || transit.dry() || to.address.everywhere() ||
+    if (view.id.empty() || view.is_answer() || transit.dry() || to.address.everywhere() ||
         view.id.size() > InFlight::longest_id) {
         return false;
     }
+    const std::string_view sender = envelope::split_address(view.source).machine;
+    const std::string_view name = to.service != nullptr ? to.service->name : to.address.service;
+    const bool is_bound_here = transit.origin == Origin::router && !decision.bound;
+    const bool is_pool =
+        to.service != nullptr && to.service->policy->kind == services::Policy::Kind::pool;
+    // The service is unknown if its last worker has left since the grant.
+    const bool has_grant =
+        is_bound_here && (is_pool || to.service == nullptr) &&
+        (pools_.has_granted(sender, name) || pools_.has_granted(sender, to.address.service));
+    if (!is_pool && !has_grant) {
+        return false;
+    }
     // The access rules are applied when it leaves. This only saves a forbidden job the wait.
-    if (transit.trust == Trust::local && why_not_reach(options_, to, {})) {
+    if ((transit.trust == Trust::local && why_not_reach(options_, to, {})) ||
+        (transit.trust == Trust::link && options_.access.protects(name)) ||
+        (transit.trust == Trust::tunnel && !options_.access.may_call(name, sender))) {
         return false;
     }
-    if (transit.trust == Trust::link && options_.access.protects(to.service->name)) {
+    const PoolKey key = PoolKey::of(to, view.source);
+    if (!has_grant && decision.outcome != Decision::Outcome::delivered &&
+        (is_bound_here ? !to.service->listed_here || returning_.until(to.address) > now
+                       : !pools_.can_serve(key))) {
         return false;
     }
-    if (transit.trust == Trust::tunnel &&
-        !options_.access.may_call(to.service->name, envelope::split_address(view.source).machine)) {
-        return false;
-    }
-    const bool is_bound_here =
-        !to.address.machine.empty() || (transit.origin == Origin::router && !decision.bound);
-    pools_.add(transit, to, is_bound_here, now);
+    pools_.add(transit, key, is_bound_here, now);
     return true;
 }
 
 void Calls::send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error,
-                       bool is_protected, base::Instant now) {
+                       bool is_protected, base::Instant now, std::uint8_t flags) {
     error.at = options_.machine;
     fields.error = &error;
-    outlet_.originate(fields, 0, now, is_protected);
+    outlet_.originate(fields, flags, now, is_protected);
 }
 
 void Calls::send_notice(const PoolNotice& notice, base::Instant now) {
@@ -161,13 +181,70 @@ void Calls::send_notice(const PoolNotice& notice, base::Instant now) {
     send_error(fields, {std::string(notice.code), {}, {}, std::string(notice.pool)}, false, now);
 }
 
-void Calls::fail_job(const PoolJob& job, std::string_view why, base::Instant now) {
+void Calls::send_notice(const JobNotice& notice, base::Instant now) {
+    const std::string router = envelope::make_address("router", notice.job.machine);
+    base::Bytes data;
+    envelope::Packer(data).array(2).text(notice.job.answer_to).number(notice.number);
+    envelope::EnvelopeFields fields;
+    fields.destination = router;
+    fields.in_reply_to = notice.job.id;
+    fields.data = data;
+    send_error(fields, {std::string(notice.code), {}, {}, notice.job.service},
+               notice.job.is_protected, now,
+               notice.is_duplicate ? envelope::flag::possible_duplicate : 0);
+}
+
+void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields& error,
+                            base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    const std::string machine(envelope::split_address(view.source).machine);
+    JobNotice notice{.code = error.code,
+                     .job = {.id = {view.in_reply_to.begin(), view.in_reply_to.end()},
+                             .service = error.destination,
+                             .machine = machine,
+                             .far_end = machine,
+                             .is_protected = transit.is_protected},
+                     .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0};
+    envelope::Cursor data(view.data);
+    std::uint32_t count = 0;
+    if (!data.read_array(count) || count < 2 ||
+        !envelope::read_short_text(data, notice.job.answer_to) ||
+        !data.read_unsigned(notice.number) || view.in_reply_to.size() > InFlight::longest_id ||
+        !envelope::valid_address(error.destination)) {
+        return;
+    }
+    const bool is_trusted = transit.trust == Trust::tunnel;
+    if (notice.code == JobNotice::return_code && pools_.on_returned(notice, is_trusted)) {
+        ++counters_.returned;
+        return;
+    }
+    // Either notice can lead to an error in this router's name, which its clients believe.
+    const PoolJob* known = pools_.running().jobs().find(notice.job.key());
+    if (known != nullptr ? known->machine != machine || (known->is_protected && !is_trusted)
+                         : notice.job.answer_to.starts_with(envelope::client_prefix) ||
+                               !outlet_.may_send_error(transit, notice.job.answer_to)) {
+        return;
+    }
+    if (notice.code == JobNotice::watch_code) {
+        notice.job.incarnation = notice.number;
+        pools_.running().watch(std::move(notice.job), now);
+    } else {
+        send_job_error(notice.job, notice.is_duplicate ? Refusal::link_lost : Refusal::no_instance,
+                       "the workers of " + machine + " have ended before they took the job", now);
+    }
+}
+
+void Calls::send_job_error(const PoolJob& job, Refusal refusal, std::string_view why,
+                           base::Instant now) {
     envelope::EnvelopeFields fields;
     fields.destination = job.answer_to;
     fields.in_reply_to = job.id;
-    send_error(fields,
-               {std::string(refusal_code(Refusal::link_lost)), std::string(why), {}, job.service},
+    send_error(fields, {std::string(refusal_code(refusal)), std::string(why), {}, job.service},
                job.is_protected, now);
+}
+
+void Calls::fail_job(const PoolJob& job, std::string_view why, base::Instant now) {
+    send_job_error(job, Refusal::link_lost, why, now);
 }
 
 // --- Cancellation
@@ -188,7 +265,7 @@ void Calls::cancel_job(const PoolJob& job, base::Instant now) {
 // Routers don't remember where they have bound a request, so each machine that may have it is told.
 void Calls::on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now) {
     const Destination to = destinations_.look_up(cancel.address);
-    if (to.service == nullptr || pools_.cancel({from.address, cancel.id}, now)) {
+    if (pools_.cancel({from.address, cancel.id}, now) || to.service == nullptr) {
         return;
     }
     std::vector<const ServiceEntry*> targets{to.service};
@@ -222,17 +299,24 @@ void Calls::on_cancel(Connection& from, const envelope::Cancel& cancel, base::In
 void Calls::cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
                         base::Instant now) {
     const ServiceEntry* known = table().service(service);
-    if (known == nullptr || (trust == Trust::link && options_.access.protects(known->name)) ||
-        pools_.drop_waiting(cancel, now)) {
+    const PoolJob* job = pools_.running().jobs().find({cancel.address, cancel.id});
+    const bool is_protected = (job != nullptr && job->is_protected) ||
+                              options_.access.protects(known != nullptr ? known->name : service);
+    if ((trust == Trust::link && is_protected) || pools_.drop_waiting(cancel, now)) {
         return;
+    }
+    // A worker that shuts down has detached, and still has its jobs.
+    std::set<TerminalId> instances{job != nullptr ? job->worker : 0};
+    if (known != nullptr) {
+        instances.insert(known->here.begin(), known->here.end());
     }
     const std::uint64_t request = envelope::RequestKey(cancel.address, cancel.id).hash();
     meters_.on_cancel(request, now);
     tracer_.on_answer(request, cancelled_code, "the caller no longer waits", now);
     base::Bytes body;
     envelope::append_cancel_for_service(body, cancel);
-    for (const Offer& offer : known->offers) {
-        Connection* instance = connections_.find(offer.here);
+    for (const TerminalId id : instances) {
+        Connection* instance = connections_.find(id);
         if (instance != nullptr && instance->knows_calls &&
             instance->terminal.output().size() < options_.terminal.queue) {
             instance->terminal.send_control(envelope::Kind::cancel, body, now);
@@ -254,8 +338,12 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
             view.source.size() <= envelope::max_address) {
             cancel_here(error.destination, {view.source, view.in_reply_to}, transit.trust, now);
         }
+    } else if (error.code == JobNotice::return_code || error.code == JobNotice::watch_code) {
+        if (from.service == "router" && !view.in_reply_to.empty()) {
+            take_job_notice(transit, error, now);
+        }
     } else if (from.service == "router" && envelope::Cursor(view.data).read_unsigned(jobs)) {
-        pools_.on_notice({error.code, from.machine, error.destination, jobs}, now);
+        pools_.on_notice(PoolNotice{error.code, from.machine, error.destination, jobs}, now);
     }
     return true;
 }

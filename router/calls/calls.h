@@ -26,6 +26,8 @@ public:
     public:
         virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags,
                                base::Instant now, bool is_protected) = 0;
+        // False if the sender of the notice must not cause an error to this address.
+        virtual bool may_send_error(const Transit& notice, std::string_view to) const = 0;
     };
 
     // All of these must outlive this object.
@@ -34,6 +36,7 @@ public:
         : options_(options),
           connections_(connections),
           destinations_(destinations),
+          returning_(returning),
           counters_(counters),
           outlet_(outlet),
           pools_(options, connections, destinations, returning, outlet, *this) {}
@@ -105,8 +108,13 @@ private:
     void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
                      base::Instant now);
     void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
-                    base::Instant now);
+                    base::Instant now, std::uint8_t flags = 0);
     void send_notice(const PoolNotice& notice, base::Instant now) override;
+    void send_notice(const JobNotice& notice, base::Instant now) override;
+    void take_job_notice(const Transit& transit, const envelope::ErrorFields& error,
+                         base::Instant now);
+    void send_job_error(const PoolJob& job, Refusal refusal, std::string_view why,
+                        base::Instant now);
     void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
     void cancel_job(const PoolJob& job, base::Instant now) override;
     const RouteTable& table() const { return destinations_.table(); }
@@ -114,6 +122,7 @@ private:
     const Options& options_;
     ConnectionTable& connections_;
     const Destinations& destinations_;
+    const Returning& returning_;
     Counters& counters_;
     Outlet& outlet_;
     InFlight in_flight_;

@@ -20,17 +20,25 @@ void PoolJobs::release(const PoolJob& job) {
 }
 
 // Hairpins without an id all have the same key.
-bool PoolJobs::end(const envelope::RequestKey& request, terminal::TerminalId worker) {
+std::optional<PoolJob> PoolJobs::end(const envelope::RequestKey& request,
+                                     terminal::TerminalId worker) {
     const auto [first, last] = jobs_.equal_range(request.hash());
     const auto found = std::find_if(first, last, [&](const auto& one) {
-        return one.second.worker == worker && one.second.key() == request;
+        const PoolJob& job = one.second;
+        // Nobody can tell which connection a worker without a session has now.
+        return (job.is_worker_absent() ? worker != 0 && !job.has_session : job.worker == worker) &&
+               job.key() == request;
     });
     if (found == last) {
-        return false;
+        return std::nullopt;
     }
     release(found->second);
-    jobs_.erase(found);
-    return true;
+    return std::move(jobs_.extract(found).mapped());
+}
+
+bool PoolJobs::is_busy(terminal::TerminalId worker) const {
+    const auto slots = running_.lower_bound({worker, {}});
+    return slots != running_.end() && slots->first.first == worker;
 }
 
 const PoolJob* PoolJobs::find(const envelope::RequestKey& request) const {

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,7 +25,14 @@ struct PoolJob {
     terminal::TerminalId worker = 0;  // if that is on this machine
     bool is_protected = false;
     base::Instant expires = base::never;  // then it is forgotten, and its slot is free
+    base::Instant began{};
+    std::uint32_t version = 0;  // of its worker, if that is on this machine
+    // The number of its worker on this machine. After a restart, `worker` is 0 until that is back.
+    std::uint64_t client = 0;
+    bool has_session = false;  // of that worker
+    bool is_watched = false;   // only until the restarting router at `far_end` is back
 
+    bool is_worker_absent() const { return client != 0 && worker == 0; }
     envelope::RequestKey key() const { return {answer_to, id}; }
 };
 
@@ -34,12 +42,19 @@ public:
 
     void add(PoolJob job);
     // Removes a job that this answer is for. `worker` has sent it, or is 0 if it comes from afar.
-    bool end(const envelope::RequestKey& request, terminal::TerminalId worker);
+    std::optional<PoolJob> end(const envelope::RequestKey& request, terminal::TerminalId worker);
     const PoolJob* find(const envelope::RequestKey& request) const;
     std::vector<PoolJob> take_if(const std::function<bool(const PoolJob&)>& is_wanted);
 
     // How many slots of a worker are in use.
     std::size_t running(terminal::TerminalId worker, const std::string& service) const;
+    bool is_busy(terminal::TerminalId worker) const;
+    template <typename Visit>
+    void for_each(const Visit& visit) const {
+        for (const auto& [hash, job] : jobs_) {
+            visit(job);
+        }
+    }
     std::size_t size() const { return jobs_.size(); }
 
 private:

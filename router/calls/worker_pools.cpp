@@ -1,4 +1,4 @@
-// The part of WorkerPools that keeps the jobs: from their arrival to their answer.
+// The part of WorkerPools that keeps the jobs: from their arrival until they leave for a worker.
 #include "router/calls/worker_pools.h"
 
 #include <algorithm>
@@ -7,57 +7,58 @@ namespace jetway::router {
 
 namespace {
 
-// For jobs that name no timeout.
-constexpr base::Duration job_wait_max = std::chrono::hours(1);
-constexpr base::Duration job_lifetime = std::chrono::hours(24);
-// A worker that has not answered so long after the deadline gets the slot back.
-constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
-constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
-constexpr std::size_t queues_of_all_pools = 8;  // in limits.queue
+constexpr base::Duration job_wait_max = std::chrono::hours(1);  // for jobs that name no timeout
+constexpr std::size_t queues_of_all_pools = 8;                  // in limits.queue
 
-std::uint64_t incarnation_of(const MachineEntry& machine) {
-    const envelope::Catalog* catalog = machine.catalog.get();
-    if (catalog == nullptr) {
-        return 0;
-    }
-    return catalog->started != 0 ? catalog->started : catalog->incarnation;
-}
-
-envelope::EnvelopeView view_of(const WaitingQueue::Entry& entry) {
-    envelope::EnvelopeView view;
-    envelope::read_envelope(*entry.body, view);
-    return view;
+bool is_any(const WaitingQueue::Entry& /*entry*/) {
+    return true;
 }
 
 }  // namespace
 
-void WorkerPools::add(Transit& job, const Destination& to, bool is_bound_here, base::Instant now) {
+WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key) {
+    has_news_ = true;
+    const auto [found, is_new] = pools_.try_emplace(key.text(), Pool{.key = key});
+    if (const ServiceEntry* service = table().service(key.name); is_new && service != nullptr) {
+        found->second.policy_revision = service->policy_revision;
+    }
+    return found->second;
+}
+
+bool WorkerPools::can_serve(const PoolKey& key) const {
+    const PoolWorkers workers(destinations_, key);
+    return !workers.offers().empty() || workers.is_one_expected() ||
+           (workers.has_old_router() && key.machine.empty());
+}
+
+void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base::Instant now) {
     if (is_stopped_) {
         return outlet_.refuse_job(job, Refusal::no_instance, "this router stops", now);
     }
     std::size_t bytes = 0;
-    for (const auto& [name, pool] : pools_) {
-        bytes += pool.unbound.bytes() + pool.bound.bytes();
+    for (const auto& [text, pool] : pools_) {
+        bytes += pool.bytes();
     }
-    Pool& pool =
-        pools_[to.wanted.capability != 0 ? std::string(to.address.service) : to.service->name];
-    has_news_ = true;
-    if (is_bound_here) {
-        const auto grant = std::ranges::find(
-            pool.grants, envelope::split_address(job.view.source).machine, &Grant::machine);
-        if (grant != pool.grants.end()) {
-            pool.grants.erase(grant);
-        }
-    }
+    Pool& pool = pool_of(key);
+    const ServiceEntry* service = table().service(key.name);
+    const services::Policy* policy = service != nullptr ? service->policy.get() : nullptr;
     base::Duration wait = job_wait_max;
     if (job.view.timeout_at != 0) {
         wait = std::chrono::milliseconds(job.view.timeout_ms);
     }
-    if (to.service->policy->timeout > base::Duration{}) {
-        wait = std::min(wait, to.service->policy->timeout);
+    if (policy != nullptr && policy->timeout > base::Duration{}) {
+        wait = std::min(wait, policy->timeout);
     }
     job.expires = now + wait;
-    WaitingQueue& queue = is_bound_here ? pool.bound : pool.unbound;
+    const bool has_grant =
+        is_bound_here && take_grant(envelope::split_address(job.view.source).machine, key);
+    WaitingQueue& queue = has_grant ? pool.arrived : is_bound_here ? pool.bound : pool.unbound;
+    if (!has_grant && policy != nullptr && policy->breaker.pending > 0 &&
+        queue.size() >= policy->breaker.pending) {
+        return outlet_.refuse_job(job, Refusal::overloaded,
+                                  "too many jobs wait for a worker (`pending` of its breaker)",
+                                  now);
+    }
     const std::size_t limit = options_.terminal.queue;
     if (bytes >= queues_of_all_pools * limit ||
         !queue.add(job, queue.bytes() < limit ? SIZE_MAX : 0, now)) {
@@ -67,56 +68,62 @@ void WorkerPools::add(Transit& job, const Destination& to, bool is_bound_here, b
     ++waiting_;
 }
 
-void WorkerPools::send_next(WaitingQueue& queue, const Destination& to, const MachineEntry& machine,
-                            TerminalId worker, base::Instant now) {
-    Entries next = queue.take_some(1);
-    --waiting_;
-    Transit& job = next.front().ready(now);
-    const envelope::EnvelopeView& view = job.view;
-    // The answer to a hairpin doesn't come back here.
-    const bool sees_answer =
-        worker != 0 || envelope::split_address(view.answer_to()).machine == options_.machine;
-    if (sees_answer && jobs_.size() >= PoolJobs::size_max) {
-        return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
+void WorkerPools::queue_again(WaitingQueue::Entry job) {
+    const envelope::EnvelopeView view = job.view();
+    Destination to = destinations_.look_up(view.destination);
+    destinations_.apply_rules(to, view.headers);
+    pool_of(PoolKey::of(to, view.source)).unbound.put_back(std::move(job));
+}
+
+bool WorkerPools::on_returned(const JobNotice& notice, bool is_from_tunnel) {
+    std::optional<WaitingQueue::Entry> job =
+        sent_.take(notice.job.machine, notice.job.key(), notice.number, is_from_tunnel);
+    if (!job || is_stopped_) {
+        return false;
     }
-    if (sees_answer) {
-        const bool has_deadline = view.timeout_at != 0 && view.stream.empty();
-        const MachineEntry* far_end = &machine;
-        if (worker != 0) {
-            const std::string_view caller = envelope::split_address(view.source).machine;
-            // A streamed call notices by itself that its caller is gone.
-            const bool needs_caller = view.answer_to() == view.source && view.stream.empty();
-            far_end =
-                needs_caller && caller != options_.machine ? table().machine(caller) : nullptr;
+    running_.withdraw(notice.job.key(), 0);
+    job->transit.flags |= notice.is_duplicate ? envelope::flag::possible_duplicate : 0;
+    ++waiting_;
+    queue_again(std::move(*job));
+    return true;
+}
+
+// A new split or rule also applies to the jobs that wait.
+void WorkerPools::follow_policies() {
+    Entries jobs;
+    for (auto& [text, pool] : pools_) {
+        const ServiceEntry* service = table().service(pool.key.name);
+        if (service != nullptr && std::exchange(pool.policy_revision, service->policy_revision) !=
+                                      service->policy_revision) {
+            std::ranges::move(pool.unbound.take_all(), std::back_inserter(jobs));
         }
-        jobs_.add({.source = std::string(view.source),
-                   .answer_to = std::string(view.answer_to()),
-                   .id = {view.id.begin(), view.id.end()},
-                   .service = to.service->name,
-                   .machine = machine.name,
-                   .far_end = far_end != nullptr ? far_end->name : std::string(),
-                   .incarnation = far_end != nullptr ? incarnation_of(*far_end) : 0,
-                   .worker = worker,
-                   .is_protected = job.is_protected || options_.access.protects(to.service->name),
-                   .expires = has_deadline ? now + std::chrono::milliseconds(view.timeout_ms) +
-                                                 late_answer_timeout
-                                           : now + job_lifetime});
     }
-    const Connection* taker = connections_.find(worker);
-    const std::uint64_t delivered = taker != nullptr ? taker->forwarding.envelopes_out : 0;
-    outlet_.send_job(job, machine, worker, now);
-    if (taker != nullptr && taker->forwarding.envelopes_out == delivered) {  // it was refused
-        has_news_ = jobs_.end({view.answer_to(), view.id}, worker) || has_news_;
+    for (WaitingQueue::Entry& job : jobs) {
+        queue_again(std::move(job));
     }
 }
 
-void WorkerPools::note_answer(const Transit& answer) {
-    if (jobs_.size() == 0) {
-        return;
+void WorkerPools::send_next(WaitingQueue& queue, const PoolWorkers& workers,
+                            const MachineEntry& machine, const Offer* worker, base::Instant now) {
+    WaitingQueue::Entry entry = std::move(queue.take_some(1).front());
+    --waiting_;
+    Transit job = entry.ready(now);
+    if (!running_.begin(job, *workers.service(), machine, worker, now)) {
+        return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
     }
-    const envelope::EnvelopeView& view = answer.view;
-    const TerminalId worker = answer.origin == Origin::service ? answer.from : 0;
-    has_news_ = jobs_.end({view.destination, view.in_reply_to}, worker) || has_news_;
+    if (worker == nullptr) {
+        outlet_.send_job(job, machine, 0, now);
+        entry.since = now;
+        entry.transit.is_protected = job.is_protected;
+        return sent_.add(std::move(entry), machine.name, options_.terminal.queue, now);
+    }
+    const ForwardingState& taker = connections_.find(worker->here)->forwarding;
+    const std::uint64_t delivered = taker.envelopes_out;
+    outlet_.send_job(job, machine, worker->here, now);
+    if (taker.envelopes_out == delivered) {  // it was refused
+        running_.withdraw({job.view.answer_to(), job.view.id}, worker->here);
+        has_news_ = true;
+    }
 }
 
 void WorkerPools::refuse_all(Entries jobs, Refusal refusal, std::string_view why,
@@ -127,137 +134,229 @@ void WorkerPools::refuse_all(Entries jobs, Refusal refusal, std::string_view why
     }
 }
 
+// These jobs have come from other machines, and no worker here takes them.
+void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instant now) {
+    const ServiceEntry* service = table().service(name);
+    for (WaitingQueue::Entry& entry : jobs) {
+        --waiting_;
+        Transit& job = entry.ready(now);
+        const envelope::EnvelopeView& view = job.view;
+        const MachineEntry* sender = table().machine(envelope::split_address(view.source).machine);
+        job.is_handed_back = sender != nullptr && !sender->self && sender->knows_jobs() &&
+                             !job.reroutable() && now < job.arrived + SentJobs::lifetime / 2;
+        if (job.is_handed_back) {
+            actions_.send_notice(
+                JobNotice{.code = JobNotice::return_code,
+                          .job = {.answer_to = std::string(view.answer_to()),
+                                  .id = {view.id.begin(), view.id.end()},
+                                  .service = service != nullptr ? service->name : name,
+                                  .machine = sender->name,
+                                  .is_protected = job.is_protected},
+                          .number = SentJobs::fingerprint_of(view),
+                          .is_duplicate = (job.flags & envelope::flag::possible_duplicate) != 0},
+                now);
+        }
+        outlet_.refuse_job(job, Refusal::no_instance,
+                           "the workers of that machine have ended; the job has not started", now);
+    }
+}
+
 void WorkerPools::on_client_ended(const Connection& client) {
+    running_.on_client_ended(client);
     if (!empty() && !client.address.empty()) {
         ended_.insert(client.terminal.id());
-        ended_addresses_.insert(client.address);
         has_news_ = true;
     }
 }
 
-bool WorkerPools::drop_waiting(const envelope::Cancel& request, base::Instant now) {
-    const auto is_it = [&request](const WaitingQueue::Entry& entry) {
-        const envelope::EnvelopeView view = view_of(entry);
-        return envelope::RequestKey(view.source, view.id) ==
-               envelope::RequestKey(request.address, request.id);
-    };
-    const std::size_t before = waiting_;
-    for (auto& [name, pool] : pools_) {
-        for (WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
-            refuse_all(queue->take_if(is_it), Refusal::timeout, "its caller has cancelled it", now);
+std::deque<WaitingQueue::Entry> WorkerPools::take_if(const WaitingQueue::Filter& is_wanted) {
+    Entries taken;
+    for (auto& [text, pool] : pools_) {
+        for (WaitingQueue* queue : {&pool.unbound, &pool.arrived, &pool.bound}) {
+            std::ranges::move(queue->take_if(is_wanted), std::back_inserter(taken));
         }
     }
-    has_news_ = has_news_ || waiting_ != before;
-    return waiting_ != before;
+    waiting_ -= taken.size();
+    has_news_ = has_news_ || !taken.empty();
+    return taken;
+}
+
+bool WorkerPools::drop_waiting(const envelope::Cancel& request, base::Instant now) {
+    Entries jobs = take_if([&request](const WaitingQueue::Entry& entry) {
+        const envelope::EnvelopeView view = entry.view();
+        return envelope::RequestKey(view.source, view.id) ==
+               envelope::RequestKey(request.address, request.id);
+    });
+    for (WaitingQueue::Entry& job : jobs) {
+        outlet_.refuse_job(job.ready(now), Refusal::timeout, "its caller has cancelled it", now);
+    }
+    return !jobs.empty();
 }
 
 bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
-    if (const PoolJob* job = jobs_.find({request.address, request.id})) {
+    if (const PoolJob* job = running_.jobs().find({request.address, request.id})) {
         actions_.cancel_job(PoolJob(*job), now);
         return true;
     }
     return drop_waiting(request, now);
 }
 
-// A machine that a relay's restart has cut off is waited for.
-bool WorkerPools::has_lost_far_end(const PoolJob& job, base::Instant now) {
-    if (job.far_end.empty()) {
-        return false;
+// Jobs outlast a restart of the only worker, but not its end.
+void WorkerPools::refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+    if (std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
+        return_all(pool.bound.take_all(), pool.key.name, now);
     }
-    const MachineEntry* machine = table().machine(job.far_end);
-    if (machine != nullptr && (machine->reachable() || machine->awaited)) {
-        return machine->catalog != nullptr && job.incarnation != 0 &&
-               incarnation_of(*machine) != job.incarnation;
+    if (pool.unbound.size() == 0 || !workers.machines().empty()) {
+        pool.orphaned_at = base::never;
+        return;
     }
-    const base::Instant expected = returning_.until("@" + job.far_end);
-    if (expected > now) {
-        return_deadline_ = std::min(return_deadline_, expected);
+    pool.orphaned_at = std::min(pool.orphaned_at, now);
+    const base::Instant deadline =
+        std::max(pool.orphaned_at + Returning::patience, returning_.until(pool.key.name));
+    if (workers.has_old_router()) {
+        refuse_all(pool.unbound.take_all(), Refusal::unsupported,
+                   "the routers of its workers are too old for this policy", now);
+    } else if (now < deadline) {
+        wake_at(deadline);
+    } else if (!workers.is_one_expected()) {
+        refuse_all(pool.unbound.take_all(), Refusal::no_instance,
+                   "its workers have ended; the job has not started", now);
     }
-    return expected <= now;
-}
-
-// Ends the jobs whose worker, machine or caller is gone.
-void WorkerPools::settle_jobs(base::Instant now) {
-    if (!ended_.empty()) {
-        const std::set<TerminalId> ended = std::exchange(ended_, {});
-        const std::set<std::string> addresses = std::exchange(ended_addresses_, {});
-        for (const PoolJob& job :
-             jobs_.take_if([&](const PoolJob& one) { return ended.contains(one.worker); })) {
-            actions_.fail_job(job, "its worker has ended; it may have done a part of the job", now);
-        }
-        for (PoolJob& job :
-             jobs_.take_if([&](const PoolJob& one) { return addresses.contains(one.answer_to); })) {
-            actions_.cancel_job(job, now);
-            if (job.worker != 0) {
-                jobs_.add(std::move(job));  // it has its slot until it answers
-            }
-        }
-        const auto is_orphan = [&](const WaitingQueue::Entry& entry) {
-            return ended.contains(entry.transit.from) && view_of(entry).reply_to.empty();
-        };
-        for (auto& [name, pool] : pools_) {
-            for (WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
-                refuse_all(queue->take_if(is_orphan), Refusal::timeout, "its caller has ended",
-                           now);
-            }
-        }
-    }
-    if (std::exchange(has_new_table_, false) || now >= return_deadline_) {
-        return_deadline_ = base::never;
-        for (PoolJob& job :
-             jobs_.take_if([&](const PoolJob& one) { return has_lost_far_end(one, now); })) {
-            if (job.worker == 0) {
-                actions_.fail_job(job, "its worker's machine, " + job.machine + ", is gone", now);
-                continue;
-            }
-            actions_.cancel_job(job, now);
-            job.far_end.clear();
-            jobs_.add(std::move(job));
-        }
-    }
-    if (now >= sweep_at_) {
-        sweep_at_ = now + job_sweep_interval;
-        jobs_.take_if([now](const PoolJob& job) { return job.expires <= now; });
-    }
-    wake_at(std::min(sweep_at_, return_deadline_));
-}
-
-void WorkerPools::serve(const std::string& name, Pool& pool, base::Instant now) {
-    const Destination to = destinations_.look_up(name);
-    for (WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
-        refuse_all(queue->take_expired(now), Refusal::timeout,
-                   "no worker had a free slot in time; the job has not started", now);
-    }
-    use_grants(name, pool, to, now);
-    refuse_orphans(pool, to, now);
-    fill_slots(name, pool, to, now);
-    ask(name, pool, to, now);
-    wake_at(std::min(pool.unbound.next_expiry(), pool.bound.next_expiry()));
 }
 
 void WorkerPools::turn(base::Instant now) {
-    if (!has_news_ && !has_new_table_ && now < next_turn_) {
+    if (!has_news_ && now < std::min(next_turn_, running_.next_deadline())) {
         return;
     }
+    running_.settle(now);
+    if (const std::set<TerminalId> ended = std::exchange(ended_, {}); !ended.empty()) {
+        for (WaitingQueue::Entry& job : take_if([&](const WaitingQueue::Entry& entry) {
+                 return ended.contains(entry.transit.from) && entry.view().reply_to.empty();
+             })) {
+            outlet_.refuse_job(job.ready(now), Refusal::timeout, "its caller has ended", now);
+        }
+    }
+    follow_policies();
     has_news_ = false;
     next_turn_ = base::never;
-    settle_jobs(now);
-    for (auto pool = pools_.begin(); pool != pools_.end();) {
-        serve(pool->first, pool->second, now);
-        pool = pool->second.is_idle() ? pools_.erase(pool) : std::next(pool);
+    expire_grants(now);
+    std::vector<std::pair<Pool*, PoolWorkers>> all;
+    for (auto& [text, pool] : pools_) {
+        all.emplace_back(&pool, PoolWorkers(destinations_, pool.key));
+    }
+    // Queues that share workers take turns, and jobs that have come for a slot get it first.
+    std::ranges::stable_sort(all, {}, [](const auto& one) { return one.first->served; });
+    for (const auto& [pool, workers] : all) {
+        for (WaitingQueue* queue : {&pool->unbound, &pool->bound}) {
+            refuse_all(queue->take_expired(now), Refusal::timeout,
+                       "no worker had a free slot in time; the job has not started", now);
+        }
+        run_bound(*pool, workers, now);
+    }
+    for (const auto& [pool, workers] : all) {
+        if (!is_stopping_) {
+            use_grants(*pool, workers, now);
+            refuse_orphans(*pool, workers, now);
+            fill_slots(*pool, workers, now);
+            ask(*pool, workers, now);
+        }
+        wake_at(std::min(pool->unbound.next_expiry(), pool->bound.next_expiry()));
+    }
+    std::erase_if(pools_, [](const auto& one) { return one.second.is_idle(); });
+}
+
+// No caller waits for a hairpin, so its receiver would never hear that this machine has gone.
+void WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
+    const std::string_view receiver = envelope::split_address(job.answer_to).machine;
+    const MachineEntry* sender = table().machine(envelope::split_address(job.source).machine);
+    std::vector<const MachineEntry*> machines{sender, table().machine(receiver)};
+    if (const ServiceEntry* service = table().service(job.answer_to)) {
+        for (const std::uint32_t machine : service->reachable) {
+            machines.push_back(&table().machine_at(machine));
+        }
+    }
+    const auto watcher = std::ranges::find_if(machines, [](const MachineEntry* one) {
+        return one != nullptr && !one->self && one->reachable() && one->knows_jobs();
+    });
+    // The sender's router follows a job anyway if the answer comes back to it.
+    if (watcher != machines.end() &&
+        (sender == nullptr || sender->self || sender->name != receiver)) {
+        JobNotice notice{.code = JobNotice::watch_code, .job = job, .number = options_.incarnation};
+        notice.job.machine = (*watcher)->name;
+        actions_.send_notice(notice, now);
     }
 }
 
-void WorkerPools::stop(base::Instant now) {
-    is_stopped_ = true;
-    for (auto& [name, pool] : pools_) {
-        for (WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
-            refuse_all(queue->take_all(), Refusal::no_instance,
-                       "this router stops; the job has not started", now);
+void WorkerPools::begin_stop(base::Instant now) {
+    if (std::exchange(is_stopping_, true)) {
+        return;
+    }
+    const auto is_left_behind = [this](const WaitingQueue::Entry& entry) {
+        const Connection* sender = connections_.find(entry.transit.from);
+        return (sender == nullptr || !sender->is_handed_over) && !entry.view().reply_to.empty();
+    };
+    for (auto& [text, pool] : pools_) {
+        const PoolWorkers workers(destinations_, pool.key);
+        std::vector<const MachineEntry*> others = workers.machines();
+        std::erase_if(others, [](const MachineEntry* one) { return one->self; });
+        WaitingQueue leaving;
+        for (WaitingQueue::Entry& job :
+             others.empty() ? Entries() : pool.unbound.take_if(is_left_behind)) {
+            leaving.put_back(std::move(job));
+        }
+        while (leaving.size() > 0) {
+            send_next(leaving, workers, *others[leaving.size() % others.size()], nullptr, now);
         }
         pool.wants.clear();
+        pool.asked.clear();
+        pool.granted.clear();
+    }
+    std::vector<PoolJob> hairpins;
+    running_.jobs().for_each([&](const PoolJob& job) {
+        if (job.client != 0 && job.answer_to != job.source) {
+            hairpins.push_back(job);
+        }
+    });
+    for (const PoolJob& job : hairpins) {
+        ask_to_watch(job, now);
     }
     has_news_ = true;
+}
+
+void WorkerPools::stop(base::Instant now) {
+    is_stopping_ = is_stopped_ = true;
+    for (WaitingQueue::Entry& job : take_if(is_any)) {
+        outlet_.refuse_job(job.ready(now), Refusal::no_instance,
+                           "this router stops; the job has not started", now);
+    }
+    pools_.clear();
+}
+
+std::size_t WorkerPools::waiting_without_session() const {
+    std::size_t count = waiting_;
+    for (const auto& [text, pool] : pools_) {
+        for (const WaitingQueue::Entry& job : pool.unbound.entries()) {
+            const Connection* caller = connections_.find(job.transit.from);
+            count -= caller != nullptr && !caller->session.empty() ? 1U : 0U;
+        }
+    }
+    return count;
+}
+
+std::map<std::string, WorkerPools::Backlog> WorkerPools::backlogs() const {
+    std::map<std::string, Backlog> all;
+    for (const auto& [text, pool] : pools_) {
+        const ServiceEntry* service = table().service(pool.key.name);
+        for (const WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
+            if (queue->size() > 0) {
+                Backlog& backlog = all[service != nullptr ? service->name : pool.key.name];
+                backlog.jobs += queue->size();
+                backlog.bytes += queue->bytes();
+                backlog.oldest = std::min(backlog.oldest, queue->entries().front().transit.arrived);
+            }
+        }
+    }
+    return all;
 }
 
 }  // namespace jetway::router

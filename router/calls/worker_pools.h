@@ -5,10 +5,12 @@
 //        ── pool-want: n jobs wait ─────────►
 //        ◄─ pool-grant: one slot is yours ───    the machines that want take turns
 //        ── the job, or pool-decline ───────►
+//        ◄─ pool-return ─────────────────────    only if the worker has left meanwhile
 //
 // Promises: a worker never gets more jobs than it has slots. A job that arrives without a grant
-// waits at the worker's router. Lost notices cost time, never a job: wants are repeated, and wants
-// and grants expire.
+// waits at the worker's router. Lost wants and grants cost time, never a job: wants are repeated,
+// and both expire.
+// Left to others: PoolWorkers says which workers a job may get, and RunningJobs follows it from there.
 #pragma once
 
 #include <deque>
@@ -18,19 +20,29 @@
 #include <vector>
 
 #include "envelope/call.h"
-#include "router/calls/pool_jobs.h"
+#include "router/calls/pool_workers.h"
+#include "router/calls/running_jobs.h"
+#include "router/calls/sent_jobs.h"
 #include "router/connections/counters.h"
-#include "router/forwarding/transit.h"
-#include "router/table/returning.h"
-#include "router/table/route_table.h"
 
 namespace jetway::router {
 
 struct PoolNotice {
     std::string_view code;
     std::string_view machine;  // the other one
-    std::string_view pool;     // a service, or `?capability`
+    std::string_view pool;     // the text of a PoolKey
     std::uint64_t jobs = 0;    // that wait
+};
+
+// A notice about one job, from the router of its worker.
+struct JobNotice {
+    static constexpr std::string_view return_code = "pool-return";
+    static constexpr std::string_view watch_code = "pool-watch";
+
+    std::string_view code;
+    PoolJob job;               // `machine` is the other router
+    std::uint64_t number = 0;  // the job's fingerprint, or the incarnation that stops
+    bool is_duplicate = false;
 };
 
 class WorkerPools {
@@ -45,14 +57,10 @@ public:
         virtual void refuse_job(Transit& job, Refusal refusal, std::string_view why,
                                 base::Instant now) = 0;
     };
-    class Actions {
+    class Actions : public RunningJobs::Actions {
     public:
-        virtual ~Actions() = default;
         virtual void send_notice(const PoolNotice& notice, base::Instant now) = 0;
-        // Tells the caller that no answer will come.
-        virtual void fail_job(const PoolJob& job, std::string_view why, base::Instant now) = 0;
-        // Tells the worker that no answer is wanted.
-        virtual void cancel_job(const PoolJob& job, base::Instant now) = 0;
+        virtual void send_notice(const JobNotice& notice, base::Instant now) = 0;
     };
 
     // All of these must outlive this object.
@@ -64,14 +72,26 @@ public:
           destinations_(destinations),
           returning_(returning),
           outlet_(outlet),
-          actions_(actions) {}
+          actions_(actions),
+          running_(options, connections, destinations.table(), returning, actions) {}
 
+    // True if a job with this key has a worker to wait for.
+    bool can_serve(const PoolKey& key) const;
+    bool has_granted(std::string_view machine, std::string_view name) const;
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
-    void add(Transit& job, const Destination& to, bool is_bound_here, base::Instant now);
+    void add(Transit& job, const PoolKey& key, bool is_bound_here, base::Instant now);
     void on_notice(const PoolNotice& notice, base::Instant now);
-    void note_answer(const Transit& answer);
+    // Queues a returned job again. Returns false if its copy is gone. A protected job comes back only
+    // if the notice `is_from_tunnel`.
+    bool on_returned(const JobNotice& notice, bool is_from_tunnel);
+    void note_answer(const Transit& answer, base::Instant now) {
+        has_news_ = running_.on_answer(answer, now) || has_news_;
+    }
     void on_client_ended(const Connection& client);
-    void on_table_changed() { has_new_table_ = !empty(); }
+    void on_table_changed() {
+        has_news_ = has_news_ || !empty();
+        running_.on_table_changed();
+    }
 
     // `request.address` is its source. Both return false if they don't know the request.
     bool cancel(const envelope::Cancel& request, base::Instant now);
@@ -79,14 +99,32 @@ public:
 
     // Sends what is due. The route table must be up to date.
     void turn(base::Instant now);
-    // Refuses the jobs that wait, and all later ones.
+    void expire_copies(base::Instant now) { sent_.expire(now); }
+
+    // For a router that stops. The first call starts no more jobs, and leaves those that need no
+    // caller here to other routers. Then take_if() gets the jobs that go back to their callers, and
+    // stop() refuses the rest.
+    void begin_stop(base::Instant now);
+    std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted);
     void stop(base::Instant now);
 
     base::Instant next_deadline() const {
-        return empty() ? base::never : has_news_ ? base::Instant{} : next_turn_;
+        const base::Instant turn = empty() ? base::never : has_news_ ? base::Instant{} : next_turn_;
+        return std::min({turn, running_.next_deadline(), sent_.next_deadline()});
     }
-    bool empty() const { return pools_.empty() && jobs_.size() == 0; }
+    bool empty() const { return pools_.empty() && running_.empty(); }
     std::size_t waiting() const { return waiting_; }
+    // How many of them their callers would not get back in a restart.
+    std::size_t waiting_without_session() const;
+    struct Backlog {
+        std::size_t jobs = 0;
+        std::size_t bytes = 0;
+        base::Instant oldest = base::never;
+    };
+    std::map<std::string, Backlog> backlogs() const;  // by service
+
+    RunningJobs& running() { return running_; }
+    const RunningJobs& running() const { return running_; }
 
 private:
     // A machine whose jobs wait for the workers here.
@@ -97,47 +135,58 @@ private:
     };
     struct Grant {
         std::string machine;
+        std::string pool;  // the text of its key
+        std::string name;  // in its key
+        TerminalId worker = 0;
         base::Instant expires{};
     };
     struct Pool {
+        PoolKey key;
+        std::uint64_t policy_revision = 0;  // that its jobs got their key by
         // As the callers' router.
-        WaitingQueue unbound;
-        std::map<std::string, std::uint64_t, std::less<>> asked;  // how many grants may still come
-        std::deque<std::string> granted;  // machines that hold a slot for us
-        std::size_t fan_out = 0;          // how many machines to ask
+        WaitingQueue unbound{};
+        std::map<std::string, std::uint64_t, std::less<>>
+            asked{};                        // how many grants may still come
+        std::deque<std::string> granted{};  // machines that hold a slot for us
+        std::size_t fan_out = 0;            // how many machines to ask
         base::Instant ask_more_at{};
         base::Instant ask_again_at{};
         base::Instant orphaned_at = base::never;  // since when it has no worker
         // As the workers' router.
-        WaitingQueue bound;
-        std::deque<Want> wants;  // in turn; this machine is among them
-        std::deque<Grant> grants;
-        std::size_t turn = 0;
+        WaitingQueue arrived{};    // with a grant, in this turn
+        WaitingQueue bound{};      // without one
+        std::deque<Want> wants{};  // in turn; this machine is among them
+        std::uint64_t served = 0;  // when it last got a slot, by `slots_given_`
 
+        std::size_t size() const { return unbound.size() + arrived.size() + bound.size(); }
+        std::size_t bytes() const { return unbound.bytes() + arrived.bytes() + bound.bytes(); }
         bool is_idle() const {
-            return unbound.size() + bound.size() == 0 && asked.empty() && wants.empty() &&
-                   grants.empty();
+            return size() == 0 && asked.empty() && granted.empty() && wants.empty();
         }
     };
     using Entries = std::deque<WaitingQueue::Entry>;
 
     // worker_pools.cpp
-    void serve(const std::string& name, Pool& pool, base::Instant now);
-    void send_next(WaitingQueue& queue, const Destination& to, const MachineEntry& machine,
-                   TerminalId worker, base::Instant now);
+    Pool& pool_of(const PoolKey& key);
+    void queue_again(WaitingQueue::Entry job);
+    void follow_policies();
+    void send_next(WaitingQueue& queue, const PoolWorkers& workers, const MachineEntry& machine,
+                   const Offer* worker, base::Instant now);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
-    void settle_jobs(base::Instant now);
-    bool has_lost_far_end(const PoolJob& job, base::Instant now);
+    void return_all(Entries jobs, const std::string& name, base::Instant now);
+    void refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now);
+    void ask_to_watch(const PoolJob& job, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
-    std::vector<const MachineEntry*> machines_of(const Destination& to) const;
-    std::vector<TerminalId> free_slots(const Destination& to, std::size_t turn,
-                                       std::size_t wanted) const;
-    void use_grants(const std::string& name, Pool& pool, const Destination& to, base::Instant now);
-    void fill_slots(const std::string& name, Pool& pool, const Destination& to, base::Instant now);
-    void ask(const std::string& name, Pool& pool, const Destination& to, base::Instant now);
-    void refuse_orphans(Pool& pool, const Destination& to, base::Instant now);
+    bool take_grant(std::string_view machine, const PoolKey& key);
+    std::vector<const Offer*> free_slots(const PoolWorkers& workers, std::size_t wanted,
+                                         base::Instant now) const;
+    void expire_grants(base::Instant now);
+    void use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now);
+    void run_bound(Pool& pool, const PoolWorkers& workers, base::Instant now);
+    void fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now);
+    void ask(Pool& pool, const PoolWorkers& workers, base::Instant now);
 
     const Options& options_;
     const ConnectionTable& connections_;
@@ -145,16 +194,16 @@ private:
     const Returning& returning_;
     Jobs& outlet_;
     Actions& actions_;
-    std::map<std::string, Pool, std::less<>> pools_;
-    PoolJobs jobs_;
-    std::set<TerminalId> ended_;             // clients, since the last turn
-    std::set<std::string> ended_addresses_;  // of the same
+    std::map<std::string, Pool, std::less<>> pools_;  // by the text of their key
+    std::deque<Grant> grants_;                        // in the order in which they expire
+    RunningJobs running_;
+    SentJobs sent_;
+    std::set<TerminalId> ended_;  // clients, since the last turn
     std::size_t waiting_ = 0;
+    std::uint64_t slots_given_ = 0;
     base::Instant next_turn_{};
-    base::Instant sweep_at_{};
-    base::Instant return_deadline_ = base::never;  // of the first far end that may come back
     bool has_news_ = false;
-    bool has_new_table_ = false;
+    bool is_stopping_ = false;
     bool is_stopped_ = false;
 };
 

@@ -21,43 +21,33 @@ constexpr std::size_t pools_max = 4'096;
 // When a service gets another policy, the jobs that still wait leave in batches of this size.
 constexpr std::size_t leftover_batch = 64;
 
-bool is_pool(const Destination& to) {
-    return to.service != nullptr && to.service->policy->kind == services::Policy::Kind::pool;
-}
-
-bool takes_jobs(const Offer& offer, const Destination& to) {
-    return offer.up() && offer.takes == Takes::envelopes && to.wanted.can(offer.capabilities.get());
-}
-
 }  // namespace
 
 void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
     const MachineEntry* machine = table().machine(notice.machine);
+    const std::optional<PoolKey> key = PoolKey::parse(notice.pool);
     const bool is_known =
         notice.code == want_code || notice.code == grant_code || notice.code == decline_code;
-    if (!is_known || machine == nullptr || machine->self || is_stopped_ ||
-        notice.pool.size() > envelope::max_address ||
+    if (!is_known || machine == nullptr || machine->self || is_stopping_ || !key ||
         (pools_.size() >= pools_max && !pools_.contains(notice.pool))) {
         return;
     }
     // No slot is kept for a machine that may not call. Its job comes, and is refused with the reason.
-    if (const ServiceEntry* service = destinations_.look_up(notice.pool).service;
+    if (const ServiceEntry* service = table().service(key->name);
         notice.code != grant_code && service != nullptr &&
         !options_.access.may_call(service->name, machine->name)) {
         if (notice.code == want_code && notice.jobs > 0) {
-            actions_.send_notice({grant_code, machine->name, notice.pool, 1}, now);
+            actions_.send_notice(PoolNotice{grant_code, machine->name, notice.pool, 1}, now);
         }
         return;
     }
-    Pool& pool = pools_[std::string(notice.pool)];
-    has_news_ = true;
+    Pool& pool = pool_of(*key);
     if (notice.code == grant_code) {
         pool.granted.push_back(machine->name);
         return;
     }
-    if (const auto grant = std::ranges::find(pool.grants, machine->name, &Grant::machine);
-        notice.code == decline_code && grant != pool.grants.end()) {
-        pool.grants.erase(grant);
+    if (notice.code == decline_code) {
+        take_grant(machine->name, *key);
     }
     const auto want = std::ranges::find(pool.wants, machine->name, &Want::machine);
     const Want now_wanted{machine->name, notice.jobs, now + want_lifetime};
@@ -68,107 +58,143 @@ void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
     }
 }
 
-// The machines that have workers, the nearest first.
-std::vector<const MachineEntry*> WorkerPools::machines_of(const Destination& to) const {
-    std::vector<const MachineEntry*> machines;
-    if (to.service == nullptr) {
-        return machines;
-    }
-    for (const Offer& offer : to.service->offers) {
-        const MachineEntry& machine = table().machine_at(offer.machine);
-        if (takes_jobs(offer, to) && machine.reachable() && machine.knows_calls() &&
-            !to.service->avoids(machine) && (machines.empty() || machines.back() != &machine)) {
-            machines.push_back(&machine);
-        }
-    }
-    std::ranges::stable_sort(machines, {}, &MachineEntry::cost);
-    return machines;
+bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {
+    return std::ranges::any_of(grants_, [&](const Grant& grant) {
+        return grant.machine == machine && grant.name == name;
+    });
 }
 
-// Up to `wanted` free slots, by their workers. The least busy worker comes first, and equals take
-// turns.
-std::vector<TerminalId> WorkerPools::free_slots(const Destination& to, std::size_t turn,
-                                                std::size_t wanted) const {
-    std::vector<std::pair<std::size_t, TerminalId>> slots;  // with the worker's load by then
-    const std::size_t offers = to.service != nullptr ? to.service->offers.size() : 0;
-    for (std::size_t i = 0; i < offers; ++i) {
-        const Offer& offer = to.service->offers[(turn + i) % offers];
-        const Connection* worker = connections_.find(offer.here);
-        if (worker == nullptr || !worker->terminal.up() || !takes_jobs(offer, to)) {
-            continue;
+// While a new policy spreads, a job can have another key than its grant.
+bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key) {
+    const std::string text = key.text();
+    auto grant = std::ranges::find_if(
+        grants_, [&](const Grant& one) { return one.machine == machine && one.pool == text; });
+    if (grant == grants_.end()) {
+        grant = std::ranges::find_if(grants_, [&](const Grant& one) {
+            return one.machine == machine && one.name == key.name;
+        });
+    }
+    const bool is_found = grant != grants_.end();
+    if (is_found) {
+        grants_.erase(grant);
+    }
+    return is_found;
+}
+
+void WorkerPools::expire_grants(base::Instant now) {
+    std::erase_if(grants_, [&](const Grant& grant) {
+        const MachineEntry* machine = table().machine(grant.machine);
+        return grant.expires <= now || machine == nullptr || !machine->reachable();
+    });
+    if (!grants_.empty()) {
+        wake_at(grants_.front().expires);
+    }
+}
+
+// Up to `wanted` slots here that are neither busy nor granted. The least busy worker comes first, and
+// equals take turns.
+std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, std::size_t wanted,
+                                                  base::Instant now) const {
+    std::vector<const Offer*> here;
+    std::ranges::copy_if(workers.offers(), std::back_inserter(here), [this](const Offer* offer) {
+        const Connection* worker = connections_.find(offer->here);
+        return worker != nullptr && worker->terminal.up();
+    });
+    std::vector<std::pair<std::size_t, const Offer*>> slots;  // with the worker's load by then
+    for (std::size_t i = 0; wanted > 0 && !is_stopping_ && i < here.size(); ++i) {
+        const ServiceEntry& service = *workers.service();
+        const Offer& offer = *here[(slots_given_ + i) % here.size()];
+        std::size_t taken = running_.jobs().running(offer.here, service.name);
+        std::size_t most = taken + leftover_batch;
+        if (workers.is_pool()) {
+            taken += static_cast<std::size_t>(std::ranges::count_if(grants_, [&](const Grant& one) {
+                return one.worker == offer.here && table().service(one.name) == &service;
+            }));
+            const std::uint32_t limit = service.policy->breaker.requests;
+            const bool has_trial = service.balancing->breakers_here.state(offer.here, now) ==
+                                   services::Breakers::State::half_open;
+            most = has_trial ? 1 : limit > 0 ? std::min(limit, offer.slots) : offer.slots;
         }
-        const std::size_t running = jobs_.running(offer.here, to.service->name);
-        const std::size_t most = is_pool(to) ? offer.slots : running + leftover_batch;
-        for (std::size_t load = running; load < most && load - running < wanted; ++load) {
-            slots.emplace_back(load, offer.here);
+        for (std::size_t load = taken; load < most && load - taken < wanted; ++load) {
+            slots.emplace_back(load, &offer);
         }
     }
     std::ranges::stable_sort(slots, {}, [](const auto& slot) { return slot.first; });
-    std::vector<TerminalId> workers;
+    std::vector<const Offer*> free;
     for (std::size_t i = 0; i < std::min(wanted, slots.size()); ++i) {
-        workers.push_back(slots[i].second);
+        free.push_back(slots[i].second);
     }
-    return workers;
+    return free;
 }
 
-void WorkerPools::use_grants(const std::string& name, Pool& pool, const Destination& to,
-                             base::Instant now) {
-    if (pool.granted.empty()) {
-        return;
-    }
-    const std::vector<const MachineEntry*> machines = machines_of(to);
+void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+    const std::vector<const MachineEntry*>& machines = workers.machines();
     for (const std::string& granter : std::exchange(pool.granted, {})) {
         const auto machine = std::ranges::find(machines, granter, &MachineEntry::name);
         const auto asked = pool.asked.find(granter);
         if (machine != machines.end() && pool.unbound.size() > 0) {
-            send_next(pool.unbound, to, **machine, 0, now);
+            send_next(pool.unbound, workers, **machine, nullptr, now);
             if (asked != pool.asked.end() && --asked->second == 0) {
                 pool.asked.erase(asked);
             }
         } else {
-            actions_.send_notice({decline_code, granter, name, 0}, now);
+            actions_.send_notice(PoolNotice{decline_code, granter, pool.key.text(), 0}, now);
             pool.asked.erase(granter);
         }
     }
 }
 
-void WorkerPools::fill_slots(const std::string& name, Pool& pool, const Destination& to,
-                             base::Instant now) {
-    const auto is_over = [this, now](const auto& one) {
-        const MachineEntry* machine = table().machine(one.machine);
-        return one.expires <= now || machine == nullptr || !machine->reachable();
-    };
-    // Under another policy, a job arrives without giving its grant back.
-    std::erase_if(pool.grants, [&](const Grant& grant) { return !is_pool(to) || is_over(grant); });
+void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+    for (const Offer* worker : free_slots(workers, pool.arrived.size() + pool.bound.size(), now)) {
+        ++slots_given_;
+        send_next(pool.arrived.size() > 0 ? pool.arrived : pool.bound, workers, table().self(),
+                  worker, now);
+    }
+    Entries returned;
+    for (WaitingQueue::Entry& job : pool.arrived.take_all()) {
+        const MachineEntry* sender =
+            table().machine(envelope::split_address(job.view().source).machine);
+        if (sender != nullptr && sender->knows_jobs()) {
+            returned.push_back(std::move(job));
+        } else {
+            pool.bound.put_back(std::move(job));
+        }
+    }
+    return_all(std::move(returned), pool.key.name, now);
+    if (is_stopping_) {
+        return_all(pool.bound.take_all(), pool.key.name, now);
+    }
+}
+
+void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     auto own = std::ranges::find(pool.wants, options_.machine, &Want::machine);
     if (own == pool.wants.end()) {
         own = pool.wants.insert(own, {.machine = options_.machine, .expires = base::never});
     }
     own->jobs = pool.unbound.size();
-    std::erase_if(pool.wants, [&](const Want& want) { return want.jobs == 0 || is_over(want); });
-
-    std::size_t wanted = pool.bound.size() + pool.grants.size();
+    std::erase_if(pool.wants, [&](const Want& want) {
+        const MachineEntry* machine = table().machine(want.machine);
+        return want.jobs == 0 || want.expires <= now || machine == nullptr || !machine->reachable();
+    });
+    std::size_t wanted = 0;
     for (const Want& want : pool.wants) {
         wanted += std::min<std::uint64_t>(want.jobs, PoolJobs::size_max);
     }
-    const std::vector<TerminalId> slots = free_slots(to, pool.turn, wanted);
-    auto slot = slots.begin();
-    const auto run_here = [&](WaitingQueue& queue) {
-        ++pool.turn;
-        send_next(queue, to, table().self(), *slot++, now);
-    };
-    while (slot != slots.end() && pool.bound.size() > 0) {
-        run_here(pool.bound);
-    }
-    while (static_cast<std::size_t>(slots.end() - slot) > pool.grants.size() &&
-           !pool.wants.empty()) {
+    for (const Offer* worker : free_slots(workers, wanted, now)) {
         Want want = std::move(pool.wants.front());
         pool.wants.pop_front();
+        pool.served = ++slots_given_;
         if (want.machine == options_.machine) {
-            run_here(pool.unbound);
+            send_next(pool.unbound, workers, table().self(), worker, now);
         } else {
-            pool.grants.push_back({want.machine, now + grant_lifetime});
-            actions_.send_notice({grant_code, want.machine, name, 1}, now);
+            const std::string text = pool.key.text();
+            // Under another policy, a job arrives without giving its grant back.
+            if (workers.is_pool()) {
+                grants_.push_back(
+                    {want.machine, text, pool.key.name, worker->here, now + grant_lifetime});
+                wake_at(grants_.front().expires);
+            }
+            actions_.send_notice(PoolNotice{grant_code, want.machine, text, 1}, now);
         }
         if (--want.jobs > 0) {
             pool.wants.push_back(std::move(want));
@@ -177,13 +203,9 @@ void WorkerPools::fill_slots(const std::string& name, Pool& pool, const Destinat
     for (const Want& want : pool.wants) {
         wake_at(want.expires);
     }
-    if (!pool.grants.empty()) {
-        wake_at(pool.grants.front().expires);
-    }
 }
 
-void WorkerPools::ask(const std::string& name, Pool& pool, const Destination& to,
-                      base::Instant now) {
+void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     if (pool.unbound.size() == 0) {  // their next grant is declined, or their want expires
         pool.asked.clear();
         pool.fan_out = 0;
@@ -193,7 +215,7 @@ void WorkerPools::ask(const std::string& name, Pool& pool, const Destination& to
         pool.asked.clear();
         pool.ask_again_at = now + want_interval;
     }
-    const std::vector<const MachineEntry*> machines = machines_of(to);
+    const std::vector<const MachineEntry*>& machines = workers.machines();
     if (pool.fan_out == 0 || (now >= pool.ask_more_at && pool.fan_out < machines.size())) {
         pool.fan_out = std::max(first_fan_out, 4 * pool.fan_out);
         pool.ask_more_at = now + fan_out_interval;
@@ -207,39 +229,11 @@ void WorkerPools::ask(const std::string& name, Pool& pool, const Destination& to
         std::uint64_t& promised = pool.asked[machine.name];
         if (2 * promised <= pool.unbound.size()) {
             promised = pool.unbound.size();
-            actions_.send_notice({want_code, machine.name, name, promised}, now);
+            actions_.send_notice(PoolNotice{want_code, machine.name, pool.key.text(), promised},
+                                 now);
         }
     }
     wake_at(pool.fan_out < machines.size() ? pool.ask_more_at : pool.ask_again_at);
-}
-
-// Jobs outlast a restart of the only worker, but not its end.
-void WorkerPools::refuse_orphans(Pool& pool, const Destination& to, base::Instant now) {
-    if (pool.unbound.size() + pool.bound.size() == 0) {
-        pool.orphaned_at = base::never;
-        return;
-    }
-    const std::vector<const MachineEntry*> machines = machines_of(to);
-    if (std::ranges::none_of(machines, &MachineEntry::self)) {
-        refuse_all(pool.bound.take_all(), Refusal::no_instance,
-                   "the workers of that machine have ended; the job has not started", now);
-    }
-    if (!machines.empty()) {
-        pool.orphaned_at = base::never;
-        return;
-    }
-    pool.orphaned_at = std::min(pool.orphaned_at, now);
-    if (to.service != nullptr && std::ranges::any_of(to.service->offers, [&](const Offer& offer) {
-            return takes_jobs(offer, to) && !table().machine_at(offer.machine).knows_calls();
-        })) {
-        refuse_all(pool.unbound.take_all(), Refusal::unsupported,
-                   "the routers of its workers are too old for the policy `pool`", now);
-    } else if (now >= pool.orphaned_at + Returning::patience) {
-        refuse_all(pool.unbound.take_all(), Refusal::no_instance,
-                   "its workers have ended; the job has not started", now);
-    } else {
-        wake_at(pool.orphaned_at + Returning::patience);
-    }
 }
 
 }  // namespace jetway::router

@@ -1,5 +1,10 @@
 #include "router/connections/connection.h"
 
+#include <charconv>
+
+#include "envelope/address.h"
+#include "envelope/packer.h"
+
 namespace jetway::router {
 
 Connection* ConnectionTable::open(const terminal::Options& options, std::string name,
@@ -22,7 +27,39 @@ Connection* ConnectionTable::open(const terminal::Options& options, std::string 
 
 void ConnectionTable::erase(TerminalId id) {
     std::erase(to_close_, id);
+    if (const Connection* connection = find(id); connection && connection->client_number != id) {
+        renamed_.erase(connection->client_number);
+    }
     all_.erase(id);
+}
+
+void ConnectionTable::name_client(Connection& connection, std::uint64_t number,
+                                  std::string_view machine) {
+    connection.client_number = number;
+    connection.client = std::string(envelope::client_prefix) + std::to_string(number);
+    connection.address = envelope::make_address(connection.client, machine);
+    envelope::Packer(connection.source_entry).text("source").text(connection.address);
+    if (number != connection.terminal.id()) {
+        renamed_[number] = connection.terminal.id();
+    }
+}
+
+const Connection* ConnectionTable::find_client(std::uint64_t number) const {
+    const auto renamed = renamed_.find(number);
+    const Connection* client =
+        find(renamed != renamed_.end() ? renamed->second : static_cast<TerminalId>(number));
+    return client != nullptr && client->client_number == number && client->terminal.up() ? client
+                                                                                         : nullptr;
+}
+
+const Connection* ConnectionTable::find_client(std::string_view name) const {
+    std::uint64_t number = 0;
+    if (name.starts_with(envelope::client_prefix)) {
+        std::from_chars(name.data() + envelope::client_prefix.size(), name.data() + name.size(),
+                        number);
+    }
+    const Connection* client = number != 0 ? find_client(number) : nullptr;
+    return client != nullptr && client->client == name ? client : nullptr;
 }
 
 void ConnectionTable::arm(Connection& connection) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -15,6 +16,7 @@
 #include "base/time.h"
 #include "gossip/routes.h"
 #include "router/connections/arrival.h"
+#include "router/connections/client_work.h"
 #include "router/connections/open_requests.h"
 #include "router/connections/permissions.h"
 #include "router/connections/protected_callers.h"
@@ -54,6 +56,8 @@ struct ForwardingState {
     base::Instant watched{};          // when AnswerWatch last looked at an envelope from it
     std::string own_source;           // the last `source` that passed the check
     OpenRequests open_requests;
+    ClientWork work;
+    std::uint64_t missed_events = 0;  // copies that it lost because it was stalled: see FlowControl
     // Services that it has detached. It may still owe answers in their names.
     std::deque<std::string> detached;
     std::string allowed_destination;  // the last destination that its terminal's rules allowed
@@ -108,6 +112,10 @@ struct Connection {
     std::string accept;                    // the destination whose handler shall join it
     bool knows_calls = false;              // it takes CANCEL and streamed calls
     bool unhealthy = false;                // it attached services and does not answer PINGs
+    std::uint64_t client_number = 0;       // in `client`
+    std::string session;                   // the SHA-256 of its session; empty if it has none
+    bool is_handed_over = false;           // the router stops, and has sent it the last ACK
+    std::optional<base::Instant> busy_until;  // of the work that it had when it fell silent
 
     ForwardingState forwarding;
 
@@ -132,6 +140,13 @@ public:
     const Connection* find(TerminalId id) const { return all_.find(id); }
     void erase(TerminalId id);
     std::size_t size() const { return all_.size(); }
+
+    // Gives a client its name. The number is that of its terminal, unless it continues a session.
+    void name_client(Connection& connection, std::uint64_t number, std::string_view machine);
+    // Both return nullptr unless that client is up. `name` is `client-N`.
+    const Connection* find_client(std::uint64_t number) const;
+    const Connection* find_client(std::string_view name) const;
+    bool has_renamed_clients() const { return !renamed_.empty(); }
 
     // Notes the present deadline of the connection's terminal. Call it when the deadline has
     // changed.
@@ -182,6 +197,8 @@ public:
 
 private:
     Slots<Connection> all_;
+    std::map<std::uint64_t, TerminalId>
+        renamed_;  // the clients whose number isn't their terminal's
     std::set<std::pair<base::Instant, TerminalId>> deadlines_;
     std::vector<TerminalId> to_write_;
     std::vector<TerminalId> to_close_;

@@ -52,6 +52,7 @@ struct Counters {
     std::uint64_t errors_suppressed =
         0;  // error envelopes and reports that the rate limit suppressed
     Refusals refused{};
+    std::uint64_t missed_events = 0;  // the part of `refused` that stalled listeners have lost
     std::uint64_t by_router = 0;    // the part of `delivered` that was for this router
     std::uint64_t by_loopback = 0;  // the part of `delivered` that was for `echo`
 

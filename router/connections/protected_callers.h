@@ -22,6 +22,11 @@ public:
     }
     bool empty() const { return names_.empty(); }
 
+    // For the next router of this machine.
+    using Names = std::set<std::string, std::less<>>;
+    const Names& store() const { return names_; }
+    void restore(Names names) { names_ = std::move(names); }
+
 private:
     static constexpr std::size_t size_max = 4'096;
     static constexpr std::string_view everybody = "@";
@@ -33,7 +38,7 @@ private:
             .substr(0, envelope::max_address);
     }
 
-    std::set<std::string, std::less<>> names_;
+    Names names_;
 };
 
 }  // namespace jetway::router

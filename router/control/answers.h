@@ -77,6 +77,7 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request);
 Answer answer_history(const RouterState& router, const ControlRequest& request);
 Answer answer_terminals(const RouterState& router, const ControlRequest& request);
 Answer answer_streams(const RouterState& router, const ControlRequest& request);
+Answer answer_pools(const RouterState& router, const ControlRequest& request);
 Answer answer_neighbours(const RouterState& router, const ControlRequest& request);
 Answer answer_explain(const RouterState& router, const ControlRequest& request);
 Answer answer_refusals(const RouterState& router, const ControlRequest& request);
@@ -91,6 +92,8 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 // The machines of the deployment file that can't be reached: docs/protocol.md, `graph`. With a
 // `destination`, only those that it names, or that have its service.
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
+// `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
+nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
 nlohmann::ordered_json requests_json(const RequestQueue& queue);
 nlohmann::ordered_json certificate_json(const ProcessFigures& figures);
 nlohmann::ordered_json holds_json(const Forwarder& forwarder);

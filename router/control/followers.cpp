@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "envelope/address.h"
+
 namespace jetway::router {
 
 bool Followers::add(Follower follower) {
@@ -26,6 +28,15 @@ std::vector<Followers::Follower> Followers::take_answerable(base::Instant now) {
                                      std::make_move_iterator(followers_.end()));
     followers_.erase(first, followers_.end());
     return answerable;
+}
+
+std::vector<Followers::Follower> Followers::take_from(std::string_view machine) {
+    std::vector<Follower> taken;
+    for (Follower& one : std::exchange(followers_, {})) {
+        (envelope::split_address(one.source).machine == machine ? taken : followers_)
+            .push_back(std::move(one));
+    }
+    return taken;
 }
 
 base::Instant Followers::next_deadline() const {

@@ -33,6 +33,8 @@ public:
     // Removes and returns the followers whose answer is due: it has happened, or they have waited
     // long enough.
     std::vector<Follower> take_answerable(base::Instant now);
+    // Removes and returns those whose source is at that machine.
+    std::vector<Follower> take_from(std::string_view machine);
     base::Instant next_deadline() const;
 
 private:

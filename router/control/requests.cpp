@@ -257,6 +257,14 @@ void Requests::answer_followers() {
     }
 }
 
+void Requests::dismiss_own_followers(base::Instant now) {
+    state_.now = now;
+    const std::string here = envelope::make_address("router", state_.options.machine);
+    for (const Followers::Follower& one : followers_.take_from(state_.options.machine)) {
+        send({one.answer_to, one.id, here}, Error{"link-lost", "this router is shutting down"});
+    }
+}
+
 void Requests::end_turn(base::Instant now) {
     state_.now = now;
     answer_followers();

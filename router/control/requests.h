@@ -60,6 +60,8 @@ public:
     }
     // The same, and answers the followers whose answer is due.
     void end_turn(base::Instant now);
+    // For a router that stops. Its clients would otherwise expect these answers from the next one.
+    void dismiss_own_followers(base::Instant now);
     base::Instant next_deadline() const {
         return std::min(queue_.next_deadline(), followers_.next_deadline());
     }

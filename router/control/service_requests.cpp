@@ -138,7 +138,10 @@ base::Bytes policies(const std::string& service, const ServicesNow& here) {
     return packed(answer, {{"services", &rows}});
 }
 
-Json drain_row(const std::string& service, const Drains::Drain& drain, const ServicesNow& here) {
+Json drain_row(const std::string& service, const Drains::Drain& drain,
+               const services::WorkInProgress& all, const ServicesNow& here) {
+    const auto found = all.find(service);
+    const services::ServiceWork work = found != all.end() ? found->second : services::ServiceWork{};
     const std::vector<services::ClientId> clients = here.services.attachments().clients(service);
     std::size_t queued = 0;
     base::Instant last = drain.since;
@@ -151,27 +154,43 @@ Json drain_row(const std::string& service, const Drains::Drain& drain, const Ser
             {"state", drain.done ? "drained" : "draining"},
             {"instances", drain.done ? 0 : clients.size()},
             {"queuedBytes", queued},
-            {"quietMs", base::to_microseconds(here.now - last) / 1000}};
+            {"quietMs", base::to_microseconds(here.now - last) / 1000},
+            {"jobs", work.jobs},
+            {"oldestJobMs",
+             base::to_microseconds(here.now - std::min(work.oldest_job, here.now)) / 1000},
+            {"streams", work.streams},
+            {"unreported", work.unreported}};
 }
 
 Json drain_state(const ServicesNow& here) {
     const Drains& drains = here.services.drains();
+    const services::WorkInProgress work = here.work();
     Json rows = Json::array();
     for (const auto& [name, drain] : drains.services()) {
-        rows.push_back(drain_row(name, drain, here));
+        rows.push_back(drain_row(name, drain, work, here));
     }
+    std::vector<std::vector<std::string>> groups;
     if (const Drains::Drain* all = drains.all()) {
-        for (const std::string& name : here.services.names()) {
-            if (!drains.services().contains(name)) {
-                rows.push_back(drain_row(name, *all, here));
+        std::vector<std::string> names = here.services.names();
+        for (const auto& [name, its_work] : work) {
+            if (!here.services.has(name)) {
+                names.push_back(name);
             }
         }
+        for (const std::string& name : names) {
+            if (!drains.services().contains(name)) {
+                rows.push_back(drain_row(name, *all, work, here));
+            }
+        }
+        groups = here.neighbour_groups();
     }
     return {{"schema", "jetway.drain/1"},
             {"machineId", here.machine},
             {"all", drains.all() != nullptr},
             {"done", !drains.active()},
-            {"services", std::move(rows)}};
+            {"services", std::move(rows)},
+            {"outgoingStreams", here.outgoing_streams()},
+            {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }
 
 Result<void> clear_decisions(LocalServices& services, const ControlRequest& request,

@@ -27,6 +27,10 @@ struct ServicesNow {
     const RouteTable& table;  // after the request
     std::function<services::LocalServices::Activity(services::ClientId client)> activity;
     base::Instant now;
+    // See work_survey.h.
+    std::function<services::WorkInProgress()> work;
+    std::function<std::size_t()> outgoing_streams;
+    std::function<std::vector<std::vector<std::string>>()> neighbour_groups;
 };
 // `changed` is the result of change_services().
 base::Bytes answer_service_request(const ControlRequest& request,

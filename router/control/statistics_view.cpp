@@ -422,6 +422,8 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["events"] = router.events.newest();
     answer["serviceMetrics"] = service_metrics_json(router);
     answer["openBreakers"] = open_breakers_json(router);
+    answer["workerPools"] = pools_json(router);
+    answer["missedEvents"] = router.forwarder.counters().missed_events;
     const tracing::SpanQueue::Counters& spans = router.forwarder.tracer().queue().counters();
     answer["spans"] = {{"exported", spans.exported},
                        {"dropped", {{"queue", spans.overflowed}, {"collector", spans.failed}}}};

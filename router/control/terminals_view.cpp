@@ -54,7 +54,9 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& /*reque
                  terminal.peer_address(), "services", services, "queuedBytes",
                  terminal.output().size(), "framesIn", counters.frames_in, "framesOut",
                  counters.frames_out, "bytesIn", counters.bytes_in, "bytesOut", counters.bytes_out,
-                 "refused", counters.refused, "unhealthy", connection.unhealthy, "heldMs", held_ms);
+                 "refused", counters.refused, "unhealthy", connection.unhealthy, "heldMs", held_ms,
+                 "stalled", router.forwarder.flow().is_stalled(terminal.id()), "missedEvents",
+                 connection.forwarding.missed_events);
     });
     for (const ConfiguredLink& link : router.links.configured()) {
         if (!shown.contains(link.name)) {

@@ -31,6 +31,7 @@ public:
 
     // The same as ForwardingState's, for what this router answers itself.
     ProtectedCallers& own_callers() { return own_callers_; }
+    ProtectedCalls& calls() { return calls_; }
 
 private:
     std::string_view sender_of(const Transit& transit) const;

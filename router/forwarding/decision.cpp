@@ -1,7 +1,6 @@
 #include "router/forwarding/decision.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "envelope/address.h"
 
@@ -345,15 +344,9 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
         return decision;
     }
     if (name.starts_with(envelope::client_prefix)) {
-        TerminalId id = 0;
-        const char* end = name.data() + name.size();
-        const auto [rest, error] =
-            std::from_chars(name.data() + envelope::client_prefix.size(), end, id);
-        const Connection* taker =
-            error == std::errc() && rest == end ? connections_.find(id) : nullptr;
-        return taker != nullptr && taker->client == name && taker->terminal.up()
-                   ? delivered(id, 0)
-                   : refused(Refusal::no_route, "that connection is gone");
+        const Connection* taker = connections_.find_client(name);
+        return taker != nullptr ? delivered(taker->terminal.id(), 0)
+                                : refused(Refusal::no_route, "that connection is gone");
     }
     if (may_rebind) {
         return among_machines(to, text, true, turns);

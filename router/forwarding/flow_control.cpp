@@ -21,6 +21,12 @@ bool can_be_held(Transit& transit) {
            envelope::split_address(transit.view.destination).service != "router";
 }
 
+// Grows when a client reads, or reports that it has finished a job.
+std::uint64_t progress_of(const Connection& client) {
+    return client.terminal.counters().bytes_out - client.terminal.output().size() +
+           client.forwarding.work.finished();
+}
+
 }  // namespace
 
 FlowControl::FlowControl(const terminal::Options& options, ConnectionTable& connections,
@@ -57,6 +63,31 @@ void FlowControl::end_congestion(Congestions& among, std::uint32_t id, base::Ins
     const HoldReason reason = found->second.reason;
     among.erase(found);
     end_reason(reason, now);
+}
+
+void FlowControl::on_event_queued(const Connection& to, base::Instant now) {
+    const auto found = services_.find(to.terminal.id());
+    if (found != services_.end() && found->second.stalls_at == base::never) {
+        found->second.stalls_at = now + stall_timeout;
+        found->second.progress = progress_of(to);
+    }
+}
+
+// Returns true if the congestion shall end, because a stalled listener works again.
+bool FlowControl::review_listener(Congestion& congestion, const Connection& listener,
+                                  base::Instant now) {
+    if (congestion.stalls_at == base::never) {
+        return false;
+    }
+    const std::uint64_t progress = progress_of(listener);
+    if (std::exchange(congestion.progress, progress) != progress) {
+        congestion.stalls_at = now + stall_timeout;
+        return congestion.is_stalled;
+    }
+    if (now >= congestion.stalls_at && !std::exchange(congestion.is_stalled, true)) {
+        end_reason(congestion.reason, now);
+    }
+    return false;
 }
 
 // Held destinations.
@@ -328,7 +359,8 @@ void FlowControl::turn(base::Instant now, const GoOn& go_on) {
     for (const auto& [id, since] : congested_services()) {
         const Connection* service = connections_.find(id);
         if (service == nullptr || !service->terminal.up() || transmitter_.is_short(*service) ||
-            now >= since + options_.hold_timeout) {
+            review_listener(services_.at(id), *service, now) ||
+            (now >= since + options_.hold_timeout && !is_stalled(id))) {
             end_congestion(services_, id, now);
         }
     }
@@ -371,13 +403,26 @@ base::Instant FlowControl::next_deadline() const {
     base::Instant next = base::never;
     for (const Congestions* among : {&services_, &links_}) {
         for (const auto& [id, congestion] : *among) {
-            next = std::min(next, congestion.renewed + options_.hold_timeout);
+            if (!congestion.is_stalled) {
+                next = std::min(
+                    {next, congestion.renewed + options_.hold_timeout, congestion.stalls_at});
+            }
         }
     }
     for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
         next = std::min(next, held.ending ? held.next_slice : held.until);
     });
     return next;
+}
+
+std::deque<WaitingQueue::Entry> FlowControl::take_if(const WaitingQueue::Filter& is_wanted) {
+    std::deque<WaitingQueue::Entry> taken;
+    for (auto& [machine, services] : held_) {
+        for (auto& [service, held] : services) {
+            std::ranges::move(held.waiting.take_if(is_wanted), std::back_inserter(taken));
+        }
+    }
+    return taken;
 }
 
 bool FlowControl::paused(TerminalId service) const {

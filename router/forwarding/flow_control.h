@@ -9,6 +9,9 @@
 //   it sends a RESUME ──────────────────► the envelopes go on, some at a time; after the last one,
 //                                         their senders get a RESUME
 //
+// A listener of events is *stalled* if it makes no progress for `stall_timeout` while the other
+// listeners wait for it. Nobody is held for it then, and it gets no copies until it makes progress.
+//
 // Promises: a sender gets one HOLD for each address, and one RESUME when all reasons for the HOLD
 // are gone. Waiting envelopes use no more memory than limits.held. A hold ends after
 // limits.hold_timeout, and envelopes that still wait then are refused.
@@ -55,6 +58,8 @@ public:
     static constexpr std::size_t most_addresses = 4096;     // for which one sender has a HOLD
     static constexpr std::size_t most_destinations = 4096;  // that are held at the same time
 
+    static constexpr base::Duration stall_timeout = std::chrono::seconds(3);
+
     // All of these must outlive this object.
     FlowControl(const terminal::Options& options, ConnectionTable& connections,
                 const NeighbourTable& neighbours, Transmitter& transmitter,
@@ -68,7 +73,7 @@ public:
     // the envelope's sender gets a HOLD.
     void on_queued(const Connection& to, Transit& transit, base::Instant now) {
         // A HOLD names the service that the sender wrote. If that isn't this one, it may be quick.
-        if (transmitter_.congested(to) && !transit.redirected) {
+        if (transmitter_.congested(to) && !transit.redirected && !is_stalled(to.terminal.id())) {
             hold_sender(transit, reason_of(services_, to.terminal.id(), now), now);
         }
     }
@@ -76,6 +81,13 @@ public:
         if (transmitter_.must_hold(to, transit)) {
             hold_sender(transit, reason_of(links_, to.id, now), now);
         }
+    }
+
+    // Call it after that for a copy of `service@*`, if the service has other listeners.
+    void on_event_queued(const Connection& to, base::Instant now);
+    bool is_stalled(TerminalId service) const {
+        const auto found = services_.find(service);
+        return found != services_.end() && found->second.is_stalled;
     }
 
     // Call it before an envelope is sent to another machine. If its destination is held, the
@@ -102,6 +114,8 @@ public:
     using GoOn = std::function<void(Transit& transit, bool too_late)>;
     void turn(base::Instant now, const GoOn& go_on);
     base::Instant next_deadline() const;
+    // For a router that stops: removes envelopes that wait for held destinations.
+    std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted);
 
     // Tells the daemon to stop reading from a service, or to read from it again.
     struct Pause {
@@ -144,6 +158,9 @@ private:
         base::Instant since{};
         base::Instant renewed{};         // limits.hold_timeout counts from here
         std::uint64_t acknowledged = 0;  // by the link at that time
+        base::Instant stalls_at = base::never;  // of a listener that others wait for
+        std::uint64_t progress = 0;             // when that was set
+        bool is_stalled = false;
     };
     using Congestions = std::map<std::uint32_t, Congestion>;  // by terminal or link
     struct SentHolds {
@@ -156,6 +173,7 @@ private:
     HoldReason reason_of(Congestions& among, std::uint32_t id, base::Instant now);
     static std::vector<std::pair<std::uint32_t, base::Instant>> list(const Congestions& among);
     void end_congestion(Congestions& among, std::uint32_t id, base::Instant now);
+    bool review_listener(Congestion& congestion, const Connection& listener, base::Instant now);
     bool leads_to(LinkId link, const MachineEntry& machine) const;
     HeldDestination* find_held(std::string_view machine, std::string_view service);
     void release(const std::string& machine, const std::string& service, base::Instant now,

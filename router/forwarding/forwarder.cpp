@@ -8,6 +8,7 @@
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
 #include "router/forwarding/handler_name.h"
+#include "router/forwarding/listeners.h"
 
 namespace jetway::router {
 
@@ -108,6 +109,7 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
             transit.view.is_answer() && callers.contains(transit.view.destination);
     }
     if (!transit.view.in_reply_to.empty()) {
+        from.forwarding.work.on_answer();
         calls_.on_answer(transit, now);
     }
     std::shared_ptr<base::Bytes> sampled;
@@ -169,7 +171,11 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
 // Binds an envelope at its first router.
 void Forwarder::bind(Transit& transit, base::Instant now) {
     const Destination to = find(transit);
-    const Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
+    Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
+    if (to.address.everywhere() && decision.refusal != Refusal::bad_envelope &&
+        !listening_machines(to, table(), returning(), now).empty()) {
+        decision.outcome = Decision::Outcome::copied;
+    }
     if (!to.address.machine.empty()) {
         transit.flags &= static_cast<std::uint8_t>(~flag::reroutable);
         transit.pin = to.address.machine;
@@ -178,7 +184,7 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
             return;
         }
     }
-    if (decision.picks == nullptr || !calls_.take_for_pool(transit, to, decision, now)) {
+    if (!calls_.take_for_pool(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -235,7 +241,7 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     }
     if (to.address.every_instance()) {
         copy_to_instances(transit, to, decision, now);
-    } else if (decision.picks == nullptr || !calls_.take_for_pool(transit, to, decision, now)) {
+    } else if (!calls_.take_for_pool(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -358,51 +364,6 @@ bool Forwarder::is_supported(const Transit& transit, const Destination& to,
     return why.empty();
 }
 
-void Forwarder::copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
-                                  base::Instant now) {
-    if (decision.outcome != Decision::Outcome::delivered || to.service == nullptr) {
-        return carry_out(transit, to, decision, now);
-    }
-    if (!transit.span.empty()) {
-        end_span(tracer(), transit, "deliver", {}, now);
-    }
-    for (const TerminalId terminal : to.service->here) {
-        const Connection* instance = connections_.find(terminal);
-        if (instance == nullptr || !instance->terminal.up()) {
-            continue;
-        }
-        counters_.originated += terminal == decision.terminal ? 0 : 1;
-        Transit copy = transit;
-        Decision one;
-        one.outcome = Decision::Outcome::delivered;
-        one.terminal = terminal;
-        carry_out(copy, to, one, now);
-    }
-}
-
-// `service@*`: every machine that has the service gets a copy.
-void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
-    counters_.originated += to.service->reachable.size() - 1;
-    if (!transit.span.empty()) {
-        end_span(tracer(), transit, "broadcast", {}, now);
-    }
-    for (const std::uint32_t index : to.service->reachable) {
-        const MachineEntry& machine = destinations_.table().machine_at(index);
-        Transit copy = transit;
-        copy.flags &= static_cast<std::uint8_t>(~flag::reroutable);
-        copy.pin = machine.name;
-        const std::string_view text = transit.view.destination;
-        const Decision decision = machine.self
-                                      ? decider(transit.view, now).here(to, text, false, 0)
-                                      : decider(transit.view, now).on_the_way(&machine, text);
-        if (to.address.every_instance()) {
-            copy_to_instances(copy, to, decision, now);
-        } else {
-            carry_out(copy, to, decision, now);
-        }
-    }
-}
-
 // Sends an envelope to the next router.
 void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (transit.hops <= 1) {
@@ -467,6 +428,9 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
                                                       const ServiceEntry* service,
                                                       base::Instant now) {
     if (!transit.dry()) {
+        if (!flow_.empty() && drop_for_stalled(transit, to, now)) {
+            return;
+        }
         duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
         const envelope::Header header{
             .kind = Kind::envelope,
@@ -484,6 +448,10 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
             answer_watch_.on_delivered(transit.view, now);
         }
         if (service != nullptr) {
+            to.forwarding.work.on_delivered(transit.view, now);
+            if (!flow_.empty() && transit.view.destination.ends_with('*')) {
+                note_event(to, *service, now);
+            }
             calls_.on_delivered(*service, transit.view, transit.view.answer_to(),
                                 transit.body.size(), now);
         }

@@ -96,6 +96,10 @@ public:
     void reroute(Neighbour& suspect, base::Instant now);
     // For shutdown: refuses all envelopes that the neighbours haven't acknowledged.
     void refuse_unacknowledged(base::Instant now);
+    // For shutdown: gives the waiting envelopes of handed-over clients back to them, as far as their
+    // queues have room. Returns true if more are left.
+    bool hand_back(base::Instant now);
+    ProtectedCalls& protected_calls() { return access_.calls(); }
     // Call it at the end of every turn.
     void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
     bool has_pieces_due() const { return transmitter_.has_pieces_due(neighbours_); }
@@ -216,9 +220,6 @@ private:
                    base::Instant now);
     bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
                       base::Instant now);
-    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
-                           base::Instant now);
-    void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
     void forward(Transit& transit, LinkId to, base::Instant now);
     void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
                             base::Instant now);
@@ -244,6 +245,14 @@ private:
     bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
                          const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
 
+    // forwarder_events.cpp
+    void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
+    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                           base::Instant now);
+    void copy_to_returning(Transit& copy, base::Instant now);
+    bool drop_for_stalled(const Transit& transit, Connection& to, base::Instant now);
+    void note_event(const Connection& to, const ServiceEntry& service, base::Instant now);
+
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
     void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
@@ -263,6 +272,9 @@ private:
                   base::Instant now) override;
     void refuse_job(Transit& job, Refusal refusal, std::string_view why,
                     base::Instant now) override;
+    bool may_send_error(const Transit& notice, std::string_view to) const override {
+        return access_.may_answer(notice, to);
+    }
     void count_waited(const Transit& transit, std::uint64_t done_before, base::Instant now);
 
     // refusals.cpp

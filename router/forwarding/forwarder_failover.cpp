@@ -37,6 +37,10 @@ void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
 }
 
 void Forwarder::refuse_unacknowledged(base::Instant now) {
+    for (WaitingQueue::Entry& entry : flow_.take_if([](const auto&) { return true; })) {
+        refuse_job(entry.ready(now), Refusal::overloaded,
+                   "this router stopped while the destination was held", now);
+    }
     std::vector<OwnedEnvelope> all;  // first all of them, since the errors take these links, too
     neighbours_.for_each([&all](Neighbour& neighbour) {
         for (OwnedEnvelope& envelope :

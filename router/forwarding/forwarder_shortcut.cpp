@@ -58,16 +58,22 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
                                        const Destinations::Slot& to, std::uint32_t turns,
                                        base::Instant now) {
     const bool has_instance = to.service != nullptr && !to.service->here.empty();
-    const TerminalId id =
-        has_instance ? in_turn(to.service->here, to.service->turn + turns) : to.client;
+    TerminalId id = has_instance ? in_turn(to.service->here, to.service->turn + turns) : to.client;
     Connection* taker = connections_.find(id);
+    if (const std::string_view name(to.text.data(), to.service_size);
+        !has_instance && (taker == nullptr || !base::is_same_text(taker->client, name))) {
+        const Connection* renamed =
+            connections_.has_renamed_clients() ? connections_.find_client(name) : nullptr;
+        id = renamed != nullptr ? renamed->terminal.id() : 0;
+        taker = connections_.find(id);
+    }
     if (taker == nullptr || taker->unhealthy || !transmitter_.has_room(*taker, frame.size()) ||
-        !duplicates_.empty() ||
-        (!has_instance && !base::is_same_text(taker->client, {to.text.data(), to.service_size}))) {
+        !duplicates_.empty()) {
         return false;
     }
     if (has_instance) {
         ++to.service->turn;
+        taker->forwarding.work.on_delivered(view, now);
         calls_.on_delivered(*to.service, view,
                             view.source.empty() ? frame.added_source : view.source,
                             frame.head.size() + frame.rest.size(), now);
@@ -146,6 +152,7 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
     if (!view.in_reply_to.empty()) {
+        state.work.on_answer();
         calls_.on_plain_answer(envelope::RequestKey(view.destination, view.in_reply_to).hash(),
                                view.source, view.error, out.head.size() + out.rest.size(), now);
     }

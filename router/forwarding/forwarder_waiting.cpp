@@ -2,22 +2,10 @@
 // RouteWait, FlowControl and WorkerPools.
 #include <algorithm>
 
-#include "envelope/address.h"
+#include "envelope/work.h"
 #include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
-
-using envelope::Address;
-
-namespace {
-
-// Binding such a copy of `service@*` again would send the envelope to every machine again.
-bool is_copy_for_one_machine(const Transit& transit) {
-    const Address to = envelope::split_address(transit.view.destination);
-    return to.everywhere() && !transit.pin.empty() && transit.pin != to.machine;
-}
-
-}  // namespace
 
 void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
     const RouteWait::Added added = waiting_.add(transit, now);
@@ -54,7 +42,9 @@ void Forwarder::on_table_changed(base::Instant now) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
         if (parse(transit, now) && somebody_waits(transit, now)) {
-            if (transit.origin == Origin::router || is_copy_for_one_machine(transit)) {
+            if (transit.listener != 0) {
+                copy_to_returning(transit, now);
+            } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
                 from_router(transit, now);
             } else {
                 bind(transit, now);
@@ -70,10 +60,49 @@ void Forwarder::on_deadline(base::Instant now) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
         if (parse(transit, now)) {
-            refuse(transit, Refusal::no_route, "no route was found in time", now);
+            refuse(transit, Refusal::no_route,
+                   transit.is_copy_for_one_machine()
+                       ? "a listener at " + std::string(transit.pin) + " was not back in time"
+                       : "no route was found in time",
+                   now);
         }
         count_waited(transit, done, now);
     }
+}
+
+bool Forwarder::hand_back(base::Instant now) {
+    bool has_more = false;
+    std::map<TerminalId, std::size_t> planned;  // bytes
+    const auto goes_back = [&](const WaitingQueue::Entry& entry) {
+        const Connection* client = connections_.find(entry.transit.from);
+        if (client == nullptr || !client->is_handed_over || !client->terminal.up() ||
+            (entry.transit.flags & envelope::flag::possible_duplicate) != 0 ||
+            entry.view().destination.ends_with('*')) {
+            return false;
+        }
+        std::size_t& bytes = planned[entry.transit.from];
+        if (bytes + client->terminal.output().size() > options_.terminal.low_mark()) {
+            has_more = true;
+            return false;
+        }
+        bytes += entry.body->size();
+        return true;
+    };
+    for (auto entries : {calls_.pools().take_if(goes_back), flow_.take_if(goes_back),
+                         waiting_.take_if(goes_back)}) {
+        for (WaitingQueue::Entry& entry : entries) {
+            Transit& transit = entry.ready(now);
+            Connection& client = *connections_.find(transit.from);
+            base::Bytes body;
+            envelope::append_return(body, transit.body, transit.view, client.address);
+            client.terminal.send_control(envelope::Kind::returned, body, now);
+            connections_.list_for_write(client);
+            transit.is_handed_back = true;
+            refuse_job(transit, Refusal::no_instance,
+                       "this router stops, so the sender has got it back", now);
+        }
+    }
+    return has_more;
 }
 
 void Forwarder::flow_turn(base::Instant now) {

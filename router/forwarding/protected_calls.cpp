@@ -44,4 +44,22 @@ void ProtectedCalls::erase(const Connection& client, base::ByteView id) {
     calls.old.erase(key);
 }
 
+std::vector<ProtectedCalls::Stored> ProtectedCalls::store() const {
+    std::vector<Stored> all;
+    for (std::size_t shard = 0; shard < shards; ++shard) {
+        for (const Calls* generation : {&shards_[shard].old, &shards_[shard].young}) {
+            for (const auto& [key, call] : *generation) {
+                all.push_back({shard, key, call});
+            }
+        }
+    }
+    return all;
+}
+
+void ProtectedCalls::restore(const std::vector<Stored>& calls) {
+    for (const Stored& one : calls) {
+        shards_[one.shard % shards].old.insert_or_assign(one.key, one.call);
+    }
+}
+
 }  // namespace jetway::router

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "router/connections/connection.h"
 
@@ -29,6 +30,15 @@ public:
     void add(const Connection& client, base::ByteView id, Call call);
     const Call* find(const Connection& client, base::ByteView id) const;
     void erase(const Connection& client, base::ByteView id);
+
+    // For the next router of this machine.
+    struct Stored {
+        std::size_t shard = 0;
+        std::uint64_t key = 0;
+        Call call;
+    };
+    std::vector<Stored> store() const;
+    void restore(const std::vector<Stored>& calls);
 
 private:
     using Calls = std::unordered_map<std::uint64_t, Call>;

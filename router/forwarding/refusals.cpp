@@ -88,6 +88,10 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
     const bool says_not_arrived = refusal == Refusal::no_route || refusal == Refusal::no_instance ||
                                   refusal == Refusal::overloaded || refusal == Refusal::hop_limit ||
                                   refusal == Refusal::too_large;
+    if (transit.is_handed_back) {
+        ++counters_.refused[static_cast<std::size_t>(refusal)];
+        return;
+    }
     if ((transit.flags & flag::possible_duplicate) != 0 && says_not_arrived) {
         refusal = Refusal::link_lost;
         message = "the link it was sent on died, and no other way leads there; it may have arrived";

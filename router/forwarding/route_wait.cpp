@@ -6,12 +6,16 @@
 
 namespace jetway::router {
 
+namespace {
+constexpr base::Duration route_timeout_max = std::chrono::seconds(5);
+}  // namespace
+
 // A new route takes a request and an announcement, perhaps across the slowest link.
 base::Duration RouteWait::route_timeout() const {
     base::Duration timeout = options_.gossip.request_timeout;
     if (!options_.gossip.is_request_timeout_fixed) {
         neighbours_.for_each([&timeout](const Neighbour& neighbour) {
-            timeout = std::max(timeout, std::min(5 * neighbour.round_trip, Returning::patience));
+            timeout = std::max(timeout, std::min(5 * neighbour.round_trip, route_timeout_max));
         });
     }
     return timeout;
@@ -29,7 +33,11 @@ RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
 
 bool RouteWait::expects_destination(Transit& transit, Refusal refusal, base::Instant now) const {
     const envelope::Address to = envelope::split_address(transit.view.destination);
-    base::Instant until = std::min(returning_.until(to), transit.arrived + 2 * Returning::patience);
+    // A notice about a job is the only envelope to a router that has `inReplyTo`.
+    const bool is_about_job = to.service == "router" && !transit.view.in_reply_to.empty();
+    base::Instant until = std::min(is_about_job ? returning_.until("@" + std::string(to.machine))
+                                                : returning_.until(to, transit.pin),
+                                   transit.arrived + 2 * Returning::patience);
     // When a link comes up, a request can arrive before the route back to its caller.
     const MachineEntry* machine = table_.machine(to.machine);
     if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&

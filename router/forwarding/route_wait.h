@@ -25,6 +25,9 @@ public:
     std::deque<WaitingQueue::Entry> take_expired(base::Instant now) {
         return queue_.take_expired(now);
     }
+    std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted) {
+        return queue_.take_if(is_wanted);
+    }
     base::Instant next_deadline() const { return queue_.next_expiry(); }
     std::size_t size() const { return queue_.size(); }
 

@@ -35,6 +35,14 @@ bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant n
     return true;
 }
 
+void WaitingQueue::put_back(Entry entry) {
+    bytes_ += cost_of(entry.body->size());
+    next_expiry_.reset();
+    const auto place = std::ranges::upper_bound(
+        entries_, entry.transit.arrived, {}, [](const Entry& one) { return one.transit.arrived; });
+    entries_.insert(place, std::move(entry));
+}
+
 std::deque<WaitingQueue::Entry> WaitingQueue::take_all() {
     bytes_ = 0;
     next_expiry_.reset();
@@ -64,8 +72,7 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_expired(base::Instant now) {
     return take_if([now](const Entry& entry) { return entry.transit.expires <= now; });
 }
 
-std::deque<WaitingQueue::Entry> WaitingQueue::take_if(
-    const std::function<bool(const Entry&)>& is_wanted) {
+std::deque<WaitingQueue::Entry> WaitingQueue::take_if(const Filter& is_wanted) {
     next_expiry_.reset();
     std::deque<Entry> taken;
     std::deque<Entry> rest;

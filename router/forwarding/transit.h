@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/time.h"
+#include "envelope/address.h"
 #include "envelope/envelope.h"
 #include "envelope/frame.h"
 #include "protocols/tracing/span.h"
@@ -43,11 +44,19 @@ struct Transit {
     Trust trust = Trust::local;
     bool is_protected = false;  // it travels only through a tunnel
     bool is_denied = false;     // by an access rule: the error goes to its `source`
+    bool is_handed_back = false;  // its sender gets it back, and no error
+    std::uint64_t listener = 0;   // the client that this copy of `service@**` waits for
     tracing::SpanIds span{};    // of this router, until it ends
 
     bool reroutable() const { return (flags & envelope::flag::reroutable) != 0; }
     bool traced() const { return (flags & envelope::flag::trace) != 0; }
     bool dry() const { return traced() && (flags & envelope::flag::dry) != 0; }
+
+    // Binding such a copy of `service@*` again would send the envelope to every machine again.
+    bool is_copy_for_one_machine() const {
+        const envelope::Address to = envelope::split_address(view.destination);
+        return to.everywhere() && !pin.empty() && pin != to.machine;
+    }
 
     // Reads the body, unless that was done before. Returns nullptr, or a text that says what is
     // wrong.
@@ -83,18 +92,28 @@ public:
             }
             return transit;
         }
+        // The keys of the body, for an entry that stays where it is.
+        envelope::EnvelopeView view() const {
+            envelope::EnvelopeView keys;
+            envelope::read_envelope(*body, keys);
+            return keys;
+        }
     };
+    using Filter = std::function<bool(const Entry&)>;
 
     // Returns false if the queue would then hold more than `most` bytes.
     bool add(const Transit& transit, std::size_t most, base::Instant now);
+    // Takes an entry that has waited before. It goes before those that have arrived later.
+    void put_back(Entry entry);
 
     // Removes and returns entries from the front until they have `bytes` bytes together.
     std::deque<Entry> take_some(std::size_t bytes);
     std::deque<Entry> take_all();
     std::deque<Entry> take_expired(base::Instant now);
-    std::deque<Entry> take_if(const std::function<bool(const Entry&)>& is_wanted);
+    std::deque<Entry> take_if(const Filter& is_wanted);
 
     base::Instant next_expiry() const;
+    const std::deque<Entry>& entries() const { return entries_; }
     std::size_t size() const { return entries_.size(); }
     std::size_t bytes() const { return bytes_; }
 

@@ -7,6 +7,7 @@ namespace jetway::router {
 namespace {
 // After a connection that lasted this long, the first redial is at once.
 constexpr base::Duration stable = std::chrono::seconds(2);
+constexpr base::Duration restart_dial_interval = std::chrono::milliseconds(250);
 }  // namespace
 
 Verdict judge(const std::string& ours, const std::string& theirs, const NeighbourEnd& newcomer,
@@ -62,8 +63,19 @@ void DialSchedule::set_down(const std::string& peer, base::Instant since, base::
         if (now >= since + stable) {
             states_[*link].backoff.reset();
         }
-        states_[*link].dial_at = now + states_[*link].backoff.next(random);
+        states_[*link].dial_at = now + states_[*link].next_pause(now, random);
     }
+}
+
+void DialSchedule::expect_restart(const std::string& peer, base::Instant until) {
+    if (const std::optional<std::size_t> link = to(peer)) {
+        states_[*link].expected_until = until;
+    }
+}
+
+base::Duration DialSchedule::LinkState::next_pause(base::Instant now, base::Random& random) {
+    const base::Duration pause = backoff.next(random);
+    return now < expected_until ? std::min(pause, restart_dial_interval) : pause;
 }
 
 void DialSchedule::resume_at(const std::string& peer, base::Instant when) {
@@ -88,7 +100,7 @@ void DialSchedule::failed(std::size_t link, bool again, base::Duration most, bas
                           base::Random& random) {
     states_[link].dialled = 0;
     if (again) {
-        states_[link].dial_at = now + std::min(most, states_[link].backoff.next(random));
+        states_[link].dial_at = now + std::min(most, states_[link].next_pause(now, random));
     }
 }
 

@@ -59,6 +59,8 @@ public:
     // `since`, and is now dialled again.
     void set_down(const std::string& peer, base::Instant since, base::Instant now,
                   base::Random& random);
+    // Call it before set_down() if the peer has stopped gracefully. It is dialled often until then.
+    void expect_restart(const std::string& peer, base::Instant until);
     // Call it when the link is suspended. It is dialled at `when`, to resume it.
     void resume_at(const std::string& peer, base::Instant when);
 
@@ -105,6 +107,9 @@ private:
         TerminalId dialled = 0;
         terminal::Backoff backoff;
         Failure failure;
+        base::Instant expected_until{};  // its router has stopped, and may be back until then
+
+        base::Duration next_pause(base::Instant now, base::Random& random);
     };
     void index_peers();
 

@@ -6,6 +6,7 @@
 
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
+#include "router/table/returning.h"
 
 namespace jetway::router {
 
@@ -449,6 +450,9 @@ void Peering::suspend(Neighbour& neighbour, const terminal::Terminal& broken, ba
 
 void Peering::end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
                        base::Instant now) {
+    if (code == "shutdown") {
+        dials_.expect_restart(neighbour.machine, now + Returning::patience);
+    }
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
     dials_.note_failure(neighbour.machine, code, why, now);
     report(

@@ -19,17 +19,6 @@ namespace {
 constexpr base::Duration most_ping_interval = std::chrono::seconds(5);
 constexpr base::Duration most_ping_timeout = std::chrono::seconds(2);
 
-// How long until a drain is checked again.
-base::Duration step_of(const Drains::Drain& drain) {
-    constexpr base::Duration least = std::chrono::milliseconds(10);
-    constexpr base::Duration greatest = std::chrono::milliseconds(100);
-    return std::clamp<base::Duration>(drain.quiet / 4, least, greatest);
-}
-
-bool is_quiet(const Drains::Drain& drain, base::Instant last, base::Instant now) {
-    return now - std::max(drain.since, last) >= drain.quiet;
-}
-
 // The services of `deployment` are sorted by name.
 const ConfiguredService* find_configured(const Deployment& deployment, std::string_view service) {
     const auto found = std::lower_bound(
@@ -94,6 +83,9 @@ std::vector<envelope::CatalogService> LocalServices::catalog() const {
     for (const auto& [name, setting] : policies_.requested()) {
         names.insert(name);
     }
+    for (const auto& [name, until] : awaited_) {
+        names.insert(name);
+    }
     std::vector<envelope::CatalogService> all;
     all.reserve(names.size());
     for (const std::string_view name : names) {
@@ -124,7 +116,18 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                                                                : envelope::Health::unhealthy;
             to.push_back({with_listed_values(instance.service), instance.number, health});
             to.back().service.concurrency = 1;
+            if (!ejected_.empty() && is_ejected(instance.client, attached->first)) {
+                to.back().reason = envelope::reason_breaker_open;
+            }
         }
+        if (draining && awaited_.contains(service)) {
+            to[first].reason = envelope::reason_worker_restarts;
+        }
+    } else if (awaited_.contains(service)) {
+        to.push_back({.service = with_listed_values(
+                          {.name = std::string(service), .capabilities = {}, .version = {}}),
+                      .health = envelope::Health::draining,
+                      .reason = std::string(envelope::reason_worker_restarts)});
     } else if (listed != nullptr && listed->addresses.empty() && !registrations_.has(service)) {
         to.push_back({envelope::ServiceEntry{.name = listed->name,
                                              .capabilities = listed->capabilities,
@@ -319,6 +322,7 @@ void LocalServices::attach(ClientId client, const std::vector<envelope::ServiceE
     for (const envelope::ServiceEntry& service : services) {
         next_number_ += attachments_.attach(client, service, next_number_, owner) ? 1U : 0U;
         changed(service.name, Cause::attach, client);
+        drained_.erase({client, service.name});
     }
     if (!attachments_.names(client).empty()) {
         prober_.add(client, ping_, now + ping_.interval, Health::Begins::up);
@@ -327,6 +331,7 @@ void LocalServices::attach(ClientId client, const std::vector<envelope::ServiceE
 
 void LocalServices::detach(ClientId client, const std::vector<std::string>& names) {
     for (const std::string& name : names) {
+        drained_.erase({client, name});
         if (attachments_.detach(client, name)) {
             changed(name, Cause::detach, client);
         }
@@ -339,6 +344,7 @@ void LocalServices::detach(ClientId client, const std::vector<std::string>& name
 void LocalServices::detach_all(ClientId client) {
     const Attachments::Names& names = attachments_.names(client);
     detach(client, {names.begin(), names.end()});
+    std::erase_if(drained_, [client](const auto& one) { return one.first.first == client; });
 }
 
 void LocalServices::end_probe(ClientId client, ProbeOutcome outcome, base::Instant now) {
@@ -404,113 +410,6 @@ Result<void> LocalServices::set_policy(std::string_view service, std::string_vie
     entries_changed(service);
     report("policy", {{"service", std::string(service)}, {"policy", wanted->text()}});
     return {};
-}
-
-// --- Drains
-
-void LocalServices::drains_changed(const std::vector<std::string>& services, base::Instant now) {
-    for (const std::string& service : services) {
-        changed(service, Cause::drain);
-    }
-    next_drain_check_ = drains_.active() ? now : base::never;
-}
-
-Result<void> LocalServices::drain(const std::string& service, base::Duration quiet,
-                                  base::Instant now) {
-    if (!has(service)) {
-        return Error{"no-instance", "no instance of " + in_quotes(service) +
-                                        " is attached or registered here: see jetway services"};
-    }
-    drains_.forget_finished();
-    registrations_.set_draining(service, true);
-    drains_.begin(service, quiet, now);
-    report("draining", {{"what", service}});
-    drains_changed({service}, now);
-    return {};
-}
-
-Result<void> LocalServices::undrain(const std::string& service, base::Instant now) {
-    const bool registered = registrations_.set_draining(service, false);
-    if (!drains_.undo(service) && !registered) {
-        return Error{"no-instance",
-                     in_quotes(service) + " isn't draining here" +
-                         (drains_.all() != nullptr
-                              ? ", but the whole router is: see jetway drain --all --undo"
-                              : "")};
-    }
-    drains_changed({service}, now);
-    return {};
-}
-
-void LocalServices::drain_all(base::Duration quiet, bool ending, base::Instant now) {
-    drains_.begin_all(quiet, ending, now);
-    registrations_.set_all_draining(true);
-    drains_changed(names(), now);
-    report("draining", {{"what", "all"}});
-}
-
-Result<void> LocalServices::undrain_all(base::Instant now) {
-    const bool registered = registrations_.set_all_draining(false);
-    if (!drains_.undo_all() && !registered) {
-        return Error{"no-instance", "nothing is drained here"};
-    }
-    drains_changed(names(), now);
-    return {};
-}
-
-bool LocalServices::is_drained(const std::string& service, const Drains::Drain& drain,
-                               const RouterActivity& activity, base::Instant now) const {
-    const std::vector<ClientId> clients = attachments_.clients(service);
-    return std::all_of(clients.begin(), clients.end(), [&](ClientId client) {
-        const Activity seen = activity.client(client);
-        return seen.queued_bytes == 0 && is_quiet(drain, seen.last_envelope, now);
-    });
-}
-
-void LocalServices::detach_drained(const std::string& service, const RouterActivity& activity) {
-    for (const ClientId client : attachments_.clients(service)) {
-        detach(client, {service});
-        activity.on_detached(client, service);
-    }
-}
-
-void LocalServices::check_drains(const RouterActivity& activity, base::Instant now) {
-    next_drain_check_ = base::never;
-    const auto check_again = [&](const Drains::Drain& drain) {
-        next_drain_check_ = std::min(next_drain_check_, now + step_of(drain));
-    };
-    for (auto& [service, drain] : drains_.services()) {
-        if (drain.done) {
-            continue;
-        }
-        drain.done = is_drained(service, drain, activity, now);
-        if (drain.done) {
-            detach_drained(service, activity);
-            report("drained", {{"what", service}});
-        } else {
-            check_again(drain);
-        }
-    }
-    Drains::Drain* all = drains_.all();
-    if (all == nullptr || all->done) {
-        return;
-    }
-    const std::vector<std::string> services = names();
-    const bool alone = services.empty() && !activity.has_neighbours;
-    bool done = !activity.has_queued && (alone || is_quiet(*all, activity.last_transit, now));
-    for (const std::string& service : services) {
-        const bool drained = is_drained(service, *all, activity, now);
-        if (drained && !all->ending) {
-            detach_drained(service, activity);
-        }
-        done = done && drained;
-    }
-    all->done = done;
-    if (done) {
-        report("drained", {{"what", "all"}});
-    } else {
-        check_again(*all);
-    }
 }
 
 }  // namespace jetway::services

@@ -32,6 +32,7 @@
 #include "router/services/prober.h"
 #include "router/services/registrations.h"
 #include "router/services/service_changes.h"
+#include "router/services/work_in_progress.h"
 
 namespace jetway::services {
 
@@ -119,8 +120,10 @@ public:
     struct Activity {
         std::size_t queued_bytes = 0;
         base::Instant last_envelope{};  // to or from it
+        std::string owner{};
     };
     struct RouterActivity {
+        WorkInProgress work;
         std::function<Activity(ClientId client)> client;
         // Called when a service is drained and detached: the router must tell its client.
         std::function<void(ClientId client, const std::string& service)> on_detached;
@@ -131,6 +134,17 @@ public:
     // Detaches the services that are drained. Call it at next_drain_check().
     void check_drains(const RouterActivity& activity, base::Instant now);
     base::Instant next_drain_check() const { return next_drain_check_; }
+
+    // Pools. While a service has no worker here that is up, its catalog entry can say that one is
+    // expected: for `timeout`, and as long as `is_busy` says that one still finishes jobs.
+    void await_worker(const std::string& service, base::Duration timeout, base::Instant now);
+    void review_awaited(const std::function<bool(const std::string& service)>& is_busy,
+                        base::Duration timeout, base::Instant now);
+    base::Instant next_awaited_review() const { return next_awaited_review_; }
+    void set_ejected(ClientId worker, const std::string& service, bool is_ejected);
+    bool is_ejected(ClientId worker, const std::string& service) const {
+        return ejected_.contains({worker, service});
+    }
 
     // PINGs to clients that attached services: see Prober.
     const Prober<ClientId>& prober() const { return prober_; }
@@ -186,6 +200,7 @@ private:
     bool is_drained(const std::string& service, const Drains::Drain& drain,
                     const RouterActivity& activity, base::Instant now) const;
     void detach_drained(const std::string& service, const RouterActivity& activity);
+    bool attach_drained(std::string_view service, base::Instant now);
 
     Deployment deployment_;  // its services are sorted by name
     Check ping_;             // how clients that attached services are asked
@@ -193,6 +208,15 @@ private:
     Registrations registrations_;
     PolicySettings policies_;
     Drains drains_;
+    // The instances that a drain has detached, by client and name. `undrain` attaches them again.
+    struct Drained {
+        envelope::ServiceEntry service;
+        std::string owner;
+    };
+    std::map<std::pair<ClientId, std::string>, Drained> drained_;
+    std::map<std::string, base::Instant, std::less<>> awaited_;  // until when
+    base::Instant next_awaited_review_ = base::never;
+    std::set<std::pair<ClientId, std::string>> ejected_;
     Prober<ClientId> prober_;
     Prober<InstanceKey> instance_prober_{most_probed};
     base::Deadlines<InstanceKey> leases_;

@@ -141,15 +141,6 @@ std::string Policy::text() const {
     return text;
 }
 
-Result<void> Policy::check() const {
-    if (kind == Kind::pool && (!split.empty() || !rules.empty() || breaker.on())) {
-        return base::Error{"EINVAL",
-                           "a pool gives each job to whichever worker is free, so it can't have "
-                           "`split`, `rules` or `breaker`"};
-    }
-    return {};
-}
-
 Result<void> Policy::set(std::string_view option, std::string_view value) {
     if (option == "split") {
         const Result<Split> read = parse_split(value);
@@ -222,9 +213,6 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         if (const Result<void> done = otherwise.set(option, value); !done) {
             return done.error();
         }
-    }
-    if (const Result<void> fits = otherwise.check(); !fits) {
-        return fits.error();
     }
     return otherwise;
 }

@@ -107,8 +107,6 @@ struct Policy {
     // The text that deployments and announcements use, at most envelope::max_policy bytes.
     // parse_policy() reads it.
     std::string text() const;
-    // Refuses options that its kind can't apply.
-    base::Result<void> check() const;
     // Sets one of these options. An empty value brings back the default.
     base::Result<void> set(std::string_view option, std::string_view value);
 

@@ -29,6 +29,8 @@ public:
     const std::vector<Part>& parts() const { return parts_; }
     bool empty() const { return parts_.empty(); }
     std::string text() const;
+    // The caller's version, by version_number(). The split must not be empty.
+    std::uint32_t version_of(std::string_view caller) const;
 
     // Leaves only candidates usable that have the `wanted` version, or else the caller's. If none of
     // them is usable, those of the other versions stay; if there are none either, all others.
@@ -39,8 +41,6 @@ public:
     friend bool operator==(const Split&, const Split&) = default;
 
 private:
-    std::uint32_t version_of(std::string_view caller) const;
-
     std::vector<Part> parts_;
 };
 

@@ -25,9 +25,12 @@ public:
 
     // Returns the ticket's text. `secret` must be unguessable, and have only letters and digits.
     std::string issue(std::string_view destination, const std::string& owner,
-                      std::string_view secret, base::Instant now);
+                      std::string_view secret, bool can_retry, base::Instant now);
     // Returns the ticket's owner, unless it is unknown.
     std::optional<std::string> take(const std::string& ticket);
+
+    // The tickets whose callers begin again if the router restarts.
+    std::vector<std::string> retryable() const;
 
     // A ticket that has expired by then, or nullptr.
     const std::string* due(base::Instant when) const { return deadlines_.due(when); }
@@ -36,6 +39,7 @@ public:
 private:
     struct Waiting {
         std::string owner;
+        bool can_retry = false;
         base::Instant expires = base::never;
     };
 

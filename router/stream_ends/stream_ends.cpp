@@ -201,13 +201,13 @@ std::string StreamEnds::routable_peer(const std::string& peer, const std::string
 
 base::Result<std::string> StreamEnds::issue_ticket(std::string_view destination,
                                                    const std::string& owner,
-                                                   std::string_view secret) {
+                                                   std::string_view secret, bool can_retry) {
     if (const base::Result<void> place = find_place(owner); !place) {
         log_.note_refused();
         return place.error();
     }
     places_.take(owner);
-    return tickets_.issue(destination, owner, secret, of_.now);
+    return tickets_.issue(destination, owner, secret, can_retry, of_.now);
 }
 
 std::optional<std::string> StreamEnds::take_ticket(const std::string& ticket) {
@@ -410,6 +410,15 @@ base::Error StreamEnds::shutting_down() const {
     return {"shutdown", "the router of " + of_.options.machine + " is shutting down"};
 }
 
+// A call that began now would break in a moment. Its caller makes it again at the next router.
+void StreamEnds::send_callers_back() {
+    for (const std::string& ticket : tickets_.retryable()) {
+        take_ticket(ticket);
+        effects_.ended_tickets.emplace_back(
+            ticket, base::Error{"restarting", "the router stops, and no handler has begun"});
+    }
+}
+
 void StreamEnds::stop_protected() {
     cut_if([this](const StreamUse& use) {
         return use.is_protected && use.purpose != Purpose::proxy ? std::optional(shutting_down())
@@ -419,6 +428,7 @@ void StreamEnds::stop_protected() {
 
 void StreamEnds::stop_all() {
     is_stopped_ = true;
+    send_callers_back();
     end_tickets(of_.now + CallTickets::lifetime, shutting_down());
     cut_if([this](const StreamUse& use) {
         return use.purpose != Purpose::router ? std::optional(shutting_down()) : std::nullopt;
@@ -442,6 +452,15 @@ void StreamEnds::turn() {
 const StreamUse* StreamEnds::use_of(streams::StreamId stream) const {
     const auto found = ends_.find(stream);
     return found != ends_.end() ? &found->second->use() : nullptr;
+}
+
+std::vector<const StreamUse*> StreamEnds::uses() const {
+    std::vector<const StreamUse*> all;
+    all.reserve(ends_.size());
+    for (const auto& [id, end] : ends_) {
+        all.push_back(&end->use());
+    }
+    return all;
 }
 
 std::vector<streams::Streams::View> StreamEnds::list() const {

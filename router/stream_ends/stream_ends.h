@@ -59,7 +59,7 @@ public:
 
     // For the caller of a streamed call: see CallTickets.
     base::Result<std::string> issue_ticket(std::string_view destination, const std::string& owner,
-                                           std::string_view secret);
+                                           std::string_view secret, bool can_retry = false);
     // Call it when that caller is gone before its handler has come.
     void forget_ticket(const std::string& ticket) { take_ticket(ticket); }
 
@@ -87,12 +87,14 @@ public:
     void on_dial_failed(StreamEnd& end, const base::Error& why);
 
     // These end streams, because the router stops. Its tunnels end in between.
+    void send_callers_back();
     void stop_protected();
     void stop_all();
 
     InstanceChoice& choice() { return choice_; }
     // The use of one of the transport's streams; nullptr if it is gone for its program.
     const StreamUse* use_of(streams::StreamId stream) const;
+    std::vector<const StreamUse*> uses() const;
     std::vector<streams::Streams::View> list() const;
     ProcessFigures::Streams figures() const;
     // True if something has happened that the next turn must see.

@@ -46,6 +46,10 @@ void Returning::note(const envelope::Catalog& catalog, base::Instant now, base::
     for (const envelope::CatalogService& entry : catalog.services) {
         if (entry.health != envelope::Health::detached) {
             note(entry.service.name, now, timeout);
+            if (entry.address.empty() && (entry.health != envelope::Health::draining ||
+                                          entry.reason == envelope::reason_router_stops)) {
+                note(envelope::make_address(entry.service.name, catalog.machine_id), now, timeout);
+            }
             for (const std::string& capability : entry.service.capabilities) {
                 note("?" + capability, now, timeout);
             }
@@ -56,18 +60,27 @@ void Returning::note(const envelope::Catalog& catalog, base::Instant now, base::
 void Returning::note(const std::string& name, base::Instant now, base::Duration timeout) {
     if (now >= next_sweep_) {
         next_sweep_ = now + std::chrono::seconds(1);
-        std::erase_if(names_, [now](const auto& one) { return one.second <= now; });
+        for (Names* names : {&names_, &listeners_}) {
+            std::erase_if(*names, [now](const auto& one) { return one.second <= now; });
+        }
     }
-    if (names_.size() < most || names_.contains(name)) {
-        base::Instant& until = names_[name];
+    const bool is_listener = name.find('@', 1) != std::string::npos;
+    Names& names = is_listener ? listeners_ : names_;
+    if (names.size() < (is_listener ? listeners_max : most) || names.contains(name)) {
+        base::Instant& until = names[name];
         until = std::max(until, now + timeout);
     }
 }
 
-base::Instant Returning::until(const envelope::Address& destination) const {
+base::Instant Returning::until(const envelope::Address& destination, std::string_view pin) const {
     // Whoever asks a router wants to know how things are now.
-    if (names_.empty() || destination.everywhere() || destination.service == "router") {
+    if (names_.empty() || destination.service == "router") {
         return base::Instant::min();
+    }
+    if (destination.everywhere()) {
+        const auto found = listeners_.find(envelope::make_address(destination.service, pin));
+        return std::max(found != listeners_.end() ? found->second : base::Instant::min(),
+                        until("@" + std::string(pin)));
     }
     return std::max(until(destination.service), until("@" + std::string(destination.machine)));
 }
@@ -79,12 +92,44 @@ base::Instant Returning::until(std::string_view name) const {
 
 std::vector<std::string> Returning::names(base::Instant now) const {
     std::vector<std::string> names;
-    for (const auto& [name, until] : names_) {
-        if (until > now) {
-            names.push_back(name);
+    for (const Names* all : {&names_, &listeners_}) {
+        for (const auto& [name, until] : *all) {
+            if (until > now) {
+                names.push_back(name);
+            }
         }
     }
     return names;
+}
+
+std::vector<std::string_view> Returning::machines_of(std::string_view service,
+                                                     base::Instant now) const {
+    std::vector<std::string_view> machines;
+    const std::string prefix = std::string(service) + "@";
+    for (auto one = listeners_.lower_bound(prefix);
+         one != listeners_.end() && one->first.starts_with(prefix); ++one) {
+        if (one->second > now) {
+            machines.push_back(std::string_view(one->first).substr(prefix.size()));
+        }
+    }
+    return machines;
+}
+
+void Returning::forget_instance(std::string_view service, std::uint64_t client) {
+    const auto found = instances_.find(service);
+    if (found != instances_.end() && found->second.erase(client) > 0 && found->second.empty()) {
+        instances_.erase(found);
+    }
+}
+
+std::vector<std::pair<std::uint64_t, base::Instant>> Returning::instances_of(
+    std::string_view service, base::Instant now) const {
+    std::vector<std::pair<std::uint64_t, base::Instant>> clients;
+    if (const auto found = instances_.find(service); found != instances_.end()) {
+        std::ranges::copy_if(found->second, std::back_inserter(clients),
+                             [now](const auto& one) { return one.second > now; });
+    }
+    return clients;
 }
 
 }  // namespace jetway::router

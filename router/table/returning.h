@@ -5,7 +5,8 @@
 // They are the machine that stops, the machines that it cuts off, and their services.
 // In a mesh that chooses its own links, envelopes also wait a moment for any machine that is lost:
 // links change there without a fault, and routes can be missing until the next announcements.
-// A name here is `service`, `?capability` or `@machine`.
+// A name here is `service`, `?capability`, `@machine`, `client-N`, or `service@machine` for a
+// listener of events.
 #pragma once
 
 #include <map>
@@ -20,9 +21,11 @@ namespace jetway::router {
 
 class Returning {
 public:
-    static constexpr base::Duration patience = std::chrono::seconds(5);
+    // A router has 5 s to come back. Its links and clients need the last second.
+    static constexpr base::Duration patience = std::chrono::seconds(6);
     static constexpr base::Duration relink_timeout = std::chrono::seconds(2);
     static constexpr std::size_t most = 10'000;  // names
+    static constexpr std::size_t listeners_max = 50'000;
 
     // Another router has said that it stops.
     void on_stop_heard(base::Instant now) { watches_until_ = now + patience; }
@@ -42,15 +45,30 @@ public:
     void note(const std::string& name, base::Instant now, base::Duration timeout = patience);
 
     // Until when to wait for a destination. If that isn't after now, it isn't expected.
-    base::Instant until(const envelope::Address& destination) const;
+    // `pin` is the machine that a copy of `service@*` is for.
+    base::Instant until(const envelope::Address& destination, std::string_view pin = {}) const;
     base::Instant until(std::string_view name) const;
     std::vector<std::string> names(base::Instant now) const;
+    // The machines where a listener of the service is expected.
+    std::vector<std::string_view> machines_of(std::string_view service, base::Instant now) const;
+
+    // The clients of this machine that had the service before the restart, by their numbers.
+    void note_instance(const std::string& service, std::uint64_t client, base::Instant now) {
+        instances_[service][client] = now + patience;
+    }
+    void forget_instance(std::string_view service, std::uint64_t client);
+    // Also says until when each is expected.
+    std::vector<std::pair<std::uint64_t, base::Instant>> instances_of(std::string_view service,
+                                                                      base::Instant now) const;
 
 private:
     void note(const envelope::Catalog& catalog, base::Instant now,
               base::Duration timeout = patience);
 
-    std::map<std::string, base::Instant, std::less<>> names_;
+    using Names = std::map<std::string, base::Instant, std::less<>>;
+    Names names_;
+    Names listeners_;
+    std::map<std::string, std::map<std::uint64_t, base::Instant>, std::less<>> instances_;
     base::Instant watches_until_ = base::Instant::min();
     bool links_change_ = false;
     std::uint64_t seen_version_ = 0;

@@ -16,6 +16,8 @@ namespace {
 Offer offer_of(const CatalogService& entry, std::uint32_t machine, std::string_view name) {
     Offer offer{.machine = machine, .weight = entry.service.weight, .instance = entry.instance};
     offer.health = entry.health;
+    offer.is_ejected = entry.reason == envelope::reason_breaker_open;
+    offer.awaits_worker = entry.reason == envelope::reason_worker_restarts;
     offer.version = services::version_number(entry.service.version);
     if (!entry.service.capabilities.empty()) {
         services::Capabilities numbers;

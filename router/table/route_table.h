@@ -49,6 +49,7 @@ struct MachineEntry {
 
     bool reachable() const { return self || next != 0; }
     bool knows_calls() const { return catalog == nullptr || catalog->calls; }
+    bool knows_jobs() const { return catalog == nullptr || catalog->jobs; }
     // True if it has a route that crosses no suspect link.
     bool is_sound() const { return !gossip::is_suspect(cost); }
 };
@@ -71,6 +72,8 @@ struct Offer {
     TerminalId here = 0;  // the connection of an instance that is attached to this router, or 0
     envelope::Health health = envelope::Health::up;
     Takes takes = Takes::envelopes;  // nothing: we don't know its scheme, or it is only a policy
+    bool is_ejected = false;         // a pool's worker whose breaker is open
+    bool awaits_worker = false;      // a pool has no worker at that machine, but expects one
     std::shared_ptr<const Reach> reach{};  // null for all that have no address
     std::uint64_t policy_revision = 0;
     std::shared_ptr<const services::Policy> policy{};  // null if the entry has none that we know

@@ -8,6 +8,8 @@ namespace jetway::router {
 
 namespace {
 
+constexpr base::Duration streamed_call_lifetime = std::chrono::hours(1);
+
 template <typename Map, typename Key>
 void decrease(Map& map, const Key& key) {
     const auto found = map.find(key);
@@ -122,7 +124,9 @@ bool InFlight::is_failure(const envelope::EnvelopeView& answer) {
 void InFlight::end(Requests::iterator at, bool good, base::Instant now) {
     const Request& request = at->second.request;
     ServiceBalance& service = *request.service;
-    service.loads.remove(request.machine, request.terminal);
+    if (at->second.is_load) {
+        service.loads.remove(request.machine, request.terminal);
+    }
     const services::BreakerRules& rules = service.among.policy().breaker;
     const auto judge = [&](services::Breakers& breakers, std::uint64_t breaker, std::size_t known,
                            const std::string& where) {
@@ -192,6 +196,14 @@ std::vector<InFlight::Expired> InFlight::on_deadline(base::Instant now) {
     std::vector<Expired> expired;
     while (!requests_.empty() && requests_.begin()->first <= now) {
         Entry& entry = requests_.begin()->second;
+        if (entry.request.is_streamed && entry.request.late == Late::given_up &&
+            entry.request.caller != 0 && std::exchange(entry.is_load, false)) {
+            entry.request.service->loads.remove(entry.request.machine, entry.request.terminal);
+            auto node = requests_.extract(requests_.begin());
+            node.key() = now + streamed_call_lifetime;
+            by_key_.at({entry.answer_to, entry.id}) = requests_.insert(std::move(node));
+            continue;
+        }
         if (entry.request.late == Late::told) {
             expired.push_back({entry.answer_to, entry.id, entry.request.service->service});
         } else if (entry.request.late == Late::given_up) {

@@ -149,6 +149,8 @@ public:
         base::Instant began{};
         Late late = Late::failed;
         std::uint32_t version = 0;  // services::version_number()
+        // A streamed call outlasts its timeout. It is then no load any more, but its result counts.
+        bool is_streamed = false;
     };
     // Call it when a request is sent to an instance. One that is in flight already is moved to the
     // new instance.
@@ -174,6 +176,9 @@ public:
         return requests_.empty() ? base::never : requests_.begin()->first;
     }
 
+    // True if the instance could not do its work. Other errors are answers that it gives on purpose.
+    static bool is_failure(const envelope::EnvelopeView& answer);
+
     bool empty() const { return requests_.empty(); }
     std::size_t size() const { return requests_.size(); }
     std::uint64_t uncounted() const { return uncounted_; }  // since the start
@@ -187,10 +192,9 @@ private:
         base::Bytes id;
         std::size_t sender = 0;  // for senders_
         Request request;
+        bool is_load = true;
     };
     using Requests = std::multimap<base::Instant, Entry>;  // by when they expire
-    // True if the instance could not do its work. Other errors are answers that it gives on purpose.
-    static bool is_failure(const envelope::EnvelopeView& answer);
     void end(Requests::iterator request, bool good, base::Instant now);
 
     Requests requests_;

@@ -121,6 +121,12 @@ bool Client::is_open() const {
     return core_->protocol.is_up();
 }
 
+RouterAccess Client::access() const {
+    RouterAccess access{router_, options_};
+    access.options.call_session = core_->protocol.session();
+    return access;
+}
+
 // --- The turn
 
 void Client::wake() {
@@ -386,9 +392,13 @@ void Client::skip(std::uint64_t job) {
     wake();
 }
 
-void Client::stop() {
-    core_->services.on_stop_signal(core_->now());
+void Client::stop(base::Duration timeout) {
+    core_->services.on_stop_signal(core_->now(), timeout_of(timeout));
     wake();
+}
+
+bool Client::has_given_up_jobs() const {
+    return core_->services.has_given_up_jobs();
 }
 
 bool Client::has_stopped() const {
@@ -428,19 +438,27 @@ base::Result<Answer> Client::request(const envelope::EnvelopeFields& fields,
 }
 
 base::Result<void> Client::settle() {
+    const detail::Calls& calls = core_->protocol.calls();
     runtime_.wait_until([this] { return unsent_ == 0; }, base::never);
-    if (is_open()) {
+    do {  // a router that restarts leaves envelopes to the next one
+        if (!runtime_.wait_until([&] { return !calls.has_answers(); },
+                                 runtime_.now() + options_.timeout)) {
+            return base::Error{"no-router", "the router has stopped, and was not back in time"};
+        }
+        if (!is_open()) {
+            break;
+        }
         const auto is_read = std::make_shared<bool>(false);
         core_->protocol.sync([is_read] { *is_read = true; });
         wake();
         if (!runtime_.wait_until([&] { return *is_read; }, runtime_.now() + options_.timeout)) {
             return base::Error{"timeout", "the router did not read everything in time"};
         }
-    }
+    } while (calls.has_answers());
     if (std::exchange(may_have_lost_, false)) {
         return base::Error{"link-lost", "the connection to the router broke"};
     }
-    return is_open() ? base::Result<void>() : why_closed_;
+    return is_open() || calls.is_suspended() ? base::Result<void>() : why_closed_;
 }
 
 }  // namespace jetway::client

@@ -28,6 +28,7 @@ struct Options {
     base::Duration timeout = std::chrono::seconds(5);  // to connect, to be greeted, and to send
     std::shared_ptr<const io::TlsContext> tls;         // for tls:// and wss://
     std::string tls_name;  // name in the router's certificate; empty: the host
+    base::Bytes call_session{};  // for a streamed call, which then waits for a router that restarts
 };
 
 // How to connect to a router.
@@ -96,7 +97,8 @@ public:
     void on_cancelled(std::function<void(std::uint64_t job)> callback) {
         on_cancelled_ = std::move(callback);
     }
-    RouterAccess access() const { return {router_, options_}; }
+    // For the connections of streamed calls.
+    RouterAccess access() const;
 
     // Attaches this client's one service, now and after each reconnect. Call it again to change its
     // version. `done` hears when the router has taken or refused the name.
@@ -107,8 +109,10 @@ public:
                 base::ByteView headers = {});
     // Ends a job without an answer.
     void skip(std::uint64_t job);
-    // The first call finishes all jobs and then ends the client. The second one ends it at once.
-    void stop();
+    // The first call finishes all jobs, within `timeout` unless that is zero, and then ends the
+    // client. The second one gives the jobs up.
+    void stop(base::Duration timeout = {});
+    bool has_given_up_jobs() const;
     bool has_stopped() const;
 
     // Blocking.

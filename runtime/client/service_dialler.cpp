@@ -36,6 +36,9 @@ void ServiceDialler::on_connected(base::Result<std::unique_ptr<io::Stream>> stre
     }
     if (!stream) {
         const std::string& code = stream.error().code;
+        if ((code == "ENOENT" || code == "ECONNREFUSED") && dial_again()) {
+            return;
+        }
         finish(code == "ENOENT" || code == "ECONNREFUSED"
                    ? base::Error{"no-router", "no router at " + router_.text()}
                    : stream.error());
@@ -56,12 +59,26 @@ void ServiceDialler::on_connected(base::Result<std::unique_ptr<io::Stream>> stre
     hello.protocol = {envelope::protocol_version};
     hello.token = options_.token;
     (is_accepting_ ? hello.accept : hello.connect) = service_;
+    hello.session = options_.call_session;
     stream_->say_hello(hello);
     stream_->start_reading();
 }
 
 void ServiceDialler::on_closed(const base::Error& why) {
-    finish(why);
+    const bool is_stopping = why.code == "shutdown" || !stream_->has_heard_goodbye();
+    if (!is_stopping || !dial_again()) {
+        finish(why);
+    }
+}
+
+// Returns false unless this is a streamed call with time left.
+bool ServiceDialler::dial_again() {
+    const base::Instant next = loop_.now() + std::chrono::milliseconds(50);
+    if (options_.call_session.empty() || next >= deadline_.at()) {
+        return false;
+    }
+    redial_.set(next);
+    return true;
 }
 
 void ServiceDialler::finish(base::Result<std::unique_ptr<io::Stream>> result) {

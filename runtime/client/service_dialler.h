@@ -45,6 +45,7 @@ private:
     void on_closed(const base::Error& why) override;
 
     void dial();
+    bool dial_again();
     void on_connected(base::Result<std::unique_ptr<io::Stream>> stream);
     void finish(base::Result<std::unique_ptr<io::Stream>> result);
 

@@ -62,6 +62,18 @@ base::Result<void> InProcessClient::send(const envelope::EnvelopeFields& fields,
     return {};
 }
 
+void InProcessClient::cancel(std::string_view destination, base::ByteView id) {
+    if (is_open()) {
+        envelope::EnvelopeFields fields;
+        fields.destination = destination;
+        fields.id = id;
+        base::Bytes body;
+        envelope::append_envelope(body, fields);
+        give(envelope::Kind::cancel, body);
+        carriers_.turn();
+    }
+}
+
 void InProcessClient::take(terminal::OutputQueue& output) {
     const std::size_t bytes = output.waiting();
     const std::vector<base::Chunk> chunks = output.take();

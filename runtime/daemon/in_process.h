@@ -39,6 +39,9 @@ public:
     // is TRACE.
     base::Result<void> send(const envelope::EnvelopeFields& fields, std::uint8_t flags = 0);
 
+    // Tells the handler of a request that nobody waits for its answer. `id` is raw msgpack.
+    void cancel(std::string_view destination, base::ByteView id);
+
     // This connection's own address, `client-<unique>@machine`.
     const std::string& address() const { return address_; }
     bool is_open() const { return id_ != 0; }

@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "runtime/daemon/certificates/certificates.h"
+#include "runtime/daemon/handover_file.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/file.h"
 
@@ -17,9 +18,6 @@ namespace jetway::daemon {
 
 namespace {
 
-constexpr base::Duration shutdown_step = std::chrono::milliseconds(10);
-constexpr base::Duration answers_quiet = std::chrono::milliseconds(100);
-constexpr base::Duration drain_quiet = std::chrono::milliseconds(100);
 constexpr base::Duration goodbye_time = std::chrono::milliseconds(100);
 
 base::Random seeded() {
@@ -240,16 +238,17 @@ void Server::write_expected() {
     expected_file_->save(std::move(names));
 }
 
-std::string Server::services_file() const {
+std::string Server::runtime_file(const std::string& name) const {
     return std::filesystem::path(config::ninep_socket(options_.socket))
-        .replace_filename("services")
+        .replace_filename(name)
         .string();
 }
 
 // Lets envelopes wait for the destinations that the router before this one knew.
 void Server::expect_services() {
-    constexpr std::size_t longest = std::size_t{4} << 20U;
-    if (const base::Result<std::string> text = io::read_regular_file(services_file(), longest)) {
+    constexpr std::size_t longest = std::size_t{32} << 20U;
+    if (const base::Result<std::string> text =
+            io::read_regular_file(runtime_file("services"), longest)) {
         std::istringstream lines(*text);
         std::vector<std::string> names;
         for (std::string name; std::getline(lines, name);) {
@@ -257,7 +256,8 @@ void Server::expect_services() {
         }
         router_.expect(names, loop_.now());
     }
-    expected_file_.emplace(loop_, io::StateFile::Options{.path = services_file()},
+    load_handover(runtime_file("handover"), router_, loop_.now());
+    expected_file_.emplace(loop_, io::StateFile::Options{.path = runtime_file("services")},
                            [this](const base::Error& why) {
                                report({base::Report::Level::warning,
                                        "can't save the names of services",
@@ -484,58 +484,36 @@ void Server::shut_down(std::function<void()> done) {
     state_.freeze_decisions();
     // The HTTP listener stays open, so that /readyz says that this router isn't ready.
     listeners_.close_all_but(Serves::admin);
-    const base::Duration grace = options_.machine.shutdown_grace;
     services_timer_.cancel();  // the file keeps the present services
-    router_.announce_stop(loop_.now());
+    shutdown_.emplace(
+        router_, options_.machine.shutdown_grace, [this] { carriers_.turn(); }, loop_.now());
     if (!options_.socket.empty()) {
         write_expected();
     }
-    answers_over_ = loop_.now() + grace / 2;
-    grace_over_ = loop_.now() + grace;
     shutdown_timer_.set(loop_.now());
 }
 
 void Server::watch_shutdown() {
-    const base::Duration grace = options_.machine.shutdown_grace;
-    if (answers_over_ != base::never) {
-        carriers_.turn();
-        const bool is_busy =
-            streams_.proxy().has_requests() || !router_.is_quiet(answers_quiet, loop_.now());
-        if (is_busy && loop_.now() < answers_over_) {
-            shutdown_timer_.set(loop_.now() + shutdown_step);
+    if (goodbye_over_ == base::never) {
+        std::optional<router::Handover> handover =
+            shutdown_->step(streams_.proxy().has_requests(), loop_.now());
+        if (!handover) {
+            shutdown_timer_.set(loop_.now() + router::Shutdown::step_interval);
             return;
         }
-        answers_over_ = base::never;
-        drain_over_ = loop_.now() + grace / 4;
-        router_.drain_all(std::min<base::Duration>(grace / 8, drain_quiet), true, loop_.now());
-    }
-    if (drain_over_ != base::never) {
-        carriers_.turn();
-        if (!router_.drained_all() && loop_.now() < drain_over_) {
-            shutdown_timer_.set(loop_.now() + shutdown_step);
-            return;
+        if (!options_.socket.empty()) {
+            if (const base::Result<void> saved = save_handover(runtime_file("handover"), *handover);
+                !saved) {
+                report({base::Report::Level::warning,
+                        "can't hand the clients over",
+                        {{"why", saved.error().detail}}});
+            }
         }
-        drain_over_ = base::never;
-        router_.stream_ends(loop_.now()).stop_protected();
-        carriers_.turn();
-        router_.begin_shutdown(loop_.now());
-    }
-    if (!said_goodbye_) {
-        carriers_.turn();
-        if (!router_.drained() && loop_.now() < grace_over_) {
-            shutdown_timer_.set(loop_.now() + shutdown_step);
-            return;
-        }
-        router_.stream_ends(loop_.now()).stop_all();
-        carriers_.turn();
-        router_.end_shutdown(loop_.now());
-        carriers_.turn();
-        said_goodbye_ = true;
-        grace_over_ = loop_.now() + goodbye_time;
+        goodbye_over_ = loop_.now() + goodbye_time;
     }
     spans_.flush();
-    if ((loop_.lingering() > 0 || spans_.is_busy()) && loop_.now() < grace_over_) {
-        shutdown_timer_.set(loop_.now() + shutdown_step);
+    if ((loop_.lingering() > 0 || spans_.is_busy()) && loop_.now() < goodbye_over_) {
+        shutdown_timer_.set(loop_.now() + router::Shutdown::step_interval);
         return;
     }
     std::exchange(on_shut_down_, [] {})();

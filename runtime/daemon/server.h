@@ -12,6 +12,7 @@
 #include "config/deployment.h"
 #include "config/reload.h"
 #include "router/router.h"
+#include "router/shutdown.h"
 #include "runtime/daemon/admin/admin_server.h"
 #include "runtime/daemon/admin/debug_server.h"
 #include "runtime/daemon/admin/ninep_server.h"
@@ -101,7 +102,7 @@ private:
     base::Result<void> reload_certificates();
     void carry_out(const router::Router::Effects& effects);
     void report_validity();
-    std::string services_file() const;
+    std::string runtime_file(const std::string& name) const;
     void keep_services();
     void write_expected();
     void expect_services();
@@ -136,10 +137,8 @@ private:
     std::optional<io::StateFile> expected_file_;  // only with a Unix socket
     std::uint64_t kept_version_ = 0;              // of the services, in their file
     HeapTrimmer trimmer_;
-    base::Instant answers_over_ = base::never;  // until then, answers can pass
-    base::Instant drain_over_ = base::never;    // never if it isn't draining
-    base::Instant grace_over_ = base::never;
-    bool said_goodbye_ = false;
+    std::optional<router::Shutdown> shutdown_;
+    base::Instant goodbye_over_ = base::never;
     std::string next_start_warning_;
     std::function<void()> on_shut_down_;
 };

@@ -22,8 +22,14 @@ public:
         : owner_(owner),
           http_(owner.runtime_.loop(), std::move(stream), limits, patience_with_readers,
                 {.on_request = [this](const http::HttpRequest& request) { on_request(request); },
-                 .on_end = [this, number](bool) { owner_.remove(number); }}) {}
-    ~Connection() { owner_.router_.forget(asked_); }
+                 .on_end = [this, number](bool) { owner_.remove(number); },
+                 .ends_on_hang_up = true}) {}
+    ~Connection() {
+        if (owner_.router_.waits_for(asked_)) {
+            owner_.router_.cancel_handler(message_.destination, asked_);
+        }
+        owner_.router_.forget(asked_);
+    }
     Connection(const Connection&) = delete;
     Connection& operator=(const Connection&) = delete;
 

@@ -56,7 +56,8 @@ void HttpConnection::flush() {
         events_.on_end(false);
         return;
     }
-    stream_.read_while(session_.wants_input() && !stream_.busy());
+    const bool watches = events_.ends_on_hang_up && session_.only_waits();
+    stream_.read_while((session_.wants_input() || watches) && !stream_.busy());
     timer_.set(stream_.busy() ? base::never : session_.deadline());
 }
 

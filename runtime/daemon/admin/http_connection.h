@@ -20,6 +20,7 @@ public:
     struct Events {
         std::function<void(const http::HttpRequest&)> on_request;
         std::function<void(bool stalled)> on_end;  // stalled: the client didn't read its answer
+        bool ends_on_hang_up = false;              // also while a request waits for its answer
     };
 
     // `patience`: for a client that doesn't read.

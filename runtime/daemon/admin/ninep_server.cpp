@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "envelope/packer.h"
 #include "router/connections/permissions.h"
 #include "runtime/io/file.h"
 
@@ -111,6 +112,7 @@ NinepServer::NinepServer(Carriers& carriers)
       timer_(carriers.loop(), [this] {
           tree_.set_now(carriers_.loop().now());
           asks_.on_deadline(carriers_.loop().now());
+          cancel_abandoned();
           turn();
       }) {
     carriers_.after_turn([this] { turn(); },
@@ -119,6 +121,20 @@ NinepServer::NinepServer(Carriers& carriers)
 
 NinepServer::~NinepServer() {
     carriers_.after_turn({});
+}
+
+// A conversation may send requests and never read. Those still run, except in a pool.
+void NinepServer::cancel_abandoned() {
+    for (const svc::ServiceClient::Abandoned& request : asks_.take_abandoned()) {
+        const router::ServiceEntry* service = carriers_.router().table().service(
+            envelope::split_address(request.destination).service);
+        if (request.had_reader ||
+            (service != nullptr && service->policy->kind == services::Policy::Kind::pool)) {
+            base::Bytes id;
+            envelope::Packer(id).number(request.id);
+            asker_->cancel(request.destination, id);
+        }
+    }
 }
 
 // The owner with this name. It exists as long as one of its clients.
@@ -221,7 +237,7 @@ void NinepServer::turn() {
 
 void NinepServer::arm() {
     const bool more = told_events_ != carriers_.router().events().newest();
-    timer_.set(more ? carriers_.loop().now() : asks_.next_deadline());
+    timer_.set(more || asks_.has_abandoned() ? carriers_.loop().now() : asks_.next_deadline());
 }
 
 }  // namespace jetway::daemon

@@ -46,6 +46,7 @@ private:
     class Connection;
     void arm();
     std::shared_ptr<svc::Owner> find_owner(const std::string& name);
+    void cancel_abandoned();
     svc::RouterAccess outside();
     const std::vector<svc::ServiceView>& services();
 

@@ -81,8 +81,9 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
         static_cast<void>(connect(socket_for(std::move(bytes), on_opened), asked.service, caller));
         return;
     }
-    const base::Result<std::string> ticket = ends().issue_ticket(
-        asked.service, asked.owner, base::to_hex(io::random_secret(ticket_secret_size)));
+    const base::Result<std::string> ticket =
+        ends().issue_ticket(asked.service, asked.owner,
+                            base::to_hex(io::random_secret(ticket_secret_size)), asked.can_retry);
     if (!ticket) {
         return bytes->reset(ticket.error());
     }

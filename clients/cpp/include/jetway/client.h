@@ -162,8 +162,8 @@ public:
         }
     }
 
-    // Calls handlers and callbacks until close(), SIGTERM or SIGINT. Then it finishes what has come, as close()
-    // does. Signals that the program handles itself are left to it.
+    // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
+    // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.
     void run() { engine().run(); }
 
     // For a loop of the program's own: when this descriptor is readable, call process(). It stays the same for as

@@ -22,6 +22,8 @@ struct Options {
     // Gets all messages: 3 is an error, 4 a warning, 6 information, as in syslog. Without it, errors and
     // warnings go to stderr. It can be called on every thread that uses the client.
     std::function<void(int level, std::string_view message)> log;
+    // How long run() goes on with its jobs after SIGTERM or SIGINT. Zero: until they are finished.
+    Duration shutdown_timeout{};
 };
 
 struct Serving {

@@ -13,84 +13,17 @@
 #include <utility>
 #include <vector>
 
-#include "jetway/detail/frame.h"
-#include "jetway/detail/trace.h"
+#include "jetway/detail/call.h"
+#include "jetway/detail/unconfirmed.h"
 
 namespace jetway::detail {
-
-using Clock = std::chrono::steady_clock;
-using Time = Clock::time_point;
-
-// What came of a call: an error, or no, one or several answers.
-struct Outcome {
-    std::vector<Incoming> answers;
-    std::optional<JetwayError> error;
-};
-
-// One envelope that the program sends.
-struct Call {
-    enum class Kind {
-        request,  // is done when its answer comes
-        gather,   // collects answers until its deadline
-        send,     // is done when the operating system has its bytes
-        answer,   // the answer to a request. Nobody waits for it
-    };
-
-    Kind kind = Kind::request;
-    std::string destination;
-    std::string service;  // of an answer: the service that gives it
-    Value in_reply_to;    // of an answer
-    Trace trace;          // of an answer: for the error that replaces it if it is too large
-    std::size_t fields = 0;
-    Bytes rest;  // the other `fields` of the envelope, packed
-    Duration timeout{};
-    std::uint8_t flags = 0;  // of its frame
-
-    // These two must not call Calls. With `each`, a gather hands over every answer at once.
-    std::function<void(Outcome)> done;
-    std::function<void(Incoming)> each;
-
-    bool asks() const { return kind == Kind::request || kind == Kind::gather; }
-};
-
-// Adds the fields that all envelopes can have. `data` comes last, so that routers needn't read it.
-inline void pack_fields(Call& call, const Headers& headers, const JetwayError* error,
-                        const Value& data) {
-    Packer packer(call.rest);
-    if (!headers.empty()) {
-        packer.text("headers").map(headers.size());
-        for (const auto& [name, value] : headers) {
-            packer.text(name).text(value);
-        }
-    }
-    if (error != nullptr) {
-        packer.text("error")
-            .map(2)
-            .text("code")
-            .text(error->code)
-            .text("message")
-            .text(error->message);
-    }
-    packer.text("data").value(data);
-    call.fields += headers.empty() ? 1U : 2U;
-    call.fields += error != nullptr ? 1U : 0U;
-}
-
-// The same, with a trace context.
-inline void pack_fields(Call& call, const Headers& headers, const Trace& trace,
-                        const JetwayError* error, const Value& data) {
-    if (trace) {
-        pack_fields(call, with_trace(headers, *trace), error, data);
-    } else {
-        pack_fields(call, headers, error, data);
-    }
-}
 
 // Keeps every call until it is done. Each is in one of these steps:
 //
 //     waiting ──► queued ──► written ──► done
-//        ▲           │
-//        └───────────┘ HOLD, or the connection breaks
+//        ▲           │          │
+//        ├───────────┘          │  HOLD, or the connection breaks
+//        └──────────────────────┘  a router that stops has not taken it, or returns it
 //
 // Calls wait while there is no connection, and while their destination is on HOLD. A call that isn't
 // written yet can still be withdrawn. Every call ends at its deadline at the latest. Calls to one
@@ -101,13 +34,15 @@ public:
     static constexpr std::size_t most_answers_aside = std::size_t{8} << 20U;  // bytes
     static constexpr Duration answers_wait = std::chrono::seconds(30);
 
-    // `dropped` hears of answers that can't be sent.
-    explicit Calls(std::function<void(const std::string& why)> dropped)
-        : dropped_(std::move(dropped)) {
+    // `dropped` hears of answers that can't be sent, and `lost` of one-way envelopes that the router
+    // had not taken. `random` is any number.
+    explicit Calls(std::function<void(const std::string& why)> dropped,
+                   std::function<void(const JetwayError&)> lost = {},
+                   std::uint32_t random = std::random_device()())
+        : dropped_(std::move(dropped)), lost_(std::move(lost)) {
         // Ids begin at random. So an answer that is late for another client, which had the same address
         // before, is not taken for ours.
-        std::random_device random;
-        next_id_ = first_id_ = (std::uint64_t{1} << 32U) + (std::uint64_t{random()} << 16U);
+        next_id_ = first_id_ = (std::uint64_t{1} << 32U) + (std::uint64_t{random} << 16U);
     }
 
     // The id of the next call that starts.
@@ -156,8 +91,10 @@ public:
         return is_written ? std::optional<std::string>(std::move(destination)) : std::nullopt;
     }
 
-    // The connection is ready for envelopes.
-    void opened(std::string machine, std::size_t max_frame) {
+    // The connection is ready for envelopes. With `keeps`, they are kept until the router confirms them.
+    void opened(std::string machine, std::size_t max_frame, bool keeps = false) {
+        keeps_ = keeps;
+        envelopes_written_ = 0;
         open_ = true;
         refusal_.reset();
         machine_ = std::move(machine);
@@ -170,12 +107,14 @@ public:
     void closed(const JetwayError& why, bool refused, std::size_t sent) {
         open_ = false;
         held_.clear();
-        attached_.clear();
         queue_.clear();
         for (const std::uint64_t id : std::exchange(writing_, {})) {
             const auto found = calls_.find(id);
             if (found != calls_.end() && found->second.begins >= sent) {
                 move(found->second, Step::queued);  // no byte of it has left
+            } else if (found != calls_.end() && keeps_ && found->second.is_answer()) {
+                keep(id, found->second);
+                finish(id, {});
             }
         }
         why_closed_ = why.message;
@@ -183,12 +122,73 @@ public:
         for (const std::uint64_t id : ids()) {
             Entry& entry = calls_.at(id);
             if (entry.step == Step::written) {
-                fail(id, JetwayError("link-lost",
-                                     "the connection to the router broke: " + why.message));
+                if (!is_suspended_ || refused) {
+                    fail(id, JetwayError("link-lost",
+                                         "the connection to the router broke: " + why.message));
+                }
             } else if (refused && !entry.is_answer()) {
                 fail(id, why);
             } else {
                 move(entry, Step::waiting);
+            }
+        }
+    }
+
+    // The router stops, and has taken so many envelopes. Its requests outlast the connection.
+    void suspend(std::uint64_t received, Time now) {
+        written();
+        is_suspended_ = true;
+        queue_.clear();
+        for (auto& [id, entry] : calls_) {
+            if (entry.step == Step::queued) {
+                move(entry, Step::waiting);
+            }
+        }
+        send_again_after(received, now);
+    }
+    bool is_suspended() const { return is_suspended_; }
+
+    // The next router continues the session. Call this, or end_session(), before opened().
+    void continue_session(std::uint64_t received, Time now) {
+        is_suspended_ = false;
+        send_again_after(received, now);
+    }
+    void end_session() {
+        give_up_suspended();
+        attached_.clear();
+        unconfirmed_.take_all();
+    }
+    void give_up_suspended() {
+        if (!std::exchange(is_suspended_, false)) {
+            return;
+        }
+        for (const std::uint64_t id : ids()) {
+            if (calls_.at(id).step == Step::written) {
+                fail(id, JetwayError("link-lost", "the router has stopped before the answer came"));
+            }
+        }
+    }
+
+    // Takes an envelope that the router returns. `id` is 0 unless it is a request.
+    void take_back(std::uint64_t id, Call call, Time now) {
+        if (id == 0) {
+            send_again(next_returned_id_++, std::move(call), now);
+        } else {
+            ask_again(id, std::move(call));
+        }
+    }
+
+    Unconfirmed& unconfirmed() { return unconfirmed_; }
+    const Unconfirmed& unconfirmed() const { return unconfirmed_; }
+    std::uint64_t envelopes_written() const { return envelopes_written_; }
+
+    // Calls visit(call) for each answer that is not written yet.
+    template <class Visit>
+    void for_each_answer(const Visit& visit) const {
+        for (auto one = calls_.begin(); has_answers() && one != calls_.end(); ++one) {
+            const Entry& entry = one->second;
+            if (entry.call.kind == Call::Kind::answer && entry.step != Step::written) {
+                visit(entry.call);
             }
         }
     }
@@ -241,6 +241,9 @@ public:
     void written() {
         for (const std::uint64_t id : std::exchange(writing_, {})) {
             const auto found = calls_.find(id);
+            if (found != calls_.end() && keeps_) {
+                keep(id, found->second);
+            }
             if (found != calls_.end() && found->second.call.asks()) {
                 found->second.call.rest = Bytes();
             } else if (found != calls_.end()) {
@@ -312,15 +315,68 @@ private:
     enum class Step { waiting, queued, written };
 
     struct Entry {
-        bool is_answer() const { return call.kind == Call::Kind::answer; }
+        // An envelope that is sent again is treated like an answer, since nobody waits for either.
+        bool is_answer() const {
+            return call.kind == Call::Kind::answer || call.kind == Call::Kind::again;
+        }
 
         Call call;
         Step step = Step::waiting;
         Time deadline;
         std::size_t size = 0;    // what it adds to `bytes_`
         std::size_t begins = 0;  // where its frame begins in the output
+        std::uint64_t number = 0;  // on its connection
         std::vector<Incoming> answers;
     };
+
+    void keep(std::uint64_t id, Entry& entry) {
+        Call& call = entry.call;
+        Call kept;
+        kept.kind = call.kind;
+        kept.fields = call.fields;
+        kept.rest = std::move(call.rest);
+        if (!call.asks()) {
+            kept.destination = std::move(call.destination);
+            kept.service = std::move(call.service);
+            kept.in_reply_to = std::move(call.in_reply_to);
+        }
+        unconfirmed_.add({entry.number, id, std::move(kept)});
+    }
+
+    void send_again_after(std::uint64_t received, Time now) {
+        unconfirmed_.confirm(received);
+        for (Unconfirmed::Kept& kept : unconfirmed_.take_all()) {
+            if (kept.call.asks()) {
+                ask_again(kept.id, std::move(kept.call));
+            } else {
+                send_again(kept.id, std::move(kept.call), now);
+            }
+        }
+    }
+
+    // It does nothing if the request has ended.
+    void ask_again(std::uint64_t id, Call call) {
+        const auto found = calls_.find(id);
+        if (found != calls_.end() && found->second.step == Step::written) {
+            found->second.call.fields = call.fields;
+            found->second.call.rest = std::move(call.rest);
+            move(found->second, Step::waiting);
+        }
+    }
+
+    void send_again(std::uint64_t id, Call call, Time now) {
+        Entry& entry = calls_[id];
+        entry.call = std::move(call);
+        if (entry.call.kind != Call::Kind::answer) {
+            entry.call.kind = Call::Kind::again;
+        }
+        entry.call.timeout = answers_wait;
+        entry.size = sizeof entry + entry.call.rest.size();
+        entry.deadline = now + answers_wait;
+        deadlines_.emplace(entry.deadline, id);
+        ++count(entry);
+        bytes(entry) += entry.size;
+    }
 
     std::size_t& count(const Entry& entry) { return counts_[entry.is_answer() ? 1 : 0]; }
     std::size_t& bytes(const Entry& entry) {
@@ -340,8 +396,10 @@ private:
 
     // A router that stops holds `*`. It still takes answers.
     bool is_held(const Entry& entry) const {
-        return !held_.empty() && (held_.count(entry.call.destination) != 0 ||
-                                  (!entry.is_answer() && held_.count("*") != 0));
+        return is_suspended_ ||
+               (!held_.empty() &&
+                (held_.count(entry.call.destination) != 0 ||
+                 (entry.call.kind != Call::Kind::answer && held_.count("*") != 0)));
     }
 
     void queue_waiting() {
@@ -354,11 +412,12 @@ private:
 
     void write(Bytes& output, std::uint64_t id, Entry& entry, Time now) {
         Call& call = entry.call;
+        const bool has_in_reply_to = call.kind == Call::Kind::answer;
         const bool has_source = attached_.count(call.service) != 0;
         Bytes head;
         Packer packer(head);
         packer.map(1U + (has_source ? 1U : 0U) + (call.asks() ? 2U : 0U) +
-                   (entry.is_answer() ? 1U : 0U) + call.fields);
+                   (has_in_reply_to ? 1U : 0U) + call.fields);
         if (has_source) {
             packer.text("source").text(call.service + "@" + machine_);
         }
@@ -368,7 +427,7 @@ private:
             packer.text("id").number(id).text("timeoutMs");
             packer.number(static_cast<std::uint64_t>(std::max<Duration::rep>(left, 1)));
         }
-        if (entry.is_answer()) {
+        if (has_in_reply_to) {
             packer.text("inReplyTo").value(call.in_reply_to);
         }
         const std::size_t size = head.size() + call.rest.size();
@@ -376,7 +435,7 @@ private:
             const JetwayError error("too-large", "the envelope has " + std::to_string(size) +
                                                      " bytes; the router takes " +
                                                      std::to_string(max_frame_));
-            if (!entry.is_answer() || call.rest.size() < max_frame_ / 2) {
+            if (!has_in_reply_to || call.rest.size() < max_frame_ / 2) {
                 fail(id, error);
                 return;
             }
@@ -389,6 +448,7 @@ private:
             return;
         }
         entry.begins = output.size();
+        entry.number = ++envelopes_written_;
         write_header(output, FrameKind::envelope, size, call.flags);
         output.insert(output.end(), head.begin(), head.end());
         output.insert(output.end(), call.rest.begin(), call.rest.end());
@@ -416,7 +476,10 @@ private:
 
     void fail(std::uint64_t id, const JetwayError& error) {
         const Entry& entry = calls_.at(id);
-        if (entry.is_answer()) {
+        if (entry.call.kind == Call::Kind::again && lost_) {
+            lost_(JetwayError(error.code, "an envelope to " + entry.call.destination +
+                                              " is lost: " + error.message));
+        } else if (entry.is_answer()) {
             dropped_("an answer of `" + entry.call.service + "` to " + entry.call.destination +
                      ": " + error.what());
         }
@@ -446,6 +509,7 @@ private:
     }
 
     std::function<void(const std::string& why)> dropped_;
+    std::function<void(const JetwayError&)> lost_;
     std::map<std::uint64_t, Entry> calls_;  // by `id`, and so in the order in which they began
     std::set<std::pair<Time, std::uint64_t>> deadlines_;
     std::deque<std::uint64_t> queue_;  // to be written. Some may have left this step meanwhile
@@ -457,6 +521,11 @@ private:
     std::set<std::string> attached_;
     std::uint64_t first_id_ = 0;
     std::uint64_t next_id_ = 0;
+    std::uint64_t next_returned_id_ = 1;  // below all others, since they were sent first
+    Unconfirmed unconfirmed_;
+    std::uint64_t envelopes_written_ = 0;  // on this connection
+    bool keeps_ = false;
+    bool is_suspended_ = false;
 
     bool open_ = false;
     std::string machine_;

@@ -25,26 +25,34 @@ public:
     Channel& operator=(const Channel&) = delete;
     ~Channel() { disconnect(socket_); }
 
-    // Connects, and returns the router's HELLO. `key` is `accept` or `connect`.
+    // Connects, and returns the router's HELLO. `key` is `accept` or `connect`. A router that stops
+    // meanwhile is waited for.
     Value open(const std::string& router, const std::string& token, const char* key,
-               const std::string& address, Time deadline) {
-        dial(router, deadline);
+               const std::string& address, Time deadline, const Bytes& session = {}) {
         Value::Map hello{{"protocol", Value::Array{1}}, {"role", "service"}, {key, address}};
         if (!token.empty()) {
             hello.emplace_back("token", token);
         }
-        send_frame(FrameKind::hello, pack(Value(std::move(hello))));
-        Frame frame;
-        while (!outer_.next(frame)) {
-            if (!receive(deadline, -1)) {
-                throw JetwayError("no-router", "the router did not take the streamed call in time");
+        if (!session.empty()) {
+            hello.emplace_back("session", session);
+        }
+        const Bytes packed = pack(Value(std::move(hello)));
+        while (true) {
+            dial(router, deadline);
+            const std::optional<Frame> frame = exchange_hello(packed, deadline);
+            if (frame && frame->kind == FrameKind::hello) {
+                return Unpacker(frame->body).value();
             }
+            if (frame && error_in(frame->body).code != "shutdown") {
+                throw error_in(frame->body);
+            }
+            disconnect(socket_);
+            outer_ = {};
+            wait(0, Clock::now() + redial_interval, -1);
         }
-        if (frame.kind != FrameKind::hello) {
-            throw error_in(frame.body);
-        }
-        return Unpacker(frame.body).value();
     }
+    // True if the router has stopped before any handler has joined. The call can be made again.
+    bool is_sent_back() const { return is_sent_back_; }
 
     // Returns false if the deadline comes first, or `interrupt` is readable.
     bool wait_for_handler(Time deadline, int interrupt) {
@@ -125,6 +133,28 @@ public:
     }
 
 private:
+    static constexpr Duration redial_interval = std::chrono::milliseconds(50);
+
+    // Returns nothing if the connection breaks first.
+    std::optional<Frame> exchange_hello(const Bytes& hello, Time deadline) {
+        Frame frame;
+        try {
+            send_frame(FrameKind::hello, hello);
+            while (!outer_.next(frame)) {
+                if (!receive(deadline, -1)) {
+                    throw JetwayError("no-router",
+                                      "the router did not take the streamed call in time");
+                }
+            }
+        } catch (const JetwayError& error) {
+            if (error.code != broken_code_) {
+                throw;
+            }
+            return std::nullopt;
+        }
+        return frame;
+    }
+
     static JetwayError error_in(const Bytes& goodbye) {
         const Value why = Unpacker(goodbye).value();
         return JetwayError(why["code"].as<std::string>(), why["message"].as<std::string>());
@@ -149,7 +179,6 @@ private:
 
     // A router that restarts is waited for, as by every call.
     void dial(const std::string& router, Time deadline) {
-        constexpr Duration redial_interval = std::chrono::milliseconds(50);
         std::string why = "it doesn't answer";
         for (; Clock::now() < deadline; wait(0, Clock::now() + redial_interval, -1)) {
             try {
@@ -201,6 +230,7 @@ private:
             } else if (frame.kind == FrameKind::end) {
                 heard_end_ = true;
             } else if (frame.kind == FrameKind::goodbye) {
+                is_sent_back_ = error_in(frame.body).code == "restarting";
                 throw broken(error_in(frame.body).what());
             }
         }
@@ -239,6 +269,7 @@ private:
     Descriptor socket_;
     std::atomic<bool> is_aborted_{false};
     std::atomic<bool> heard_end_{false};
+    bool is_sent_back_ = false;
 
     std::mutex reading_;
     Bytes buffer_ = Bytes(std::size_t{256} << 10U);

@@ -94,50 +94,12 @@ public:
 
     // Returns when the handler has begun.
     Stream stream(Call call) {
-        constexpr Duration answer_grace = std::chrono::seconds(1);  // its error says more
         const Time deadline = Clock::now() + call.timeout;
-        const std::string destination = call.destination;
-        const auto channel = std::make_shared<Channel>("link-lost");
-        const Value hello = channel->open(router_, options_.token, "accept", destination, deadline);
-        if (hello["calls"] != Value(true)) {
-            throw JetwayError("unsupported", "this machine's router is too old for streamed calls");
-        }
-        Bytes ticket;
-        Packer(ticket).text("stream").value(hello["address"]);
-        call.rest.insert(call.rest.begin(), ticket.begin(), ticket.end());
-        ++call.fields;
-        call.timeout = std::chrono::ceil<Duration>(deadline - Clock::now());
-        const Signal failed;
-        std::optional<JetwayError> failure;
-        call.done = [&](const Outcome& outcome) {
-            failure = outcome.error ? outcome.error : outcome.answers.front().envelope.error;
-            if (failure) {
-                failed.raise();
+        while (true) {
+            if (std::optional<Stream> begun = try_stream(call, deadline)) {
+                return *std::move(begun);
             }
-        };
-        std::unique_lock<std::mutex> lock(mutex_);
-        const std::uint64_t id = begin(std::move(call), Clock::now());
-        lock.unlock();
-        std::optional<JetwayError> broken;
-        try {
-            if (!channel->wait_for_handler(deadline + answer_grace, failed.fd())) {
-                broken = JetwayError("timeout", "no handler began in time");
-            }
-        } catch (const JetwayError& error) {
-            broken = error;
         }
-        lock.lock();
-        protocol_.calls().cancel(id);
-        if (broken) {
-            throw JetwayError(failure.value_or(*broken));
-        }
-        return Stream(channel, [self = shared_from_this(), destination, id] {
-            if (!self->is_foreign()) {
-                const std::lock_guard<std::mutex> guard(self->mutex_);
-                self->protocol_.cancel_handler(destination, id);
-                self->wire_.flush();
-            }
-        });
     }
 
     // Returns when the router has the name.
@@ -283,6 +245,59 @@ private:
         return engine;
     }
 
+    // Returns nothing if the router restarts before the handler has begun.
+    std::optional<Stream> try_stream(Call call, Time deadline) {
+        constexpr Duration answer_grace = std::chrono::seconds(1);  // its error says more
+        const std::string destination = call.destination;
+        const auto channel = std::make_shared<Channel>("link-lost");
+        const Value hello = channel->open(router_, options_.token, "accept", destination, deadline,
+                                          protocol_.session());
+        if (hello["calls"] != Value(true)) {
+            throw JetwayError("unsupported", "this machine's router is too old for streamed calls");
+        }
+        Bytes ticket;
+        Packer(ticket).text("stream").value(hello["address"]);
+        call.rest.insert(call.rest.begin(), ticket.begin(), ticket.end());
+        ++call.fields;
+        call.timeout = std::chrono::ceil<Duration>(deadline - Clock::now());
+        const Signal failed;
+        std::optional<JetwayError> failure;
+        call.done = [&](const Outcome& outcome) {
+            failure = outcome.error ? outcome.error : outcome.answers.front().envelope.error;
+            if (failure) {
+                failed.raise();
+            }
+        };
+        std::unique_lock<std::mutex> lock(mutex_);
+        const std::uint64_t id = begin(std::move(call), Clock::now());
+        lock.unlock();
+        std::optional<JetwayError> broken;
+        try {
+            if (!channel->wait_for_handler(deadline + answer_grace, failed.fd())) {
+                broken = JetwayError("timeout", "no handler began in time");
+            }
+        } catch (const JetwayError& error) {
+            broken = error;
+        }
+        lock.lock();
+        if (channel->is_sent_back() && !failure) {
+            protocol_.cancel(id);
+            wire_.flush();
+            return std::nullopt;
+        }
+        protocol_.calls().cancel(id);
+        if (broken) {
+            throw JetwayError(failure.value_or(*broken));
+        }
+        return Stream(channel, [self = shared_from_this(), destination, id] {
+            if (!self->is_foreign()) {
+                const std::lock_guard<std::mutex> guard(self->mutex_);
+                self->protocol_.cancel_handler(destination, id);
+                self->wire_.flush();
+            }
+        });
+    }
+
     std::uint64_t begin(Call call, Time now) {
         if (protocol_.has_ended()) {
             throw JetwayError("closed", "the client has been closed");
@@ -358,7 +373,7 @@ private:
         }
     }
 
-    // Sends the handler's result as the last part. It answers the request only to free the slot.
+    // Sends the handler's result as the last part. The answer to the request is only for the routers.
     void handle_stream(const Job& job, const Trace& trace) {
         constexpr Duration join_timeout = std::chrono::seconds(30);
         const auto channel = std::make_shared<Channel>("cancelled");
@@ -380,7 +395,7 @@ private:
                         if (!self->is_foreign()) {
                             end_stream(*channel, data, error);
                         }
-                        self->answer(number, trace, {}, nullptr);
+                        self->answer(number, trace, {}, error);
                     });
     }
 
@@ -495,8 +510,8 @@ private:
 
     Time turn(Time now) {
         const int signals = StopSignals::count();
-        if (runners_ > 0 && signals != std::exchange(signals_seen_, signals)) {
-            services_.on_stop_signal(now);
+        for (; runners_ > 0 && signals_seen_ != signals; ++signals_seen_) {
+            services_.on_stop_signal(now, options_.shutdown_timeout);
         }
         const Time next = services_.turn(now, [this] { wire_.flush(); });
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());

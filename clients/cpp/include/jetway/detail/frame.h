@@ -13,6 +13,7 @@ namespace jetway::detail {
 enum class FrameKind : std::uint8_t {
     hello = 1,
     envelope = 2,
+    ack = 4,
     ping = 5,
     pong = 6,
     attach = 7,
@@ -24,6 +25,8 @@ enum class FrameKind : std::uint8_t {
     end = 14,
     cancel = 18,
     value = 19,
+    work = 20,
+    returned = 21,
 };
 
 constexpr std::size_t header_size = 8;

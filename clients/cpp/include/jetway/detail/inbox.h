@@ -1,6 +1,7 @@
 // The services of this client, and what waits for their handlers.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <map>
@@ -34,6 +35,7 @@ struct Asked {
     std::string source;
     Cancellation cancellation;
     Trace trace;
+    bool is_streamed = false;
 };
 
 struct Job {
@@ -118,6 +120,7 @@ public:
         }
         Asked asked = std::move(found->second);
         asked_.erase(found);
+        ++finished_;
         if (const auto service = services_.find(asked.service); service != services_.end()) {
             --service->second.busy;
             offer(service->first, service->second);
@@ -175,6 +178,46 @@ public:
         return all;
     }
 
+    // The jobs of one service that have begun or wait.
+    struct Load {
+        std::size_t count = 0;
+        Time oldest = Time::max();
+    };
+    std::map<std::string, Load> loads() const {
+        std::map<std::string, Load> all;
+        for (const auto& [number, one] : asked_) {
+            Load& load = all[one.service];
+            load = {load.count + 1, std::min(load.oldest, one.since)};
+        }
+        for (const auto& [name, service] : services_) {
+            if (!service.waiting.empty()) {
+                Load& load = all[name];
+                load = {load.count + service.waiting.size(),
+                        std::min(load.oldest, service.waiting.front().since)};
+            }
+        }
+        return all;
+    }
+    // The first `most` jobs that need an answer.
+    std::vector<Asked> requests(std::size_t most) const {
+        std::vector<Asked> all;
+        const auto add = [&](const Asked& one) {
+            if (!one.asker.empty() && all.size() < most) {
+                all.push_back(one);
+            }
+        };
+        for (const auto& [number, one] : asked_) {
+            add(one);
+        }
+        for (const auto& [name, service] : services_) {
+            for (const Waiting& one : service.waiting) {
+                add(asked(name, one.incoming, one.since));
+            }
+        }
+        return all;
+    }
+    std::uint64_t finished() const { return finished_; }
+
     // The bytes that wait for handlers.
     std::size_t bytes() const { return bytes_; }
     bool is_idle() const { return asked_.empty(); }
@@ -194,6 +237,12 @@ public:
     }
 
 private:
+    static Asked asked(const std::string& service, const Incoming& incoming, Time since) {
+        Asked one = asked(service, incoming.envelope, since);
+        one.is_streamed = !incoming.ticket.empty();
+        return one;
+    }
+
     struct Waiting {
         Incoming incoming;
         Time since;
@@ -237,7 +286,7 @@ private:
         Waiting next = std::move(service.waiting.front());
         service.waiting.pop_front();
         const std::uint64_t number = next_number_++;
-        asked_.emplace(number, asked(name, next.incoming.envelope, next.since));
+        asked_.emplace(number, asked(name, next.incoming, next.since));
         ready_[service.runner == Runner::threads ? 1 : 0].push_back(
             {number, std::move(next.incoming), service.handler});
     }
@@ -246,6 +295,7 @@ private:
     std::deque<Job> ready_[2];              // for Runner::main and Runner::threads
     std::map<std::uint64_t, Asked> asked_;  // what has no answer yet, by the job's number
     std::uint64_t next_number_ = 1;
+    std::uint64_t finished_ = 0;
     std::size_t bytes_ = 0;
 };
 

@@ -41,12 +41,29 @@ public:
         std::string token;
         bool network = false;  // not a Unix socket, so the other side can vanish without a word
         Duration greeting_time = std::chrono::seconds(5);
+        std::optional<std::uint32_t> seed =
+            {};  // only for simulations: the session is no secret then
     };
 
     Protocol(Options options, Events events)
         : options_(std::move(options)),
           events_(std::move(events)),
-          calls_([this](const std::string& why) { events_.log(4, "dropped " + why); }) {}
+          random_(options_.seed ? *options_.seed : std::random_device()()),
+          calls_([this](const std::string& why) { events_.log(4, "dropped " + why); },
+                 [this](const JetwayError& why) { events_.refused(why); },
+                 static_cast<std::uint32_t>(random_())) {
+        std::random_device device;
+        for (std::uint8_t& byte : session_) {
+            byte = static_cast<std::uint8_t>(options_.seed ? random_() : device());
+        }
+    }
+
+    // Sets who makes the body of WORK. With `has_jobs`, it lists each job.
+    void describe_work_by(std::function<Value::Map(bool has_jobs, Time now)> describe) {
+        describe_work_ = std::move(describe);
+    }
+    void log(int level, const std::string& text) const { events_.log(level, text); }
+    const Bytes& session() const { return session_; }
 
     Calls& calls() { return calls_; }
     const Calls& calls() const { return calls_; }
@@ -84,8 +101,11 @@ public:
         }
     }
     void cancel_handler(const std::string& destination, std::uint64_t id) {
-        if (state_ == State::up && has_calls_) {
-            write(FrameKind::cancel, Value::Map{{"destination", destination}, {"id", id}});
+        Value::Map request{{"destination", destination}, {"id", id}};
+        if (calls_.is_suspended() && cancels_.size() < cancels_max) {
+            cancels_.emplace_back(std::move(request));
+        } else if (state_ == State::up && has_calls_) {
+            write(FrameKind::cancel, std::move(request));
         }
     }
 
@@ -108,6 +128,16 @@ public:
     // Calls `done` when the router has read what is written by now, or when the connection ends.
     // Call it only while is_up().
     void sync(std::function<void()> done) { ping({{}, std::move(done), {}}); }
+
+    // Returns true if the router has all answers and one-way envelopes, or if nobody can tell.
+    // Otherwise it asks the router to confirm them.
+    bool confirm_one_way() {
+        const bool is_missing = state_ == State::up && calls_.unconfirmed().has_one_way();
+        if (is_missing && pings_.empty()) {
+            ping({});
+        }
+        return !is_missing;
+    }
 
     // Says GOODBYE. Everything that isn't written yet is given up.
     void end() {
@@ -132,7 +162,8 @@ public:
         Value::Map hello{{"protocol", Value::Array{1}},
                          {"role", "service"},
                          {"services", Value::Array{}},
-                         {"calls", true}};
+                         {"calls", true},
+                         {"session", session_}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
         }
@@ -158,6 +189,9 @@ public:
         calls_.closed(why, refused, written_);
         if (refused) {
             fail_services(why);
+        }
+        if (was_up && calls_.is_suspended()) {
+            restart_ends_ = now + restart_timeout;
         }
         if (was_up || why.what() != last_failure_) {
             events_.log(4, (was_up ? "the connection is lost: " : "") + std::string(why.what()));
@@ -199,11 +233,18 @@ public:
                 written_ = 0;
             }
             calls_.written();
+            if (pings_.empty() && calls_.unconfirmed().wants_confirmation()) {
+                ping({});
+            }
         }
     }
 
     void tick(Time now) {
         calls_.expire(now);
+        if (now >= restart_ends_) {
+            restart_ends_ = Time::max();
+            calls_.give_up_suspended();
+        }
         if (state_ == State::greeting && now >= connected_ + options_.greeting_time) {
             throw JetwayError(
                 "no-router",
@@ -221,7 +262,7 @@ public:
     }
 
     Time next_tick() const {
-        const Time calls = calls_.next_deadline();
+        const Time calls = std::min(calls_.next_deadline(), restart_ends_);
         if (state_ == State::greeting) {
             return std::min(calls, connected_ + options_.greeting_time);
         }
@@ -237,6 +278,7 @@ public:
     void show_life(Time now) {
         heard_ = now;
         write(FrameKind::pong, {});
+        report_work(false, false, now);
     }
 
 private:
@@ -250,18 +292,41 @@ private:
         std::string attaches;        // the service whose ATTACH was sent before it
         std::function<void()> done;  // see sync()
         std::optional<JetwayError> refused;
+        std::uint64_t confirms = 0;  // the envelopes up to this number
     };
 
     static constexpr Duration ping_after = std::chrono::seconds(5);
     static constexpr Duration longest_silence = std::chrono::seconds(15);
+    static constexpr Duration restart_timeout = std::chrono::seconds(6);
+    static constexpr Duration restart_dial_interval = std::chrono::milliseconds(100);
+    static constexpr std::size_t cancels_max = 65'536;
+    static constexpr std::size_t session_size = 16;
     static constexpr std::size_t largest_kept = std::size_t{1} << 20U;
 
     void write(FrameKind kind, const Value& body) { write_frame(control_, kind, pack(body)); }
 
     // The router answers in order. So what it says about a frame comes before the PONG to the next PING.
     void ping(Ping ping) {
+        ping.confirms = calls_.envelopes_written();
         pings_.push_back(std::move(ping));
         write(FrameKind::ping, {});
+    }
+
+    void report_work(bool is_asked, bool has_jobs, Time now) {
+        if (has_jobs_ && describe_work_) {
+            Value::Map work = describe_work_(has_jobs, now);
+            work.emplace_back("asked", is_asked);
+            write(FrameKind::work, std::move(work));
+        }
+    }
+
+    void take_back(const Value& returned, Time now) {
+        Call call;
+        call.destination = returned["destination"].as<std::string>();
+        call.fields = returned["count"].as<std::size_t>();
+        call.rest = returned["entries"].as<Bytes>();
+        const Value& id = returned["id"];
+        calls_.take_back(id.is_nil() ? 0 : id.as<std::uint64_t>(), std::move(call), now);
     }
 
     void attach(const std::string& name) {
@@ -312,6 +377,19 @@ private:
                 }
                 break;
             }
+            case FrameKind::work:
+                report_work(true, false, now);
+                break;
+            case FrameKind::ack:
+                if (has_jobs_) {
+                    calls_.suspend(Unpacker(frame.body).value().as<std::uint64_t>(), now);
+                }
+                break;
+            case FrameKind::returned:
+                if (has_jobs_) {
+                    take_back(Unpacker(frame.body).value(), now);
+                }
+                break;
             case FrameKind::goodbye: {
                 const Value why = Unpacker(frame.body).value();
                 throw JetwayError(why["code"].as<std::string>(), why["message"].as<std::string>());
@@ -328,16 +406,32 @@ private:
         const auto max_frame = hello["limits"]["maxFrame"].as<std::size_t>();
         address_ = hello["address"].as<std::string>();
         has_calls_ = hello["calls"] == Value(true);
+        has_jobs_ = hello["jobs"] == Value(true);
+        restart_ends_ = Time::max();
+        const bool continues = has_jobs_ && hello["session"] == Value(session_);
+        if (continues) {
+            calls_.continue_session(hello["received"].as<std::uint64_t>(), now);
+        } else {
+            calls_.end_session();
+        }
         state_ = State::up;
         refusal_.reset();
         last_failure_.clear();
         connected_ = now;
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
+        calls_.opened(address_.substr(address_.find('@') + 1), max_frame, has_jobs_);
+        if (std::exchange(was_greeted_, true)) {
+            report_work(false, true, now);
+        }
+        for (const Value& request : std::exchange(cancels_, {})) {
+            if (continues) {
+                write(FrameKind::cancel, request);
+            }
+        }
         for (const auto& service : services_) {
             attach(service.first);
         }
-        calls_.opened(address_.substr(address_.find('@') + 1), max_frame);
     }
 
     void envelope(Frame frame) {
@@ -381,6 +475,7 @@ private:
         }
         const Ping ping = std::move(pings_.front());
         pings_.pop_front();
+        calls_.unconfirmed().confirm(ping.confirms);
         if (ping.done) {
             ping.done();
             return;
@@ -420,6 +515,10 @@ private:
             wait_ = {};
             return;
         }
+        if (calls_.is_suspended()) {
+            dial_at_ = now + restart_dial_interval;
+            return;
+        }
         const Duration longest = std::chrono::seconds(options_.network ? 5 : 1);
         wait_ = std::clamp<Duration>(2 * wait_, std::chrono::milliseconds(100), longest);
         // Many clients that have lost the same router should not all come back at the same moment.
@@ -428,12 +527,19 @@ private:
 
     const Options options_;
     const Events events_;
+    std::minstd_rand random_;
     Calls calls_;
+    Bytes session_ = Bytes(session_size);
+    std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
+    std::vector<Value> cancels_;  // for the next router
     std::map<std::string, Service> services_;
 
     State state_ = State::away;
     std::string address_;
     bool has_calls_ = false;  // the router takes CANCEL
+    bool has_jobs_ = false;   // it takes WORK, and may continue the session
+    bool was_greeted_ = false;
+    Time restart_ends_ = Time::max();
     FrameReader reader_;
     std::deque<Ping> pings_;  // those that the router hasn't answered
     Bytes control_;           // frames other than envelopes. They go before all envelopes
@@ -446,7 +552,6 @@ private:
     Time dial_at_{};
     Time prompt_dial_{};
     Duration wait_{};
-    std::minstd_rand random_{std::random_device{}()};
     std::optional<JetwayError> refusal_;  // the router's, when it doesn't want this client
     std::string last_failure_;
 };

@@ -8,6 +8,7 @@
 
 #include "jetway/detail/inbox.h"
 #include "jetway/detail/protocol.h"
+#include "jetway/detail/work.h"
 
 namespace jetway::detail {
 
@@ -21,10 +22,17 @@ class Services {
 public:
     static constexpr Duration usual_drain = std::chrono::seconds(8);
 
-    explicit Services(Protocol& protocol) : protocol_(protocol) {}
+    explicit Services(Protocol& protocol) : protocol_(protocol) {
+        protocol_.describe_work_by([this](bool has_jobs, Time now) {
+            return describe_work(inbox_, protocol_.calls(), has_jobs, now);
+        });
+    }
+    Services(const Services&) = delete;
+    Services& operator=(const Services&) = delete;
 
     Inbox& inbox() { return inbox_; }
     bool is_open() const { return step_ == Step::open; }
+    bool has_given_up_jobs() const { return has_given_up_jobs_; }
 
     // Takes an envelope for one of the services, or refuses it.
     void put(Incoming incoming, Time now) {
@@ -60,21 +68,26 @@ public:
         return inbox_.bytes() < enough_bytes || protocol_.calls().has_calls() || !is_open();
     }
 
+    // A second call can only shorten the time.
     void drain(Time until) {
+        if (step_ != Step::refusing) {
+            step_ends_ = std::min(step_ends_, until);
+        }
         if (is_open()) {
             step_ = Step::draining;
-            step_ends_ = until;
             protocol_.detach_all([this] { is_detached_ = true; });
         }
     }
 
-    // For SIGTERM and SIGINT. The first one begins to drain, and the second one ends at once.
-    void on_stop_signal(Time now) {
+    // For SIGTERM and SIGINT. The first one begins to drain, for `timeout` unless that is zero. The
+    // second one gives up the jobs, and the third one ends at once.
+    void on_stop_signal(Time now, Duration timeout = {}) {
         if (is_open()) {
-            drain(now + usual_drain);
-        } else {
-            step_ = Step::refusing;
-            inbox_.give_up();
+            drain(timeout > Duration::zero() ? now + timeout : Time::max());
+            next_notice_ = now + first_notice_delay;
+        } else if (step_ == Step::draining) {
+            give_up(now);
+        } else if (!protocol_.has_ended()) {
             protocol_.end();
         }
     }
@@ -84,9 +97,18 @@ public:
     Time turn(Time now, const std::function<void()>& flush) {
         const Calls& calls = protocol_.calls();
         flush();
-        if (step_ == Step::draining &&
-            ((is_detached_ && inbox_.is_idle() && !calls.has_answers()) || now >= step_ends_)) {
-            give_up(now);
+        if (step_ == Step::draining) {
+            if ((is_detached_ && inbox_.is_idle() && !calls.has_answers() &&
+                 protocol_.confirm_one_way()) ||
+                now >= step_ends_) {
+                give_up(now);
+            } else if (now >= next_notice_) {
+                next_notice_ = now + notice_interval;
+                if (!inbox_.is_idle()) {
+                    protocol_.log(warning, "stopping: waiting for " + describe_loads(inbox_, now) +
+                                               ". A second signal gives them up");
+                }
+            }
             flush();
         }
         if (step_ == Step::refusing && !protocol_.has_ended() &&
@@ -94,7 +116,7 @@ public:
             protocol_.end();
         }
         if (reads() || !protocol_.is_up()) {
-            return protocol_.has_ended() ? Time::max() : step_ends_;
+            return protocol_.has_ended() ? Time::max() : std::min(step_ends_, next_notice_);
         }
         if (now >= next_sign_) {
             next_sign_ = now + std::chrono::seconds(1);
@@ -109,6 +131,10 @@ private:
 
     static constexpr std::size_t enough_bytes = std::size_t{8} << 20U;
     static constexpr Duration refusing_time = std::chrono::milliseconds(500);
+    static constexpr Duration first_notice_delay = std::chrono::milliseconds(100);
+    static constexpr Duration notice_interval = std::chrono::seconds(30);
+    static constexpr std::size_t logged_jobs_max = 100;
+    static constexpr int warning = 4;
 
     void answer(const Asked& asked, Call call, Time now) {
         if (asked.asker.empty()) {
@@ -132,13 +158,26 @@ private:
     void give_up(Time now) {
         step_ = Step::refusing;
         step_ends_ = now + refusing_time;
+        next_notice_ = Time::max();
         const auto [waiting, begun] = inbox_.give_up();
+        std::size_t count = 0;
+        const auto give_up_job = [&](const Asked& asked, const JetwayError& why) {
+            if (++count <= logged_jobs_max) {
+                protocol_.log(warning, "gave up " + describe_job(asked, now));
+            }
+            refuse(asked, why, now);
+        };
         for (const Asked& asked : waiting) {
-            refuse(asked, JetwayError("no-instance", "the service ends"), now);
+            give_up_job(asked, JetwayError("no-instance", "the service ends"));
         }
         for (const Asked& asked : begun) {
-            refuse(asked, JetwayError("failed", "the service ended before it had an answer"), now);
+            give_up_job(asked, JetwayError("failed", "the service ended before it had an answer"));
         }
+        if (count > logged_jobs_max) {
+            protocol_.log(warning,
+                          "gave up " + std::to_string(count - logged_jobs_max) + " more jobs");
+        }
+        has_given_up_jobs_ = count > 0;
     }
 
     Protocol& protocol_;
@@ -146,6 +185,8 @@ private:
     Step step_ = Step::open;
     Time step_ends_ = Time::max();
     bool is_detached_ = false;
+    bool has_given_up_jobs_ = false;
+    Time next_notice_ = Time::max();  // of what a shutdown waits for
     Time next_sign_{};  // of life, while the owner doesn't read
 };
 

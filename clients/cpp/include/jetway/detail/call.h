@@ -1,0 +1,84 @@
+// One envelope that the program sends, and what comes of it.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "jetway/detail/frame.h"
+#include "jetway/detail/trace.h"
+
+namespace jetway::detail {
+
+using Clock = std::chrono::steady_clock;
+using Time = Clock::time_point;
+
+// What came of a call: an error, or no, one or several answers.
+struct Outcome {
+    std::vector<Incoming> answers;
+    std::optional<JetwayError> error;
+};
+
+// One envelope that the program sends.
+struct Call {
+    enum class Kind {
+        request,  // is done when its answer comes
+        gather,   // collects answers until its deadline
+        send,     // is done when the operating system has its bytes
+        answer,   // the answer to a request. Nobody waits for it
+        again,    // the router has not taken it, after the program was told that it is sent
+    };
+
+    Kind kind = Kind::request;
+    std::string destination;
+    std::string service;  // of an answer: the service that gives it
+    Value in_reply_to;    // of an answer
+    Trace trace;          // of an answer: for the error that replaces it if it is too large
+    std::size_t fields = 0;
+    Bytes rest;  // the other `fields` of the envelope, packed
+    Duration timeout{};
+    std::uint8_t flags = 0;  // of its frame
+
+    // These two must not call Calls. With `each`, a gather hands over every answer at once.
+    std::function<void(Outcome)> done;
+    std::function<void(Incoming)> each;
+
+    bool asks() const { return kind == Kind::request || kind == Kind::gather; }
+};
+
+// Adds the fields that all envelopes can have. `data` comes last, so that routers needn't read it.
+inline void pack_fields(Call& call, const Headers& headers, const JetwayError* error,
+                        const Value& data) {
+    Packer packer(call.rest);
+    if (!headers.empty()) {
+        packer.text("headers").map(headers.size());
+        for (const auto& [name, value] : headers) {
+            packer.text(name).text(value);
+        }
+    }
+    if (error != nullptr) {
+        packer.text("error")
+            .map(2)
+            .text("code")
+            .text(error->code)
+            .text("message")
+            .text(error->message);
+    }
+    packer.text("data").value(data);
+    call.fields += headers.empty() ? 1U : 2U;
+    call.fields += error != nullptr ? 1U : 0U;
+}
+
+// The same, with a trace context.
+inline void pack_fields(Call& call, const Headers& headers, const Trace& trace,
+                        const JetwayError* error, const Value& data) {
+    if (trace) {
+        pack_fields(call, with_trace(headers, *trace), error, data);
+    } else {
+        pack_fields(call, headers, error, data);
+    }
+}
+
+}  // namespace jetway::detail

@@ -1,0 +1,112 @@
+#include "envelope/work.h"
+
+#include <algorithm>
+
+#include "envelope/cursor.h"
+#include "envelope/packer.h"
+#include "envelope/service_entry.h"
+
+namespace jetway::envelope {
+
+namespace {
+
+template <typename ReadValue>
+bool read_keys(Cursor& cursor, const ReadValue& read_value) {
+    std::uint32_t keys = 0;
+    if (!cursor.read_map(keys)) {
+        return false;
+    }
+    for (std::string_view key; keys > 0; --keys) {
+        if (!cursor.read_text(key) || !read_value(key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool read_milliseconds(Cursor& cursor, std::uint64_t& to) {
+    constexpr std::uint64_t year = 365ULL * 24 * 3'600'000;
+    const bool is_read = cursor.read_unsigned(to);
+    to = std::min(to, year);
+    return is_read;
+}
+
+bool read_entry(Cursor& cursor, WorkReport::Service& service) {
+    return read_keys(cursor, [&](std::string_view key) {
+        return key == "name"       ? read_short_text(cursor, service.name)
+               : key == "count"    ? cursor.read_unsigned(service.count)
+               : key == "oldestMs" ? read_milliseconds(cursor, service.oldest_ms)
+                                   : cursor.skip();
+    });
+}
+
+bool read_entry(Cursor& cursor, WorkReport::Job& job) {
+    base::ByteView id = EnvelopeView::no_id();
+    const bool is_read = read_keys(cursor, [&](std::string_view key) {
+        return key == "service"     ? read_short_text(cursor, job.service)
+               : key == "source"    ? read_short_text(cursor, job.source)
+               : key == "replyTo"   ? read_short_text(cursor, job.reply_to)
+               : key == "id"        ? cursor.read_raw(id)
+               : key == "timeoutMs" ? read_milliseconds(cursor, job.timeout_ms.emplace())
+               : key == "ageMs"     ? read_milliseconds(cursor, job.age_ms)
+                                    : cursor.skip();
+    });
+    job.id.assign(id.begin(), id.end());
+    const Cursor::Type type = Cursor(id).type();
+    return is_read && (type == Cursor::Type::integer || type == Cursor::Type::text ||
+                       type == Cursor::Type::binary);
+}
+
+template <typename Entry>
+bool read_entries(Cursor& cursor, std::vector<Entry>& entries) {
+    std::uint32_t count = 0;
+    if (!cursor.read_array(count) || count > WorkReport::entries_max) {
+        return false;
+    }
+    entries.assign(count, {});
+    return std::ranges::all_of(entries, [&](Entry& entry) { return read_entry(cursor, entry); });
+}
+
+}  // namespace
+
+std::optional<WorkReport> read_work(base::ByteView body) {
+    WorkReport report;
+    Cursor cursor(body);
+    const bool is_read = read_keys(cursor, [&](std::string_view key) {
+        return key == "services"   ? read_entries(cursor, report.services)
+               : key == "jobs"     ? read_entries(cursor, report.jobs)
+               : key == "finished" ? cursor.read_unsigned(report.finished)
+               : key == "asked"    ? cursor.read_boolean(report.is_asked)
+                                   : cursor.skip();
+    });
+    return is_read ? std::optional(std::move(report)) : std::nullopt;
+}
+
+void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& view,
+                   std::string_view own_address) {
+    const bool is_request = view.timeout_at != 0 && !view.id.empty();
+    base::Bytes entries;
+    std::uint32_t count = 0;
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    std::string_view key;
+    for (cursor.read_map(keys); keys > 0 && cursor.read_text(key); --keys) {
+        base::ByteView value = cursor.rest();  // a router doesn't look into the last value
+        if (keys > 1) {
+            cursor.read_raw(value);
+        }
+        if (key != "destination" && !(key == "source" && view.source == own_address) &&
+            !(is_request && (key == "id" || key == "timeoutMs"))) {
+            Packer(entries).text(key).raw(value);
+            ++count;
+        }
+    }
+    Packer packer(to);
+    packer.map(is_request ? 4 : 3).text("destination").text(view.destination);
+    if (is_request) {
+        packer.text("id").raw(view.id);
+    }
+    packer.text("count").number(count).text("entries").binary(entries);
+}
+
+}  // namespace jetway::envelope

@@ -1,0 +1,285 @@
+#include "router/calls/running_jobs.h"
+
+#include <algorithm>
+
+namespace jetway::router {
+
+namespace {
+
+constexpr base::Duration job_lifetime = std::chrono::hours(24);  // of one that names no timeout
+// A worker that has not answered so long after the deadline gets the slot back.
+constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
+constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
+
+constexpr std::string_view worker_ended =
+    "its worker has ended; it may have done a part of the job";
+
+std::uint64_t incarnation_of(const MachineEntry& machine) {
+    const envelope::Catalog* catalog = machine.catalog.get();
+    if (catalog == nullptr) {
+        return 0;
+    }
+    return catalog->started != 0 ? catalog->started : catalog->incarnation;
+}
+
+base::Instant expiry_of(std::optional<std::uint64_t> timeout_ms, base::Instant now) {
+    return timeout_ms ? now + std::chrono::milliseconds(*timeout_ms) + late_answer_timeout
+                      : now + job_lifetime;
+}
+
+void set_worker(PoolJob& job, const Connection& worker) {
+    job.worker = worker.terminal.id();
+    job.client = worker.client_number;
+    job.has_session = !worker.session.empty();
+}
+
+}  // namespace
+
+bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
+                        const MachineEntry& machine, const Offer* worker, base::Instant now) {
+    const envelope::EnvelopeView& view = job.view;
+    // The answer to a hairpin doesn't come back here.
+    if (worker == nullptr && view.answer_to() != view.source &&
+        envelope::split_address(view.answer_to()).machine != options_.machine) {
+        return true;
+    }
+    if (jobs_.size() >= PoolJobs::size_max) {
+        return false;
+    }
+    const MachineEntry* far_end = &machine;
+    if (worker != nullptr) {
+        const std::string_view caller = envelope::split_address(view.source).machine;
+        // A streamed call notices by itself that its caller is gone.
+        const bool needs_caller = view.answer_to() == view.source && view.stream.empty();
+        far_end = needs_caller && caller != options_.machine ? table_.machine(caller) : nullptr;
+    }
+    const bool has_deadline = view.timeout_at != 0 && view.stream.empty();
+    PoolJob running{
+        .source = std::string(view.source),
+        .answer_to = std::string(view.answer_to()),
+        .id = {view.id.begin(), view.id.end()},
+        .service = service.name,
+        .machine = machine.name,
+        .far_end = far_end != nullptr ? far_end->name : std::string(),
+        .incarnation = far_end != nullptr ? incarnation_of(*far_end) : 0,
+        .is_protected = job.is_protected || options_.access.protects(service.name),
+        .expires = expiry_of(has_deadline ? std::optional(view.timeout_ms) : std::nullopt, now),
+        .began = now};
+    if (worker != nullptr) {
+        set_worker(running, *connections_.find(worker->here));
+        running.version = worker->version;
+    }
+    jobs_.add(std::move(running));
+    return true;
+}
+
+bool RunningJobs::on_answer(const Transit& answer, base::Instant now) {
+    if (jobs_.size() == 0) {
+        return false;
+    }
+    const envelope::EnvelopeView& view = answer.view;
+    const std::optional<PoolJob> job = jobs_.end(
+        {view.destination, view.in_reply_to}, answer.origin == Origin::service ? answer.from : 0);
+    if (job && job->worker != 0) {
+        using Outcome = WorkerBreakers::Outcome;
+        breakers_.on_outcome(*job, InFlight::is_failure(view) ? Outcome::failed : Outcome::good,
+                             now);
+    }
+    return job.has_value();
+}
+
+void RunningJobs::watch(PoolJob job, base::Instant now) {
+    if (jobs_.size() < PoolJobs::size_max) {
+        job.is_watched = true;
+        job.began = now;
+        job.expires = now + job_lifetime;
+        jobs_.add(std::move(job));
+        has_new_table_ = true;
+    }
+}
+
+void RunningJobs::on_client_ended(const Connection& client) {
+    if (jobs_.size() > 0 && !client.address.empty()) {
+        ended_.insert(client.terminal.id());
+        ended_addresses_.insert(client.address);
+    }
+}
+
+// The report also has jobs that this router has never heard of, if the one before it was killed.
+void RunningJobs::on_report(const Connection& worker,
+                            const std::vector<envelope::WorkReport::Job>& reported,
+                            base::Instant now) {
+    PoolJobs known;
+    for (PoolJob& job : jobs_.take_if([&](const PoolJob& one) {
+             return one.is_worker_absent() && one.has_session && one.client == worker.client_number;
+         })) {
+        job.client = 0;
+        known.add(std::move(job));
+    }
+    for (const envelope::WorkReport::Job& one : reported) {
+        const std::string& answer_to = one.reply_to.empty() ? one.source : one.reply_to;
+        std::optional<PoolJob> job = known.end({answer_to, one.id}, 0);
+        const ServiceEntry* service = table_.service(one.service);
+        // Right after a start, this router may not have heard of the service's policy yet.
+        const bool may_be_pool = service == nullptr || service->policy_revision == 0 ||
+                                 service->policy->kind == services::Policy::Kind::pool;
+        if (!job && may_be_pool && jobs_.size() < PoolJobs::size_max &&
+            one.id.size() <= InFlight::longest_id) {
+            job = {.source = one.source,
+                   .answer_to = answer_to,
+                   .id = one.id,
+                   .service = one.service,
+                   .machine = options_.machine,
+                   .is_protected = options_.access.protects(one.service),
+                   .expires = expiry_of(one.timeout_ms, now),
+                   .began = now - std::chrono::milliseconds(one.age_ms)};
+        }
+        if (job) {
+            set_worker(*job, worker);
+            jobs_.add(std::move(*job));
+        }
+    }
+    for (PoolJob& job : known.take_if([](const PoolJob&) { return true; })) {
+        if (reported.size() < envelope::WorkReport::entries_max) {
+            actions_.fail_job(job, "its worker has lost it in a restart of its router", now);
+        } else {  // the report had no room for it
+            set_worker(job, worker);
+            jobs_.add(std::move(job));
+        }
+    }
+}
+
+std::vector<PoolJob> RunningJobs::take_all() {
+    return jobs_.take_if([](const PoolJob&) { return true; });
+}
+
+void RunningJobs::restore(std::vector<PoolJob> jobs, base::Duration shift, base::Instant now) {
+    for (PoolJob& job : jobs) {
+        job.worker = 0;
+        job.began += shift;
+        job.expires += shift;
+        jobs_.add(std::move(job));
+    }
+    restore_deadline_ = now + Returning::patience;
+    has_new_table_ = true;
+}
+
+void RunningJobs::settle_ended_clients(base::Instant now) {
+    const std::set<TerminalId> ended = std::exchange(ended_, {});
+    const std::set<std::string> addresses = std::exchange(ended_addresses_, {});
+    for (const PoolJob& job :
+         jobs_.take_if([&](const PoolJob& one) { return ended.contains(one.worker); })) {
+        breakers_.on_outcome(job, WorkerBreakers::Outcome::worker_ended, now);
+        actions_.fail_job(job, worker_ended, now);
+    }
+    for (PoolJob& job :
+         jobs_.take_if([&](const PoolJob& one) { return addresses.contains(one.answer_to); })) {
+        actions_.cancel_job(job, now);
+        if (job.client != 0) {
+            jobs_.add(std::move(job));  // it has its slot until it answers
+        }
+    }
+}
+
+// A machine that a restart has cut off is waited for.
+RunningJobs::FarEnd RunningJobs::far_end_of(const PoolJob& job, base::Instant now) {
+    if (job.far_end.empty()) {
+        return FarEnd::there;
+    }
+    const MachineEntry* machine = table_.machine(job.far_end);
+    if (machine != nullptr && (machine->reachable() || machine->awaited)) {
+        if (machine->catalog == nullptr || job.incarnation == 0 ||
+            incarnation_of(*machine) == job.incarnation) {
+            return FarEnd::there;
+        }
+        return machine->catalog->continues == job.incarnation ? FarEnd::restarted : FarEnd::lost;
+    }
+    const base::Instant expected = returning_.until("@" + job.far_end);
+    if (expected <= now) {
+        return FarEnd::lost;
+    }
+    return_deadline_ = std::min(return_deadline_, expected);
+    return FarEnd::there;
+}
+
+void RunningJobs::settle_far_ends(base::Instant now) {
+    return_deadline_ = base::never;
+    for (PoolJob& job :
+         jobs_.take_if([&](const PoolJob& one) { return far_end_of(one, now) != FarEnd::there; })) {
+        if (far_end_of(job, now) == FarEnd::restarted) {
+            job.incarnation = incarnation_of(*table_.machine(job.far_end));
+            if (!job.is_watched) {
+                jobs_.add(std::move(job));
+            }
+        } else if (job.client == 0) {
+            actions_.fail_job(job, "its worker's machine, " + job.machine + ", is gone", now);
+        } else {
+            actions_.cancel_job(job, now);
+            job.far_end.clear();
+            jobs_.add(std::move(job));
+        }
+    }
+}
+
+std::vector<TerminalId> RunningJobs::workers_without_session(const std::string& service) const {
+    std::vector<TerminalId> workers;
+    if (const ServiceEntry* known = table_.service(service)) {
+        std::ranges::copy_if(known->here, std::back_inserter(workers), [this](TerminalId id) {
+            return connections_.find(id)->session.empty();
+        });
+    }
+    return workers;
+}
+
+// Ends the jobs of those clients of the router before this one that have not come back.
+void RunningJobs::settle_restored(base::Instant now) {
+    for (PoolJob& job : jobs_.take_if([](const PoolJob& one) { return one.is_worker_absent(); })) {
+        const std::vector<TerminalId> candidates =
+            job.has_session ? std::vector<TerminalId>() : workers_without_session(job.service);
+        if (candidates.empty()) {
+            actions_.fail_job(job, worker_ended, now);
+            continue;
+        }
+        if (candidates.size() == 1) {
+            set_worker(job, *connections_.find(candidates.front()));
+        }
+        jobs_.add(std::move(job));
+    }
+    jobs_.for_each([this](const PoolJob& job) {
+        const envelope::Address caller = envelope::split_address(job.answer_to);
+        if (caller.machine == options_.machine &&
+            caller.service.starts_with(envelope::client_prefix) &&
+            connections_.find_client(caller.service) == nullptr) {
+            ended_addresses_.insert(job.answer_to);
+        }
+    });
+}
+
+void RunningJobs::settle(base::Instant now) {
+    if (now >= restore_deadline_) {
+        restore_deadline_ = base::never;
+        settle_restored(now);
+    }
+    if (!ended_addresses_.empty()) {
+        settle_ended_clients(now);
+    }
+    if (std::exchange(has_new_table_, false) || now >= return_deadline_) {
+        settle_far_ends(now);
+    }
+    if (now >= sweep_at_) {
+        sweep_at_ = now + job_sweep_interval;
+        jobs_.take_if([now](const PoolJob& job) { return job.expires <= now; });
+    }
+}
+
+base::Instant RunningJobs::next_deadline() const {
+    if (jobs_.size() == 0) {
+        return breakers_.next_deadline();
+    }
+    return has_new_table_ || !ended_.empty()
+               ? base::Instant{}
+               : std::min(
+                     {sweep_at_, return_deadline_, restore_deadline_, breakers_.next_deadline()});
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,96 @@
+// RunningJobs: follows the jobs of pools from their start to their answer, at the routers of the
+// caller and of the worker. It ends those whose caller or worker is gone.
+//
+// A job outlasts a graceful restart of either router. The next router takes it over, and says so in
+// its catalog (`continues`). It then waits for the job's caller or worker to connect again.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "envelope/work.h"
+#include "router/calls/pool_jobs.h"
+#include "router/calls/worker_breakers.h"
+#include "router/forwarding/transit.h"
+#include "router/table/returning.h"
+
+namespace jetway::router {
+
+class RunningJobs {
+public:
+    class Actions {
+    public:
+        virtual ~Actions() = default;
+        // Tells the caller that no answer will come.
+        virtual void fail_job(const PoolJob& job, std::string_view why, base::Instant now) = 0;
+        // Tells the worker that no answer is wanted.
+        virtual void cancel_job(const PoolJob& job, base::Instant now) = 0;
+    };
+
+    // All of these must outlive this object.
+    RunningJobs(const Options& options, const ConnectionTable& connections, const RouteTable& table,
+                const Returning& returning, Actions& actions)
+        : options_(options),
+          connections_(connections),
+          table_(table),
+          returning_(returning),
+          actions_(actions),
+          breakers_(table) {}
+
+    // Call it before a job is sent. `worker` is null unless `machine` is this one. Returns false if
+    // too many jobs run.
+    bool begin(const Transit& job, const ServiceEntry& service, const MachineEntry& machine,
+               const Offer* worker, base::Instant now);
+    // Forgets a job that has not started after all.
+    std::optional<PoolJob> withdraw(const envelope::RequestKey& request, TerminalId worker) {
+        return jobs_.end(request, worker);
+    }
+    // Returns true if the answer has ended a job.
+    bool on_answer(const Transit& answer, base::Instant now);
+    // Fails a hairpin job if the router of its worker, which stops, doesn't come back.
+    void watch(PoolJob job, base::Instant now);
+
+    void on_client_ended(const Connection& client);
+    void on_table_changed() { has_new_table_ = !empty(); }
+    // Takes the jobs that a client has when it connects again.
+    void on_report(const Connection& worker, const std::vector<envelope::WorkReport::Job>& reported,
+                   base::Instant now);
+
+    // These two carry the jobs over a restart. The times of the jobs are moved by `shift`.
+    std::vector<PoolJob> take_all();
+    void restore(std::vector<PoolJob> jobs, base::Duration shift, base::Instant now);
+
+    // Ends the jobs whose worker, machine or caller is gone. The route table must be up to date.
+    void settle(base::Instant now);
+    base::Instant next_deadline() const;
+    bool empty() const { return jobs_.size() == 0 && breakers_.empty(); }
+
+    const PoolJobs& jobs() const { return jobs_; }
+    WorkerBreakers& breakers() { return breakers_; }
+
+private:
+    enum class FarEnd : std::uint8_t { there, restarted, lost };
+
+    void settle_ended_clients(base::Instant now);
+    void settle_far_ends(base::Instant now);
+    void settle_restored(base::Instant now);
+    FarEnd far_end_of(const PoolJob& job, base::Instant now);
+    std::vector<TerminalId> workers_without_session(const std::string& service) const;
+
+    const Options& options_;
+    const ConnectionTable& connections_;
+    const RouteTable& table_;
+    const Returning& returning_;
+    Actions& actions_;
+    PoolJobs jobs_;
+    WorkerBreakers breakers_;
+    std::set<TerminalId> ended_;             // clients, since the last settle()
+    std::set<std::string> ended_addresses_;  // of the same
+    base::Instant sweep_at_{};
+    base::Instant return_deadline_ = base::never;   // of the first far end that may come back
+    base::Instant restore_deadline_ = base::never;  // for the clients of the router before
+    bool has_new_table_ = false;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,103 @@
+// The answer to `pools`.
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+
+#include "router/control/answers.h"
+
+namespace jetway::router {
+
+using Json = nlohmann::ordered_json;
+
+namespace {
+
+struct Worker {
+    const Offer* offer = nullptr;  // null if it has detached
+    std::uint64_t busy = 0;
+    base::Instant oldest_job = base::never;
+
+    std::string_view state() const {
+        return offer == nullptr                   ? "finishing"
+               : offer->up() && offer->is_ejected ? "ejected"
+                                                  : envelope::health_name(offer->health);
+    }
+};
+
+struct Pool {
+    WorkerPools::Backlog backlog;
+    std::map<TerminalId, Worker> workers;
+};
+
+std::map<std::string, Pool> find_pools(const RouterState& router) {
+    const WorkerPools& pools = router.forwarder.calls().pools();
+    std::map<std::string, Pool> all;
+    router.forwarder.table().for_each_service([&](const ServiceEntry& service) {
+        if (service.policy->kind != services::Policy::Kind::pool) {
+            return;
+        }
+        Pool& pool = all[service.name];
+        for (const Offer& offer : service.offers) {
+            if (offer.here != 0) {
+                pool.workers[offer.here].offer = &offer;
+            }
+        }
+    });
+    for (const auto& [name, backlog] : pools.backlogs()) {
+        all[name].backlog = backlog;
+    }
+    pools.running().jobs().for_each([&](const PoolJob& job) {
+        if (const auto pool = all.find(job.service); pool != all.end() && job.worker != 0) {
+            Worker& worker = pool->second.workers[job.worker];
+            ++worker.busy;
+            worker.oldest_job = std::min(worker.oldest_job, job.began);
+        }
+    });
+    return all;
+}
+
+}  // namespace
+
+Json pools_json(const RouterState& router, std::string_view service) {
+    const auto age_ms = [&router](base::Instant since) {
+        return base::to_microseconds(router.now - std::min(since, router.now)) / 1'000;
+    };
+    Json answer = {{"pools", Json::array()}, {"workers", Json::array()}};
+    for (const auto& [name, pool] : find_pools(router)) {
+        if (!service.empty() && name != service) {
+            continue;
+        }
+        std::uint64_t slots = 0;
+        std::uint64_t busy = 0;
+        for (const auto& [terminal, worker] : pool.workers) {
+            const services::Instance* instance = router.attachments.find(terminal, name);
+            const std::uint64_t own_slots = worker.offer != nullptr ? worker.offer->slots : 0;
+            if (worker.state() == "up") {
+                slots += own_slots;
+                busy += worker.busy;
+            }
+            answer["workers"].push_back(
+                {{"service", name},
+                 {"terminal", router.terminal_name(terminal)},
+                 {"version", instance != nullptr ? instance->service.version : std::string()},
+                 {"state", worker.state()},
+                 {"slots", own_slots},
+                 {"busy", worker.busy},
+                 {"oldestJobMs", age_ms(worker.oldest_job)}});
+        }
+        answer["pools"].push_back({{"name", name},
+                                   {"waiting", pool.backlog.jobs},
+                                   {"waitingBytes", pool.backlog.bytes},
+                                   {"oldestWaitingMs", age_ms(pool.backlog.oldest)},
+                                   {"slots", slots},
+                                   {"busy", busy}});
+    }
+    return answer;
+}
+
+Answer answer_pools(const RouterState& router, const ControlRequest& request) {
+    Json answer = router.begin("jetway.pools/1");
+    answer.update(pools_json(router, request.text("service")));
+    return packed(answer);
+}
+
+}  // namespace jetway::router

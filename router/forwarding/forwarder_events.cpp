@@ -1,0 +1,113 @@
+// The part of Forwarder that copies events: envelopes to `service@*` and `service@**`. Each copy is
+// delivered or refused like any other envelope, so the sender hears of each one that is lost.
+#include <algorithm>
+
+#include "router/calls/envelope_spans.h"
+#include "router/forwarding/forwarder.h"
+#include "router/forwarding/listeners.h"
+
+namespace jetway::router {
+
+namespace {
+
+Decision delivery_to(TerminalId terminal) {
+    Decision decision;
+    decision.outcome = Decision::Outcome::delivered;
+    decision.terminal = terminal;
+    return decision;
+}
+
+}  // namespace
+
+// `service@*`: every machine that has the service gets a copy.
+void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
+    const std::vector<std::string_view> machines =
+        listening_machines(to, table(), returning(), now);
+    counters_.originated += machines.size() - 1;
+    if (!transit.span.empty()) {
+        end_span(tracer(), transit, "broadcast", {}, now);
+    }
+    for (const std::string_view name : machines) {
+        Transit copy = transit;
+        copy.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
+        copy.pin = name;
+        copy.expires = base::never;
+        const std::string_view text = transit.view.destination;
+        const Decision decision =
+            name == options_.machine
+                ? decider(transit.view, now).here(to, text, false, 0)
+                : decider(transit.view, now).on_the_way(table().machine(name), text);
+        if (to.address.every_instance() && name == options_.machine) {
+            copy_to_instances(copy, to, decision, now);
+        } else {
+            carry_out(copy, to, decision, now);
+        }
+    }
+}
+
+// `service@**` at this machine: every instance gets a copy, also one that is still reconnecting.
+void Forwarder::copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                                  base::Instant now) {
+    const bool has_instance =
+        decision.outcome == Decision::Outcome::delivered && to.service != nullptr;
+    const auto absent = transit.dry() ? decltype(returning().instances_of({}, now)){}
+                                      : returning().instances_of(to.address.service, now);
+    if (!has_instance && absent.empty()) {
+        return carry_out(transit, to, decision, now);
+    }
+    if (!transit.span.empty()) {
+        end_span(tracer(), transit, "deliver", {}, now);
+    }
+    counters_.originated += absent.size() - (has_instance ? 0 : 1);
+    for (const auto& [client, until] : absent) {
+        Transit copy = transit;
+        copy.listener = client;
+        copy.expires = until;
+        wait_for_route(copy, now);
+    }
+    if (!has_instance) {
+        return;
+    }
+    for (const TerminalId terminal : to.service->here) {
+        const Connection* instance = connections_.find(terminal);
+        if (instance == nullptr || !instance->terminal.up()) {
+            continue;
+        }
+        counters_.originated += terminal == decision.terminal ? 0 : 1;
+        Transit copy = transit;
+        carry_out(copy, to, delivery_to(terminal), now);
+    }
+}
+
+void Forwarder::copy_to_returning(Transit& copy, base::Instant now) {
+    const Destination to = find(copy);
+    const Connection* client = connections_.find_client(copy.listener);
+    if (client != nullptr && table().attached(to.address.service, client->terminal.id())) {
+        carry_out(copy, to, delivery_to(client->terminal.id()), now);
+    } else {
+        wait_for_route(copy, now);
+    }
+}
+
+// Returns true if the envelope is an event, and the listener loses it.
+bool Forwarder::drop_for_stalled(const Transit& transit, Connection& to, base::Instant now) {
+    if (!flow_.is_stalled(to.terminal.id()) || !transit.view.destination.ends_with('*')) {
+        return false;
+    }
+    ++to.forwarding.missed_events;
+    ++counters_.missed_events;
+    refuse(transit, Refusal::overloaded,
+           "the listener " + to.address + " makes no progress, so it has lost its copy", now);
+    return true;
+}
+
+void Forwarder::note_event(const Connection& to, const ServiceEntry& service, base::Instant now) {
+    const auto listens = [](const Offer& offer) {
+        return offer.takes == Takes::envelopes && offer.health != envelope::Health::detached;
+    };
+    if (flow_.congested(to.terminal.id()) && std::ranges::count_if(service.offers, listens) > 1) {
+        flow_.on_event_queued(to, now);
+    }
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,34 @@
+#include "router/forwarding/listeners.h"
+
+#include <algorithm>
+
+namespace jetway::router {
+
+std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
+                                                 const Returning& returning, base::Instant now) {
+    std::vector<std::string_view> others = returning.machines_of(to.address.service, now);
+    std::vector<std::string_view> machines;
+    if (to.service != nullptr) {
+        for (const std::uint32_t index : to.service->reachable) {
+            machines.push_back(table.machine_at(index).name);
+        }
+        for (const Offer& offer : to.service->offers) {
+            const MachineEntry& machine = table.machine_at(offer.machine);
+            const bool is_silent = offer.health == envelope::Health::unhealthy;
+            if (offer.takes == Takes::envelopes &&
+                (machine.reachable() ? is_silent : machine.awaited && (is_silent || offer.up()))) {
+                others.push_back(machine.name);
+            }
+        }
+    }
+    if (!others.empty()) {
+        std::vector<std::string_view> known = machines;
+        std::ranges::sort(known);
+        std::ranges::sort(others);
+        others.erase(std::ranges::unique(others).begin(), others.end());
+        std::ranges::set_difference(others, known, std::back_inserter(machines));
+    }
+    return machines;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,29 @@
+// Handover: what a router that stops gracefully leaves for the next one on its machine, so that its
+// clients and their jobs go on. It is of use for half a minute, so it is no durable state.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "router/calls/pool_jobs.h"
+#include "router/connections/client_sessions.h"
+#include "router/forwarding/protected_calls.h"
+
+namespace jetway::router {
+
+struct Handover {
+    std::string machine{};
+    std::uint64_t incarnation = 0;
+    base::Instant made_at{};         // by the clock of the jobs' times
+    std::uint64_t made_unix_ms = 0;  // set by the daemon
+    std::vector<ClientSession> clients{};
+    std::vector<PoolJob> jobs{};
+    std::vector<ProtectedCalls::Stored> protected_calls{};
+};
+
+std::string write_handover(const Handover& handover);
+// Returns nothing if the bytes are damaged, or have an unknown format.
+std::optional<Handover> read_handover(const std::string& bytes);
+
+}  // namespace jetway::router

@@ -1,0 +1,194 @@
+// The part of LocalServices that takes instances out of use: drains, and the workers of pools.
+#include <algorithm>
+
+#include "base/in_quotes.h"
+#include "router/services/local_services.h"
+
+namespace jetway::services {
+
+using base::Error;
+using base::in_quotes;
+using base::Result;
+
+namespace {
+
+constexpr base::Duration awaited_review_interval = std::chrono::milliseconds(250);
+
+// How long until a drain is checked again.
+base::Duration step_of(const Drains::Drain& drain) {
+    constexpr base::Duration least = std::chrono::milliseconds(10);
+    constexpr base::Duration greatest = std::chrono::milliseconds(100);
+    return std::clamp<base::Duration>(drain.quiet / 4, least, greatest);
+}
+
+bool is_quiet(const Drains::Drain& drain, base::Instant last, base::Instant now) {
+    return now - std::max(drain.since, last) >= drain.quiet;
+}
+
+}  // namespace
+
+// --- Drains
+
+void LocalServices::drains_changed(const std::vector<std::string>& services, base::Instant now) {
+    for (const std::string& service : services) {
+        changed(service, Cause::drain);
+    }
+    next_drain_check_ = drains_.active() ? now : base::never;
+}
+
+Result<void> LocalServices::drain(const std::string& service, base::Duration quiet,
+                                  base::Instant now) {
+    if (!has(service)) {
+        return Error{"no-instance", "no instance of " + in_quotes(service) +
+                                        " is attached or registered here: see jetway services"};
+    }
+    drains_.forget_finished();
+    registrations_.set_draining(service, true);
+    drains_.begin(service, quiet, now);
+    report("draining", {{"what", service}});
+    drains_changed({service}, now);
+    return {};
+}
+
+Result<void> LocalServices::undrain(const std::string& service, base::Instant now) {
+    const bool registered = registrations_.set_draining(service, false);
+    const bool has_returned = drains_.all() == nullptr && attach_drained(service, now);
+    if (!drains_.undo(service) && !registered && !has_returned) {
+        return Error{"no-instance",
+                     in_quotes(service) + " isn't draining here" +
+                         (drains_.all() != nullptr
+                              ? ", but the whole router is: see jetway drain --all --undo"
+                              : "")};
+    }
+    drains_changed({service}, now);
+    return {};
+}
+
+void LocalServices::drain_all(base::Duration quiet, bool ending, base::Instant now) {
+    drains_.begin_all(quiet, ending, now);
+    registrations_.set_all_draining(true);
+    drains_changed(names(), now);
+    report("draining", {{"what", "all"}});
+}
+
+Result<void> LocalServices::undrain_all(base::Instant now) {
+    const bool registered = registrations_.set_all_draining(false);
+    const bool was_drained = drains_.undo_all();
+    if (!attach_drained({}, now) && !was_drained && !registered) {
+        return Error{"no-instance", "nothing is drained here"};
+    }
+    drains_changed(names(), now);
+    return {};
+}
+
+bool LocalServices::is_drained(const std::string& service, const Drains::Drain& drain,
+                               const RouterActivity& activity, base::Instant now) const {
+    const std::vector<ClientId> clients = attachments_.clients(service);
+    if (!drain.ending && activity.work.contains(service)) {
+        return false;
+    }
+    return std::all_of(clients.begin(), clients.end(), [&](ClientId client) {
+        const Activity seen = activity.client(client);
+        return seen.queued_bytes == 0 && is_quiet(drain, seen.last_envelope, now);
+    });
+}
+
+void LocalServices::detach_drained(const std::string& service, const RouterActivity& activity) {
+    for (const ClientId client : attachments_.clients(service)) {
+        Drained instance{attachments_.find(client, service)->service,
+                         activity.client(client).owner};
+        detach(client, {service});
+        drained_.emplace(std::pair(client, service), std::move(instance));
+        activity.on_detached(client, service);
+    }
+}
+
+// An empty name stands for all services. Returns false if no instance was attached.
+bool LocalServices::attach_drained(std::string_view service, base::Instant now) {
+    std::vector<std::pair<ClientId, Drained>> instances;
+    for (const auto& [key, instance] : drained_) {
+        if (service.empty() || key.second == service) {
+            instances.emplace_back(key.first, instance);
+        }
+    }
+    for (const auto& [client, instance] : instances) {
+        attach(client, {instance.service}, now, instance.owner);
+    }
+    return !instances.empty();
+}
+
+void LocalServices::check_drains(const RouterActivity& activity, base::Instant now) {
+    next_drain_check_ = base::never;
+    const auto check_again = [&](const Drains::Drain& drain) {
+        next_drain_check_ = std::min(next_drain_check_, now + step_of(drain));
+    };
+    for (auto& [service, drain] : drains_.services()) {
+        if (drain.done) {
+            continue;
+        }
+        drain.done = is_drained(service, drain, activity, now);
+        if (drain.done) {
+            detach_drained(service, activity);
+            report("drained", {{"what", service}});
+        } else {
+            check_again(drain);
+        }
+    }
+    Drains::Drain* all = drains_.all();
+    if (all == nullptr || all->done) {
+        return;
+    }
+    const std::vector<std::string> services = names();
+    const bool alone = services.empty() && !activity.has_neighbours;
+    bool done = (all->ending || activity.work.empty()) && !activity.has_queued &&
+                (alone || is_quiet(*all, activity.last_transit, now));
+    for (const std::string& service : services) {
+        const bool drained = is_drained(service, *all, activity, now);
+        if (drained && !all->ending) {
+            detach_drained(service, activity);
+        }
+        done = done && drained;
+    }
+    all->done = done;
+    if (done) {
+        report("drained", {{"what", "all"}});
+    } else {
+        check_again(*all);
+    }
+}
+
+// --- Pools
+
+void LocalServices::await_worker(const std::string& service, base::Duration timeout,
+                                 base::Instant now) {
+    awaited_[service] = now + timeout;
+    entries_changed(service);
+    next_awaited_review_ = std::min(next_awaited_review_, now + awaited_review_interval);
+}
+
+void LocalServices::review_awaited(const std::function<bool(const std::string& service)>& is_busy,
+                                   base::Duration timeout, base::Instant now) {
+    for (auto one = awaited_.begin(); one != awaited_.end();) {
+        auto& [service, until] = *one;
+        until = is_busy(service) ? now + timeout : until;
+        const std::optional<ServiceState> state = state_of(service);
+        if (until <= now || (state && state->up > 0)) {
+            entries_changed(service);
+            one = awaited_.erase(one);
+        } else {
+            ++one;
+        }
+    }
+    next_awaited_review_ = awaited_.empty() ? base::never : now + awaited_review_interval;
+}
+
+void LocalServices::set_ejected(ClientId worker, const std::string& service, bool is_ejected) {
+    if (is_ejected) {
+        ejected_.emplace(worker, service);
+    } else {
+        ejected_.erase({worker, service});
+    }
+    entries_changed(service);
+}
+
+}  // namespace jetway::services
