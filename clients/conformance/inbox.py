@@ -4,7 +4,8 @@ import asyncio
 import time
 from collections import namedtuple
 
-AUTOMATIC = ("HELLO", "PING", "PONG", "ATTACH", "DETACH")  # scripts see these frames only if they ask for them
+# Scripts see these frames only if they ask for them.
+AUTOMATIC = ("HELLO", "PING", "PONG", "ATTACH", "DETACH", "WORK")
 
 # `kind` is "end" for the end of the connection. `value` is the body, and `body` the body's bytes.
 Frame = namedtuple("Frame", "kind flags value body", defaults=(0, None, b""))

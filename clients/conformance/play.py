@@ -5,6 +5,8 @@ from inbox import next_of
 from peer import Peer
 from router import Router
 from script import arguments, seconds, split, steps, value
+from sessions import returned
+from streamed_calls import ENDS
 from values import Packed, ScriptError, differs, fill, is_name, short
 
 PATIENCE = 15.0  # seconds for anything that must happen, unless the script says otherwise
@@ -131,8 +133,25 @@ class Play:
     async def _router_gets(self, patience, *what):
         if what == ("the", "rest"):
             self.router.inbox.items.clear()
+        elif what[0] in ("WORK", "HELLO") and what[1:]:
+            await self._gets_any(patience, what[0], value(what[1]))
         else:
             await self._gets(self.router.inbox, patience, *what)
+
+    async def _gets_any(self, patience, kind, expected):
+        """The first frame of this kind that is as expected. Those before it are skipped."""
+        inbox = self.router.inbox
+
+        def wanted(frame):
+            return frame.kind == kind and not differs(expected, frame.value, dict(self.bound))
+        await inbox.until(lambda: any(map(wanted, inbox.items)) or self.driver.broken or self._faults(), patience)
+        self._check_faults()
+        if not any(map(wanted, inbox.items)):
+            others = "".join([f"; there is {short(other.value)}" for other in inbox.items if other.kind == kind][-3:])
+            raise Failed(self.driver.broken or f"no such {kind} came within {patience:g} s{others}")
+        while not wanted(got := inbox.take(next_of(kind))):
+            pass
+        self._compare(expected, got.value)
 
     async def _router_sends(self, _, kind, *rest):
         if kind == "bytes":
@@ -142,7 +161,8 @@ class Play:
 
     async def _router_greets(self, patience, address):
         await self._until(lambda: self.router.client and self.router.client.greeted and
-                          self.router.client.address == address, f"no connection became {address}", patience)
+                          not self.router.client.ended and self.router.client.address == address,
+                          f"no connection became {address}", patience)
 
     async def _router_has(self, patience, *names):
         names = set() if names == ("nothing",) else set(names)
@@ -179,8 +199,34 @@ class Play:
     async def _router_knows(self, _, feature):
         self.router.features[feature] = True
 
+    async def _router_forgets(self, _, feature):
+        self.router.features.pop(feature, None)
+
     async def _router_takes(self, _, longest):
-        self.router.max_frame = int(longest)
+        if longest == "nothing":
+            self._client().intake.is_open = False
+        else:
+            self.router.max_frame = int(longest)
+
+    async def _router_acknowledges(self, _):
+        intake = self._client().intake
+        intake.is_open = False
+        self._client().send("ACK", len(intake.envelopes))
+
+    async def _router_returns(self, _, text):
+        expected = value(text)
+        for envelope in self._client().intake.envelopes:
+            if not differs(expected, envelope, dict(self.bound)):
+                return self._client().send("RETURN", returned(envelope))
+        raise Failed("the router has taken no such envelope on this connection")
+
+    async def _router_interrupts(self, _, code):
+        self.router.calls.interrupt(code)
+
+    async def _router_rebuffs(self, _, end, *codes):
+        if end not in ENDS:
+            raise ScriptError(f"the router rebuffs `accept` or `connect`, but not `{end}`")
+        self.router.calls.rebuffs[end] += codes
 
     async def _router_pauses(self, _):
         self._client().writer.transport.pause_reading()
@@ -196,6 +242,13 @@ class Play:
 
     async def _router_stops(self, _):
         self.router.stop()
+
+    async def _router_ends(self, _):
+        self.router.stop("shutdown")
+
+    async def _router_continues(self, _):
+        self.router.continues = True
+        await self.router.start()
 
     async def _router_starts(self, _):
         await self.router.start()

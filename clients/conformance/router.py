@@ -6,6 +6,8 @@ import os
 import time
 
 from inbox import Frame, Inbox
+from sessions import Intake, in_order, is_session
+from streamed_calls import ENDS, StreamedCalls
 from values import Packed, short
 from wire import frame, pack, read_frame, unpack
 
@@ -29,6 +31,9 @@ class Connection:
         self.asked = set()     # the bodies of the router's own PINGs that have no answer
         self.heard = 0.0       # when its last frame came
         self.pinging = None    # the task that sends PINGs
+        self.session = None    # from its HELLO
+        self.intake = Intake()
+        self.knows_jobs = False  # the router's HELLO had `jobs`
         self.greeted = False
         self.leaving = False   # it has said GOODBYE
         self.ended = False
@@ -79,6 +84,9 @@ class Router:
         self.greets = self.answers_pings = True
         self.max_frame = 16 << 20
         self.features = {}          # further keys of its HELLO
+        self.continues = False      # the client's next connection continues its session
+        self.calls = StreamedCalls(MACHINE)
+        self._greeted = None        # the client's latest connection that got a HELLO
         self._scripted, self._note = scripted, note
         self._connections, self._clients, self._listeners = [], 0, {}
 
@@ -88,15 +96,18 @@ class Router:
                 self._listeners[path] = await asyncio.start_unix_server(
                     lambda reader, writer, is_peer=path == self.peer_socket: self._serve(reader, writer, is_peer), path)
 
-    def stop(self):
-        """Ends as if it were killed. The client can't connect until start()."""
+    def stop(self, goodbye=None):
+        """Ends as if it were killed, or else with this code. The client can't connect until start()."""
         listener = self._listeners.pop(self.socket, None)
         if listener:
             listener.close()
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self.socket)
-        if self.client:
+        if self.client and goodbye:
+            self.client.dismiss(goodbye)
+        elif self.client:
             self.client.reset()
+        self.calls.close()
 
     def close(self):
         self.stop()
@@ -114,6 +125,22 @@ class Router:
             connection.pings.clear()
 
     async def _serve(self, reader, writer, is_peer):
+        """The first frame tells whether this is the connection of a streamed call."""
+        try:
+            first = await read_frame(reader)
+            hello = unpack(first[2])
+        except (asyncio.IncompleteReadError, OSError, ValueError) as error:
+            if isinstance(error, ValueError):
+                self._fault(f"sent {error}")
+            return writer.close()
+        if not is_peer and self.socket not in self._listeners:
+            return writer.transport.abort()
+        if first[0] == "HELLO" and self.features.get("calls") and any(end in hello for end in ENDS):
+            self._keep(Frame("HELLO", first[1], hello, first[2]))
+            return await self.calls.serve(reader, writer, hello, self._hello())
+        return await self._serve_client(reader, writer, is_peer, first)
+
+    async def _serve_client(self, reader, writer, is_peer, got):
         if is_peer:
             connection = Connection(writer, f"client-peer-{len(self._connections)}@{MACHINE}", True)
         else:
@@ -124,9 +151,9 @@ class Router:
         self._connections.append(connection)
         try:
             while True:
-                got = await read_frame(reader)
                 if not connection.ended:
                     self._take(connection, *got)
+                got = await read_frame(reader)
         except asyncio.IncompleteReadError as error:
             if error.partial and not connection.ended:
                 self._fault("ended the connection in the middle of a frame")
@@ -134,9 +161,12 @@ class Router:
             pass  # the client has broken the connection
         except ValueError as error:
             self._fault(f"sent {error}")
+        if not connection.intake.is_open:
+            return  # the script ends it
         if not is_peer and not connection.ended:
             self._keep(Frame("end"))
         connection.close()
+        connection.detached |= connection.names
         connection.names.clear()
         self.inbox.wake()
 
@@ -155,7 +185,15 @@ class Router:
             self._fault(f"sent {kind} before the router's HELLO")
         elif connection.leaving:
             self._fault(f"sent {kind} after its GOODBYE")
+        elif wrong := connection.intake.fault_in(kind, got.value, connection.knows_jobs):
+            self._fault(wrong)
+        elif kind == "WORK":
+            self._keep(got._replace(value=in_order(got.value)))
+        elif not connection.intake.is_open:
+            if kind == "ENVELOPE":  # the script sees it, although the router ignores it
+                self._keep(got._replace(value={"source": connection.address, **got.value}))
         elif kind == "ENVELOPE":
+            connection.intake.envelopes.append(got.value)
             self._route(connection, got)
         elif kind == "PONG" and body in connection.asked:
             connection.asked.remove(body)
@@ -189,22 +227,42 @@ class Router:
             self._fault("sent a second HELLO")
         elif hello.get("role") != "service" or 1 not in hello.get("protocol", ()):
             self._fault(f"sent a HELLO that isn't a service's: {hello}")
+        elif self.features.get("jobs") and not connection.is_peer and not is_session(hello.get("session")):
+            self._fault(f"sent a HELLO without a `session` of 16 bytes: {hello}")
         elif self.refuses or names & self.forbidden:
             connection.dismiss(self.refuses or "forbidden")
         elif self.greets:
             connection.greeted, connection.names = True, names
-            connection.send("HELLO", {"protocol": [1], "role": "router", "machineId": MACHINE, "incarnation": 1,
-                                      "address": connection.address, "limits": {"maxFrame": self.max_frame},
-                                      **self.features})
+            session = {} if connection.is_peer else self._begin_session(connection, hello.get("session"))
+            connection.send("HELLO", {**self._hello(), "address": connection.address, **session})
             if self.dismisses:
                 connection.dismiss(self.dismisses)
             else:
                 connection.pinging = asyncio.ensure_future(self._ping(connection))
 
+    def _hello(self):
+        return {"protocol": [1], "role": "router", "machineId": MACHINE, "incarnation": 1,
+                "limits": {"maxFrame": self.max_frame}, **self.features}
+
+    def _begin_session(self, connection, session):
+        """Returns the keys of the HELLO that continue the session, if the script wants that."""
+        before, self._greeted = self._greeted, connection
+        continues, self.continues = self.continues, False
+        connection.session, connection.knows_jobs = session, bool(self.features.get("jobs"))
+        connection.intake.owes_work = connection.knows_jobs and before is not None
+        if before is None or not connection.knows_jobs:
+            return {}
+        if session != before.session:
+            self._fault("changed its `session`")
+        if not continues:
+            return {}
+        connection.address, connection.detached = before.address, before.names | before.detached
+        return {"session": session, "received": len(before.intake.envelopes)}
+
     async def _ping(self, connection):
         """Sends PINGs as long as the connection lives. Any frame is a sign of life."""
         while not connection.ended:
-            if connection.blocked() or not connection.writer.transport.is_reading():
+            if connection.blocked() or not connection.writer.transport.is_reading() or not connection.intake.is_open:
                 connection.heard = time.monotonic()  # PINGs don't get through
             elif connection.heard + PATIENCE < time.monotonic():
                 self._fault(f"has been silent for {PATIENCE:g} s, although it was sent PINGs")

@@ -17,7 +17,7 @@ class Script:
         return "router" in self.words
 
     def needs_real_router(self):
-        """The mock router carries no streamed calls."""
+        """The mock router carries streamed calls only in scripts that tell it to."""
         return "stream" in self.words and not self.needs_made_up_router()
 
 

@@ -13,7 +13,12 @@ class Without(str):
     """Any text that doesn't have this one in it."""
 
 
+class Between(tuple):
+    """Any number from the first to the second."""
+
+
 MARKS = {
+    "$between": Between,
     "$bin": bytes.fromhex,
     "$int": int,
     "$float": float,
@@ -61,6 +66,9 @@ def differs(expected, got, bound, at=""):
         expected = bound.setdefault(expected, got)
     if isinstance(expected, Without):
         return f"{where} is {short(got)}, expected a text without {expected!r}" if expected in str(got) else None
+    if isinstance(expected, Between):
+        is_within = type(got) in (int, float) and expected[0] <= got <= expected[1]
+        return None if is_within else f"{where} is {short(got)}, expected {expected[0]} to {expected[1]}"
     if isinstance(expected, dict) and isinstance(got, dict):
         pairs = [(item, got.get(key), f"{at}.{key}" if at else str(key)) for key, item in expected.items()]
     elif isinstance(expected, list) and isinstance(got, list) and len(expected) == len(got):
