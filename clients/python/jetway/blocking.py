@@ -17,7 +17,8 @@ from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Option
 from . import client as _asyncio
 from . import forks, streams, trace
 from .engine import Engine, Lending, in_main_thread
-from .protocol import REQUEST, SEND, Call, Envelope, JetwayError, Reply, checked_headers
+from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
+from .records import REQUEST, SEND
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 

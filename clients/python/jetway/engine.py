@@ -20,8 +20,8 @@ from .channel import Channel
 from .find_router import Address, local_router
 from .lease import Lease
 from .messages import cancellation_of, trace_of
-from .protocol import (Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem,
-                       Service)
+from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
+from .records import Service
 
 logger = logging.getLogger("jetway")
 

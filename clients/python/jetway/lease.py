@@ -22,7 +22,8 @@ import msgpack
 
 from . import forks, trace
 from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope, trace_of
-from .protocol import REQUEST, SEND, Call, Core, Service, answer_fields, wants_answer
+from .protocol import Core
+from .records import REQUEST, SEND, Call, Service, answer_fields, wants_answer
 
 POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
 BATCH_TIMEOUT = 0.01  # the same if the envelopes of one read take longer: a PING or CANCEL may wait

@@ -2,6 +2,6 @@
 
 from .engine import BACKOFF_MAX, CHECK_INTERVAL, USES_MIN, Lending
 from .lease import Lease
-from .protocol import Service
+from .records import Service
 
 __all__ = ["BACKOFF_MAX", "CHECK_INTERVAL", "USES_MIN", "Lease", "Lending", "Service"]

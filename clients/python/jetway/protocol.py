@@ -17,8 +17,8 @@ from __future__ import annotations
 import heapq
 import itertools
 import random
-from collections import OrderedDict, deque
-from typing import Any, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
+from collections import OrderedDict
+from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
 
 import msgpack
 
@@ -26,6 +26,7 @@ from . import trace
 from .messages import (ATTACH, CANCEL, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
                        AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, cancellation_of,
                        frame, read_envelope, trace_of, unpack)
+from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Service, answer_fields, wants_answer
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
            "Cancelled", "Note", "Problem", "Reply", "frame", "read_envelope", "unpack"]
@@ -54,64 +55,6 @@ DATA_KEY = b"\xa4data"
 
 # The router is there, or soon will be: calls go on waiting. Any other GOODBYE in place of a HELLO is a refusal.
 PASSING = ("shutdown", "overloaded", "silent", "hello-timeout")
-
-REQUEST, GATHER, SEND, ANSWER, SERVE = "request", "gather", "send", "answer", "serve"
-
-
-class Call:
-    """Something that waits for the router: an envelope on its way out, or a name to attach.
-
-    When it has ended it becomes an event, with a `result` or an `error`.
-    """
-
-    __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
-                 "error", "trace")
-
-    trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
-
-    def __init__(self, kind: str, number: int, destination: str, fields: Dict[str, Any], data: bytes, deadline: float,
-                 waiter: Any = None) -> None:
-        self.kind = kind
-        self.number = number            # also the `id` of a request
-        self.destination = destination
-        self.fields = fields            # of the envelope, without `data`
-        self.data = data                # packed
-        self.deadline = deadline
-        self.waiter = waiter            # whatever the caller wants to find here again
-        self.queue: Optional[OrderedDict[int, Call]] = None  # where it waits to be written
-        self.open = True
-        self.result: Any = [] if kind is GATHER else None
-        self.error: Optional[JetwayError] = None
-
-
-class Service:
-    """A name that this client serves."""
-
-    __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "refusal", "call")
-
-    def __init__(self, name: str, entry: Dict[str, Any], concurrency: int, handler: Any, call: Call) -> None:
-        self.name = name
-        self.entry = entry              # as in ATTACH
-        self.concurrency = concurrency
-        self.handler = handler
-        self.waiting: Deque[Job] = deque()
-        self.running: Dict[Job, None] = {}
-        self.attached = False
-        self.refusal: Optional[JetwayError] = None
-        self.call: Optional[Call] = call  # until the router has the name for the first time
-
-
-class Job:
-    """An event: call the service's handler with this envelope, and tell Core.finish() what came of it."""
-
-    __slots__ = ("service", "envelope", "size", "since", "noted")
-
-    def __init__(self, service: Service, envelope: Envelope, size: int, since: float) -> None:
-        self.service = service
-        self.envelope = envelope
-        self.size = size
-        self.since = since              # when it came, and later when its handler began
-        self.noted = False
 
 
 class Connected(NamedTuple):
@@ -153,18 +96,6 @@ def checked_headers(headers: Dict[str, str]) -> Dict[str, str]:
     if not all(isinstance(text, str) for text in (*headers, *headers.values())):
         raise TypeError("the names and values of headers must be strings")
     return headers
-
-
-def wants_answer(envelope: Envelope) -> bool:
-    return (envelope.id is not None or bool(envelope.reply_to)) and envelope.in_reply_to is None and not envelope.error
-
-
-def answer_fields(envelope: Envelope) -> Dict[str, Any]:
-    fields = {"destination": envelope.reply_to or envelope.source,
-              "inReplyTo": 0 if envelope.id is None else envelope.id}
-    if context := trace_of(envelope):
-        fields["headers"] = context
-    return fields
 
 
 class Core:

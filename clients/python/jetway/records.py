@@ -1,0 +1,79 @@
+"""What the core keeps track of: calls, services and jobs."""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from typing import Any
+
+from . import trace
+from .messages import Envelope, JetwayError, trace_of
+
+REQUEST, GATHER, SEND, ANSWER, SERVE = "request", "gather", "send", "answer", "serve"
+
+
+class Call:
+    """Something that waits for the router: an envelope on its way out, or a name to attach.
+
+    When it has ended it becomes an event, with a `result` or an `error`.
+    """
+
+    __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
+                 "error", "trace")
+
+    trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
+
+    def __init__(self, kind: str, number: int, destination: str, fields: dict[str, Any], data: bytes, deadline: float,
+                 waiter: Any = None) -> None:
+        self.kind = kind
+        self.number = number            # also the `id` of a request
+        self.destination = destination
+        self.fields = fields            # of the envelope, without `data`
+        self.data = data                # packed
+        self.deadline = deadline
+        self.waiter = waiter            # whatever the caller wants to find here again
+        self.queue: Optional[Ordereddict[int, Call]] = None  # where it waits to be written
+        self.open = True
+        self.result: Any = [] if kind is GATHER else None
+        self.error: JetwayError | None = None
+
+
+class Service:
+    """A name that this client serves."""
+
+    __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "refusal", "call")
+
+    def __init__(self, name: str, entry: dict[str, Any], concurrency: int, handler: Any, call: Call) -> None:
+        self.name = name
+        self.entry = entry              # as in ATTACH
+        self.concurrency = concurrency
+        self.handler = handler
+        self.waiting: deque[Job] = deque()
+        self.running: dict[Job, None] = {}
+        self.attached = False
+        self.refusal: JetwayError | None = None
+        self.call: Call | None = call  # until the router has the name for the first time
+
+
+class Job:
+    """An event: call the service's handler with this envelope, and tell Core.finish() what came of it."""
+
+    __slots__ = ("service", "envelope", "size", "since", "noted")
+
+    def __init__(self, service: Service, envelope: Envelope, size: int, since: float) -> None:
+        self.service = service
+        self.envelope = envelope
+        self.size = size
+        self.since = since              # when it came, and later when its handler began
+        self.noted = False
+
+
+def wants_answer(envelope: Envelope) -> bool:
+    return (envelope.id is not None or bool(envelope.reply_to)) and envelope.in_reply_to is None and not envelope.error
+
+
+def answer_fields(envelope: Envelope) -> dict[str, Any]:
+    fields = {"destination": envelope.reply_to or envelope.source,
+              "inReplyTo": 0 if envelope.id is None else envelope.id}
+    if context := trace_of(envelope):
+        fields["headers"] = context
+    return fields
