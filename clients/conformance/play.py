@@ -193,8 +193,10 @@ class Play:
             self.router.greets = answers
         elif kind == "PING":
             self.router.answer_pings(answers)
+        elif kind == "CANCEL":
+            self.router.shows_cancels = answers
         else:
-            raise ScriptError(f"the router ignores and answers HELLO and PING, but not {kind}")
+            raise ScriptError(f"the router ignores and answers HELLO, PING and CANCEL, but not {kind}")
 
     async def _router_knows(self, _, feature):
         self.router.features[feature] = True

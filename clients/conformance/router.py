@@ -82,6 +82,7 @@ class Router:
         self.refuses = None         # the code that new connections get instead of a HELLO
         self.dismisses = None       # the code that new connections get after the HELLO
         self.greets = self.answers_pings = True
+        self.shows_cancels = True   # CANCEL waits for the script
         self.max_frame = 16 << 20
         self.features = {}          # further keys of its HELLO
         self.continues = False      # the client's next connection continues its session
@@ -198,7 +199,7 @@ class Router:
         elif kind == "PONG" and body in connection.asked:
             connection.asked.remove(body)
         else:
-            if not connection.is_peer:
+            if not connection.is_peer and (kind != "CANCEL" or self.shows_cancels):
                 self._keep(got)
             self._obey(connection, got)
         self.inbox.wake()

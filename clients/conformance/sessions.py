@@ -51,7 +51,7 @@ def is_session(value: Any) -> bool:
 def in_order(work: dict[str, Any]) -> dict[str, Any]:
     """The WORK with its services sorted by name and its jobs by id, because the protocol allows any order."""
     jobs = {"jobs": sorted(work["jobs"], key=lambda job: str(job["id"]))} if "jobs" in work else {}
-    return {**work, "services": sorted(work["services"], key=lambda service: service["name"]), **jobs}
+    return {**work, "services": sorted(work["services"], key=lambda service: str(service["name"])), **jobs}
 
 
 def returned(envelope: dict[str, Any]) -> dict[str, Any]:

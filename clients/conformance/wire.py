@@ -1,6 +1,8 @@
 """Jetway's frames."""
 
+import asyncio
 import struct
+from typing import Any
 
 import msgpack
 
@@ -14,13 +16,13 @@ HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
 
 
-def frame(kind, value, flags=0):
+def frame(kind: str, value: Any, flags: int = 0) -> bytes:
     """The bytes of a frame without a pin."""
     body = pack(value)
     return HEADER.pack(AFTER_LENGTH + len(body), NUMBERS[kind], flags, 0, 0) + body
 
 
-async def read_frame(reader):
+async def read_frame(reader: asyncio.StreamReader) -> tuple[Any, int, bytes]:
     """The next frame as (kind, flags, body). Raises asyncio.IncompleteReadError at the end of the connection."""
     length, kind, flags, _, pin = HEADER.unpack(await reader.readexactly(HEADER.size))
     if length <= AFTER_LENGTH + pin:
@@ -29,7 +31,7 @@ async def read_frame(reader):
     return KINDS.get(kind, kind), flags, rest[pin:]
 
 
-def pack(value):
+def pack(value: Any) -> bytes:
     if isinstance(value, Packed):
         return bytes(value)
     packer = msgpack.Packer()
