@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import logging
+import os
 import queue
 import select
 import socket
@@ -30,9 +32,12 @@ BEAT = 0.5              # seconds between two looks whether the loop still turns
 BLOCKED = 1.0           # seconds without a turn that are logged
 MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
 MOST_CALLBACKS = 1000   # that wait for on_connect or on_error
+LAST_CALLBACKS = 1.0    # seconds that on_error has for what is lost at the end
+MOST_LAST_READS = 256   # from a connection that has broken
 CHECK_INTERVAL = 0.01   # a lease that was not used for so many seconds ends
 USES_MIN = 8            # after a lease with fewer uses, the next one waits for twice as many chances
 BACKOFF_MAX = 1024      # the most chances that a lease waits for
+LEVELS = {"info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 
 
 class Engine:
@@ -70,6 +75,7 @@ class Engine:
         self._writes = 0
         self._timer: Optional[asyncio.TimerHandle] = None
         self._has_finished_job = False  # since the last proceed()
+        self._is_ending = False
         self._inherited = False         # this is the copy in a forked child
         self._connecting = self.loop.create_task(self._keep_connected())
 
@@ -113,7 +119,7 @@ class Engine:
                 else:
                     self._heed(event)
         due = core.due
-        if due is not None and (self._timer is None or due < self._timer.when()):
+        if due is not None and not self._is_ending and (self._timer is None or due < self._timer.when()):
             if self._timer is not None:
                 self._timer.cancel()
             self._timer = self.loop.call_at(due, self._tick)
@@ -121,7 +127,7 @@ class Engine:
         if stream is not None and core.reads(self.loop.time()) is stream.paused:
             stream.paused = not stream.paused
             (stream.transport.pause_reading if stream.paused else stream.transport.resume_reading)()
-        if core.closed and not self.ended.done():
+        if core.closed and not self._is_ending:
             self._end()
         elif lending is not None and has_ended_work and stream is not None and not stream.stalled and core.is_idle:
             lending.offer(stream.transport)
@@ -159,7 +165,7 @@ class Engine:
             self._log(logging.WARNING, f"problem {event.error.code}", f"{event.error}{about}")
             self._call_back(self._on_error, event.error)
         elif isinstance(event, Note):
-            self._log(logging.ERROR if event.level == "error" else logging.WARNING, event.kind, event.text)
+            self._log(LEVELS[event.level], event.kind, event.text)
         elif isinstance(event, HangUp):
             self.lose(self._stream, event.reason)
         elif isinstance(event, Cancelled):
@@ -240,6 +246,7 @@ class Engine:
         self.take_back()
         self._stream = None
         if stream is not None:
+            stream.read_rest()
             stream.transport.abort()
         if not self.core.address:
             reason = f"can't connect to {self._where}: {reason}"
@@ -274,7 +281,7 @@ class Engine:
         self.proceed()
 
     def _end(self) -> None:
-        self.ended.set_result(None)
+        self._is_ending = True
         self._connecting.cancel()
         for channel in list(self._channels):
             channel.close(JetwayError("closed", "the client was closed"))
@@ -282,10 +289,18 @@ class Engine:
             self._stream.transport.abort()
         if self._timer is not None:
             self._timer.cancel()
-        if self._calling_back is not None:
-            self._calling_back.cancel()
         if self._beat is not None:
             self._beat.cancel()
+        if self._calling_back is not None and any(function is self._on_error for function, _ in self._callbacks):
+            self._timer = self.loop.call_later(LAST_CALLBACKS, self._calling_back.cancel)
+            self._calling_back.add_done_callback(lambda _: self._end_threads())
+        else:
+            self._end_threads()
+
+    def _end_threads(self) -> None:
+        self.ended.set_result(None)
+        if self._calling_back is not None:
+            self._calling_back.cancel()
         self.workers.end()
 
     # The program's functions.
@@ -469,9 +484,13 @@ class Lending:
         self._timer.cancel()
         self._transport.resume_reading()
         self._chances_left = self._backoff = 1 if lease.uses >= USES_MIN else min(2 * self._backoff, BACKOFF_MAX)
+        engine, now = self._engine, self._engine.loop.time()
+        for envelope in lease.written():
+            engine.core.session.keep(envelope)
+        if self._service is not None:
+            engine.core.count_jobs(lease.uses)
         if exchange is None:
             return
-        engine, now = self._engine, self._engine.loop.time()
         if exchange.written:
             if exchange.call is not None:
                 exchange.call.waiter.call = exchange.call
@@ -527,6 +546,20 @@ class _Stream(asyncio.BufferedProtocol):
         engine = self._engine
         engine.core.received(bytes(self._buffer[:count]), engine.loop.time())
         engine.proceed()
+
+    def read_rest(self) -> None:
+        """asyncio stops reading when a write fails. The router's ACK and its RETURNs may still wait in the socket."""
+        core, transport = self._engine.core, self.transport
+        if not (core.address and core.session.is_active) or transport.get_extra_info("sslcontext") is not None:
+            return
+        connection = transport.get_extra_info("socket")
+        if connection is None or not transport.is_closing():
+            return
+        with contextlib.suppress(OSError):
+            for _ in range(MOST_LAST_READS):
+                if not (data := os.read(connection.fileno(), len(self._buffer))):
+                    break
+                core.received(data, self._engine.loop.time())
 
     def pause_writing(self) -> None:
         self.stalled = True

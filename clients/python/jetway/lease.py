@@ -21,9 +21,11 @@ from typing import Any
 import msgpack
 
 from . import forks, trace
-from .messages import AFTER_LENGTH, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope, trace_of
+from .messages import (AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope,
+                       trace_of)
 from .protocol import Core
-from .records import REQUEST, SEND, Call, Service, answer_fields, wants_answer
+from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, origin_of, wants_answer
+from .session import Written
 
 POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
 BATCH_TIMEOUT = 0.01  # the same if the envelopes of one read take longer: a PING or CANCEL may wait
@@ -58,6 +60,9 @@ class Lease:
         self._socket_lock = threading.Lock()
         self._borrower = threading.Lock()
         self._exchanges: list[Exchange] = []  # at most one; whoever pops it finishes it
+        self._has_session = core.session.is_active
+        self._envelopes_left, self._bytes_left = core.session.room  # then the engine must send a PING
+        self._begun: list[tuple[list[int], Written]] = []  # for the session, each with the result of its write
 
     def end(self) -> Exchange | None:
         """For the engine. The borrower doesn't touch the socket afterwards."""
@@ -65,23 +70,31 @@ class Lease:
             self._permit.clear()
             return self._claim()
 
+    def written(self) -> list[Written]:
+        """For the engine, after end(): the envelopes that the session must keep."""
+        return [envelope for result, envelope in self._begun if result]
+
     def call(self, kind: str, fields: dict[str, Any], data: Any, timeout: float, waiter: Any) -> Call | None:
         """Sends, and for a request reads the answer. Returns None if nothing was written.
 
         If the call is still open, have the lease ended: the engine then finishes the call for `waiter`.
         """
-        if not self._borrower.acquire(False):
+        if self._is_ping_due() or not self._borrower.acquire(False):
             return None
         # Only success releases `_borrower`, since the socket may be in any state otherwise.
         number = self._core.next_number()
         if kind is REQUEST:
             fields.update(id=number, timeoutMs=max(1, int(timeout * 1000)))
-        frame = self._frame(fields, data)
+        packed = self._pack(data)
+        frame = self._frame(fields, packed)
         if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE
             return None
-        call = Call(kind, number, fields["destination"], fields, b"", time.monotonic() + timeout, waiter)
+        call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
         exchange = Exchange(call, frame)
         self._exchanges.append(exchange)
+        if self._has_session:
+            asks = kind is REQUEST
+            self._keep(exchange.written, (number if asks else call, b"" if asks else packed, len(frame)))
         self._use_socket(os.write, frame, exchange.written)
         if not exchange.written:
             return None
@@ -106,9 +119,17 @@ class Lease:
                     result = service.handler.function(envelope)
             except BaseException as error:
                 return None, error
-            if not self._answer(exchange, envelope, source, result):
+            if not self._answer(exchange, envelope, service, source, result):
                 return result, None
         return None
+
+    def _keep(self, result: list[int], envelope: Written) -> None:
+        self._begun.append((result, envelope))
+        self._envelopes_left -= 1
+        self._bytes_left -= envelope[2]
+
+    def _is_ping_due(self) -> bool:
+        return self._envelopes_left <= 0 or self._bytes_left <= 0
 
     def _claim(self) -> Exchange | None:
         try:
@@ -130,11 +151,13 @@ class Lease:
                 raise
             self._socket_lock.release()
 
-    def _frame(self, fields: dict[str, Any], data: Any) -> bytes:
+    def _frame(self, fields: dict[str, Any], packed: bytes) -> bytes:
         """Empty if the router wouldn't take it."""
-        body = self._pack({**fields, "data": data})
-        length = AFTER_LENGTH + len(body)
-        return HEADER.pack(length, ENVELOPE, 0, 0, 0) + body if length <= self._core.max_frame else b""
+        head = self._pack(fields)
+        length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(packed)
+        if length > self._core.max_frame:
+            return b""
+        return b"".join((HEADER.pack(length, ENVELOPE, 0, 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY, packed))
 
     def _read_answer(self, exchange: Exchange) -> Envelope | None:
         if self._poller.poll(POLL_TIMEOUT_MS):
@@ -172,13 +195,16 @@ class Lease:
             exchange.envelope = envelope
             return envelope
 
-    def _answer(self, exchange: Exchange, envelope: Envelope, source: str, result: Any) -> bool:
+    def _answer(self, exchange: Exchange, envelope: Envelope, service: Service, source: str, result: Any) -> bool:
         if isinstance(result, (Reply, GeneratorType, AsyncGeneratorType)) or hasattr(result, "__await__"):
             return False
         frame = b""
         if wants_answer(envelope):
+            fields = answer_fields(envelope)
+            fields["source"] = source
             try:
-                frame = self._frame({**answer_fields(envelope), "source": source}, result)
+                packed = self._pack(result)
+                frame = self._frame(fields, packed)
             except Exception:  # the core says what is wrong
                 return False
             if not frame:
@@ -192,8 +218,13 @@ class Lease:
                 return False
             exchange.envelope = None
             self.uses += 1
+            if frame and self._has_session:
+                answer = Call(ANSWER, 0, fields["destination"], fields, packed, 0.0, service)
+                answer.origin = origin_of(envelope, service, exchange.began)
+                self._keep([written], (answer, packed, len(frame)))
             if written < len(frame):
                 exchange.frame, exchange.written = frame, [written]
+            if exchange.written or self._is_ping_due():
                 self._permit.clear()
         return True
 

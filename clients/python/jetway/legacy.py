@@ -50,7 +50,7 @@ class _Connection(Core):
     """A core on a blocking socket. It keeps envelopes in `inbox`, and calls no handlers."""
 
     def __init__(self, stream: socket.socket, token: str) -> None:
-        super().__init__(token)
+        super().__init__(token, has_session=False)
         self.stream = stream
         self.inbox: deque[Envelope] = deque()
         self.abandoned: set[int] = set()  # ids of requests that timed out

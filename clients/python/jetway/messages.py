@@ -12,12 +12,14 @@ from . import trace
 from .cancellation import Cancellation
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
-CANCEL, VALUE = 18, 19
+CANCEL, VALUE, WORK, RETURN = 18, 19, 20, 21
 POSSIBLE_DUPLICATE = 4            # a flag
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
 MAX_FRAME = 16 << 20              # until the router has said what it takes
+NIL = b"\xc0"
+DATA_KEY = b"\xa4data"
 
 
 class JetwayError(Exception):

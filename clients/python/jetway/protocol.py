@@ -23,10 +23,14 @@ from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Tu
 import msgpack
 
 from . import trace
-from .messages import (ATTACH, CANCEL, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD, MAX_FRAME, PING, PONG, RESUME,
-                       AFTER_LENGTH, Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, cancellation_of,
-                       frame, read_envelope, trace_of, unpack)
-from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Service, answer_fields, wants_answer
+from .messages import (ACK, AFTER_LENGTH, ATTACH, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD,
+                       MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope, Frame, FrameReader, JetwayError,
+                       Reply, UnreadableData, cancellation_of, frame, read_envelope, trace_of, unpack)
+from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, origin_of,
+                      wants_answer)
+from .restart import REDIAL_PAUSE, RESTART_WAITS, Restart, envelope_in
+from .session import Session
+from .work import Progress
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
            "Cancelled", "Note", "Problem", "Reply", "frame", "read_envelope", "unpack"]
@@ -48,10 +52,10 @@ LONG_WAIT = 5.0             # an envelope that waited so long for its handler is
 NO_ROUTER_AGAIN = 60.0      # while there is no router, the log says so this often
 LONG_WORK = 60.0            # and so is a handler that works so long
 LAST_WORDS = 2.0            # seconds that the router has at least to read everything, and to close
+ROUTER_WAITS = 30.0         # seconds that a shutdown without a limit waits for each step of the router
+STILL_STOPPING = 30.0       # a shutdown logs so often what it waits for
 BATCH = 256 << 10           # take() returns about so many bytes
-
-NIL = b"\xc0"
-DATA_KEY = b"\xa4data"
+FOREVER = float("inf")
 
 # The router is there, or soon will be: calls go on waiting. Any other GOODBYE in place of a HELLO is a refusal.
 PASSING = ("shutdown", "overloaded", "silent", "hello-timeout")
@@ -101,14 +105,16 @@ def checked_headers(headers: Dict[str, str]) -> Dict[str, str]:
 class Core:
     """A client of one router. It lives through any number of connections.
 
-    It promises that each call ends by its deadline, that nothing is written twice, and that what goes to one
+    It promises that each call ends by its deadline, that no router takes an envelope twice, and that what goes to one
     destination keeps its order. It leaves to others to open streams, to run handlers, and to log.
     """
 
-    def __init__(self, token: str = "", network: bool = False) -> None:
+    def __init__(self, token: str = "", network: bool = False, has_session: bool = True) -> None:
         self.address = ""               # the connection's own address, while there is one
         self.closed = False
         self.events: List[Event] = []
+        self.session = Session(has_session)
+        self._restart = Restart()
         self._token, self._network = token, network
         self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
         # Not from 1: an id of an earlier program with the same address must not look like one of ours.
@@ -142,12 +148,14 @@ class Core:
         self._attaching: Dict[bytes, Service] = {}  # by the PING that follows the ATTACH
         self._inbox = 0                 # bytes that wait for handlers
         self._working = 0               # handlers at work
+        self._handled = 0               # jobs whose handler has finished, or will never run
+        self._finished = 0              # `finished` of the latest WORK
         self._reading = True
         self._watching = False          # a timer for _watch() is set
 
         self._draining = False
         self._detached = b""            # the PING that follows the DETACHs
-        self._drain_ends = 0.0
+        self._drain_ends = FOREVER
         self._out_of_time = False
         self._goodbye = ""              # "", "due", or "taken"
 
@@ -204,8 +212,13 @@ class Core:
 
     def cancel_handler(self, call: Call) -> None:
         """Tells whoever works on a request that was written."""
-        if self._has_calls and self.address and not self._goodbye:
-            self._control.append(frame(CANCEL, self._pack({"destination": call.destination, "id": call.number})))
+        if not self._has_calls or self._goodbye:
+            return
+        cancel = frame(CANCEL, self._pack({"destination": call.destination, "id": call.number}))
+        if self._restart.is_under_way:
+            self._restart.cancels.append(cancel)
+        elif self.address:
+            self._control.append(cancel)
 
     def forget(self, call: Call) -> None:
         """The same as cancel(), but its handler goes on."""
@@ -220,14 +233,22 @@ class Core:
             return  # it was given up
         del service.running[job]
         self._working -= 1
-        self._answer(job.envelope, service, now, data, error)
+        self._answer(job.envelope, service, now, data, error, job.arrived)
         self._start(service, now)
         if self._draining:
             self._proceed(now)
 
     def close(self, now: float, timeout: float) -> None:
-        """Detaches all names, handles what is here, and says GOODBYE. `closed` is True when all is over."""
-        if self._draining or self.closed:
+        """Detaches all names, handles what is here, and says GOODBYE. `closed` is True when all is over.
+
+        `timeout` may be infinite. A later call can only shorten it.
+        """
+        if self.closed:
+            return
+        if now + timeout < self._drain_ends:
+            self._drain_ends = now + timeout
+            self._at(self._drain_ends, self._end_of_drain, None)
+        if self._draining:
             return
         self._draining = True
         for service in list(self._services.values()):
@@ -237,23 +258,28 @@ class Core:
             for service in self._services.values():
                 self._control.append(frame(DETACH, self._pack({"services": [service.name]})))
             self._detached = self._ping()
-        self._drain_ends = now + timeout
-        self._at(self._drain_ends, self._end_of_drain, None)
+            if timeout == FOREVER:
+                self._at(now + ROUTER_WAITS, self._no_pong, None)
         self._proceed(now)
 
+    def shut_down(self, now: float, timeout: float) -> None:
+        """The same as close(), for a signal: the log says what the client waits for."""
+        self.close(now, timeout)
+        self._still_stopping(None, now)
+
     def hurry(self, now: float) -> None:
-        """Ends the drain without another word than GOODBYE."""
-        self._out_of_time = True
-        self._detached = b""
-        for service in self._services.values():
-            self.events += map(GiveUp, service.running)
-            self._working -= len(service.running)
-            service.running.clear()
-            service.waiting.clear()
-        for queue in (self._ready, *self._held.values()):
-            for call in list(queue.values()):
-                self._fail(call, "closed", "the client was closed")
-        self._proceed(now)
+        """Gives up the jobs, as if the time of close() were over. If it is over already, ends at once."""
+        if self._out_of_time:
+            self.abort(now)
+        else:
+            self._drain_ends = now
+            self._end_of_drain(None, now)
+
+    def abort(self, now: float) -> None:
+        """Ends without another word to the router."""
+        self._end_of_drain(None, now)
+        self._goodbye, self._streaming = "taken", False
+        self._close()
 
     # For a thread that uses the stream itself: see `jetway.lease`.
 
@@ -261,7 +287,8 @@ class Core:
     def is_idle(self) -> bool:
         """It is connected, and nothing is under way in either direction."""
         busy = (self._calls or self._working or self._inbox or self._control or self._ready or self._held or
-                self._writing or self._attaching or self._draining)
+                self._writing or self._attaching or self._draining or self._restart.is_under_way or
+                self.session.awaits_pong)
         return bool(self.address) and self._streaming and not busy and self._reader.is_between_frames
 
     @property
@@ -285,7 +312,7 @@ class Core:
                 and (deadline is None or deadline > now) and self._service_of(envelope.destination) is service)
 
     def adopt_call(self, call: Call) -> None:
-        """As if take() had returned this call."""
+        """As if take() had returned this call. The session has it already."""
         self._calls += 1
         self._at(call.deadline, self._expired, call)
         if call.kind is REQUEST:
@@ -300,6 +327,10 @@ class Core:
         self._start_watching(began)
         return job
 
+    def count_jobs(self, count: int) -> None:
+        """The thread has finished so many jobs."""
+        self._handled += count
+
     # What happens to the stream.
 
     def connected(self, now: float, services: Sequence[Any] = ()) -> None:
@@ -310,6 +341,8 @@ class Core:
         hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services), "calls": True}
         if self._token:
             hello["token"] = self._token
+        if self.session.id:
+            hello["session"] = self.session.id
         self._control = [frame(HELLO, self._pack(hello))]
         self._at(now + GREETING, self._no_greeting, self._connection)
 
@@ -336,6 +369,8 @@ class Core:
                 elif kind == GOODBYE:
                     self._dismissed(unpack(body))
                     return
+                elif self.address and self.session.is_active:
+                    self._session_frame(kind, body, now)
                 # Other kinds are skipped. Later versions may add some.
         except (JetwayError, ValueError, TypeError, KeyError, AttributeError) as error:
             self._hang_up(f"what came is not Jetway's protocol ({error}). Is the address right?")
@@ -354,26 +389,28 @@ class Core:
         self._control = []
         self._detached = b""
         self._attaching.clear()
-        for service in self._services.values():
-            service.attached = False
+        for service in self._services.values() if greeted else ():
+            service.was_attached, service.attached = service.attached, False
         waiting = [*self._ready.values(), *(call for queue in self._held.values() for call in queue.values())]
         if unsent:
+            self.session.forget_last(len(self._writing))
             for call in self._writing:
                 if call.open:
                     self._asked.pop(call.number, None)
                     waiting.append(call)
                     self._answers += len(call.data) if call.kind is ANSWER else 0
             self._writing = []
-        for call in [*self._asked.values(), *self._writing]:
-            if call.open and call.kind is not ANSWER:
-                self._fail(call, "link-lost", f"the connection to the router broke: {reason}. "
-                                              f"{call.destination} may have got this, or not")
-        self._asked.clear()
-        self._writing = []
+        restarts = self._restart.is_under_way
+        if not restarts:
+            self._fail_written(f"the connection to the router broke: {reason}")
+        if greeted and restarts:
+            self._at(now + RESTART_WAITS, self._no_next_router, self.session.greetings)
+        elif greeted and self.session.is_active:
+            self._at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
         self._held.clear()
-        self._ready = OrderedDict((call.number, call) for call in sorted(waiting, key=lambda call: call.number))
-        for call in waiting:
-            call.queue = self._ready
+        self._make_ready(sorted(waiting, key=lambda call: call.rank))
+        if restarts and self._answers and not self._out_of_time:
+            self._goodbye = ""  # the next router gets what this one has not taken, and then the GOODBYE
         if self._goodbye:
             self._close()
         elif self._draining:
@@ -383,6 +420,10 @@ class Core:
             for call in [*waiting, *(service.call for service in self._services.values() if service.call)]:
                 if call.kind is not ANSWER:
                     self._fail(call, self._refusal.code, self._refusal.message)
+        if restarts:
+            if greeted:
+                self._note("info", "restart", "the router stops. Waiting for the next one")
+            return REDIAL_PAUSE
         if greeted and self._goodbye != "taken":
             self._note("warning", "lost", f"the connection to the router broke: {reason}")
         elif not greeted and now >= self._next_word:
@@ -398,15 +439,18 @@ class Core:
 
     def take(self, now: float) -> bytes:
         """The next bytes to write. Don't ask for more before written()."""
-        if self._goodbye == "taken" or not (self._control or self._ready or self._goodbye):
+        if self._goodbye == "taken" or not (self._control or self._ready or self._goodbye or self.session.is_ping_due):
             return b""
         parts, self._control = self._control, []
         if self.address:
             size = 0
-            while self._ready and size < BATCH:
+            writes = not self._restart.is_under_way
+            while writes and self._ready and size < BATCH:
                 call = self._ready.popitem(last=False)[1]
                 call.queue = None
                 size += self._write(call, parts, now)
+            if self.session.is_ping_due:
+                parts.append(self.session.ping())
             if self._goodbye == "due" and not self._ready:
                 self._goodbye = "taken"
                 parts.append(frame(GOODBYE, self._pack({"code": "shutdown", "message": "the client ends"})))
@@ -420,8 +464,7 @@ class Core:
                 if call.open and (call.kind is SEND or call.kind is ANSWER):
                     self._end(call)
             if self._inbox:
-                for service in self._services.values():
-                    self._start(service, now)
+                self._start_all(now)
         if self._draining:
             self._proceed(now)
 
@@ -460,7 +503,7 @@ class Core:
         """Whether to read from the stream. While too much waits for handlers, the router shall hold the senders."""
         full = self._inbox > (INBOX_FULL if self._reading else INBOX_FULL // 2)
         # A handler that asks others would wait for an answer that nobody reads.
-        reading = not full or self._calls > 0 or self._draining
+        reading = not full or self._calls > 0 or self._draining or not self.address or self._restart.is_under_way
         if self._reading and not reading:
             self._at(now + SIGN_OF_LIFE, self._sign_of_life, self._connection)
         self._reading = reading
@@ -489,7 +532,7 @@ class Core:
         elif self._refusal is not None and not self.address:
             self._fail(call, self._refusal.code, self._refusal.message)
         else:
-            if call.deadline != float("inf"):
+            if call.deadline != FOREVER:
                 self._at(call.deadline, self._expired, call)
             return True
         return False
@@ -502,8 +545,10 @@ class Core:
         if call.kind is ANSWER:
             self._answers -= len(call.data)
             service = call.waiter
-            if service is not None and service.attached:  # else the router puts in this connection's address
+            if service is not None and service.attached:
                 fields["source"] = self.address_of(service)
+            else:  # the router puts in this connection's address
+                fields.pop("source", None)
         elif call.kind is not SEND:
             fields["timeoutMs"] = max(1, int((call.deadline - now) * 1000))
         head = self._pack(fields)
@@ -512,24 +557,29 @@ class Core:
             self._too_large(call, length, now)
             return 0
         parts += (HEADER.pack(length, ENVELOPE, 0, 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY, call.data)
-        if call.kind is REQUEST or call.kind is GATHER:
+        asks = call.kind is REQUEST or call.kind is GATHER
+        if asks:
             self._asked[call.number] = call
+        if self.session.is_active:
+            self.session.keep((call.number if asks else call, b"" if asks else call.data, length))
         self._writing.append(call)
         return length
 
     def _too_large(self, call: Call, length: int, now: float) -> None:
         message = f"the envelope has {length} bytes, and the router takes {self._max_frame}"
-        if call.kind is ANSWER:
+        if call.kind is ANSWER and "inReplyTo" not in call.fields:
+            self._give_up(call, message)
+        elif call.kind is ANSWER:
             self._end(call)
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
             if "error" not in call.fields:  # not `too-large`: that would say that nothing was done
                 call.fields.pop("headers", None)
                 call.fields.update({"headers": call.trace} if call.trace else {})
                 self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
-                                   call.waiter, now, call.trace)
+                                   call.waiter, now, call.trace, call.origin)
             elif call.trace:  # the context itself may be too large
                 del call.fields["headers"]
-                self._queue_answer(call.fields, NIL, call.waiter, now, None)
+                self._queue_answer(call.fields, NIL, call.waiter, now, None, call.origin)
         else:
             self._fail(call, "too-large", message)
 
@@ -539,12 +589,10 @@ class Core:
         waiting = call.queue is not None
         if call.kind is ANSWER:
             if waiting:
-                self._forget(call)
-                self._end(call)
-                self._note("warning", "answer", f"an answer to {call.destination} was dropped: it takes nothing")
+                self._give_up(call, "it takes nothing" if self.address else "no router was back in time")
         elif not self.address and (waiting or call.kind is SERVE):
             self._fail(call, "no-router", self._why)
-        elif waiting and "*" in self._held:
+        elif waiting and ("*" in self._held or self._restart.is_under_way):
             self._fail(call, "no-router", "the router stops, and wasn't back in time")
         elif waiting:
             self._fail(call, "overloaded", f"{call.destination} takes nothing at the moment")
@@ -559,6 +607,34 @@ class Core:
             self._forget(call)
             call.error = JetwayError(code, message)
             self._end(call)
+
+    def _fail_written(self, why: str) -> None:
+        for call in [*self._asked.values(), *self._writing]:
+            if call.kind is not ANSWER:
+                self._fail(call, "link-lost", f"{why}. {call.destination} may have got this, or not")
+        self._asked.clear()
+        self._writing = []
+
+    def _give_up(self, call: Call, why: str) -> None:
+        """Drops an answer, or a one-way envelope that was to be sent again."""
+        self._forget(call)
+        self._end(call)
+        is_answer = "inReplyTo" in call.fields
+        if is_answer and (self.address or not self.session.is_active):
+            self._note("warning", "answer", f"an answer to {call.destination} was dropped: {why}")
+        else:
+            error = JetwayError("link-lost", f"{'an answer' if is_answer else 'a one-way envelope'} was lost: {why}")
+            error.destination = call.destination
+            self.events.append(Problem(error))
+
+    def _make_ready(self, calls: List[Call]) -> None:
+        self._ready = OrderedDict((call.number, call) for call in calls)
+        for call in calls:
+            call.queue = self._ready
+
+    def _unwritten(self) -> List[Call]:
+        queues = (self._restart.returned, self._restart.untaken, self._ready, *self._held.values())
+        return [call for queue in queues for call in queue.values()]
 
     def _forget(self, call: Call) -> None:
         """Takes a call out of wherever it waits."""
@@ -594,6 +670,7 @@ class Core:
         self.address = hello["address"]
         self._refusal = None
         self._greeted_at = now
+        self._go_on(hello, now)
         if not self._draining:
             for service in self._services.values():
                 self._attach(service)
@@ -629,6 +706,8 @@ class Core:
     def _sign_of_life(self, connection: int, now: float) -> None:
         if connection == self._connection and not self._reading:
             self._control.append(frame(PONG, NIL))
+            if self.session.is_active:
+                self._send_work(now)
             self._heard = now  # its frames wait unread
             self._at(now + SIGN_OF_LIFE, self._sign_of_life, connection)
 
@@ -661,6 +740,88 @@ class Core:
                 self._attached(service)
         elif value == self._detached:
             self._detached = b""
+        else:
+            self.session.confirm(value)
+
+    # The session.
+
+    def _session_frame(self, kind: int, body: bytes, now: float) -> None:
+        if kind == WORK:
+            self._send_work(now, asked=True)
+        elif kind == ACK and not self._restart.is_under_way:
+            self._restart.is_under_way = True
+            self._queue_untaken(unpack(body), now)
+            self.written(now)  # the router has these envelopes, or the next one gets them
+        elif kind == RETURN and self._restart.is_under_way:
+            self._queue_returned(unpack(body), now)
+
+    def _queue_untaken(self, taken: int, now: float) -> None:
+        envelopes, forgotten = self.session.beyond(taken)
+        for call, data, _ in envelopes:
+            if isinstance(call, int):
+                self._ask_again(call, self._restart.untaken)
+            elif call.error is None:  # otherwise its caller has heard that it failed
+                service = call.waiter if call.kind is ANSWER else None
+                self._send_again(call.fields, data, service, call.origin, self._restart.untaken, now)
+        if forgotten:
+            self.events.append(Problem(JetwayError(
+                "link-lost", f"the router has not taken {forgotten} envelopes that the client no longer keeps")))
+
+    def _queue_returned(self, returned: Any, now: float) -> None:
+        if returned.get("id") is not None:
+            self._ask_again(returned["id"], self._restart.returned)
+            return
+        fields, data = envelope_in(returned)
+        service = self._services.get(fields.get("source", "").partition("@")[0])
+        self._send_again(fields, data, service, None, self._restart.returned, now)
+
+    def _ask_again(self, number: int, queue: OrderedDict[int, Call]) -> None:
+        call = self._asked.pop(number, None)
+        if call is not None:
+            queue[number], call.queue = call, queue
+
+    def _send_again(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], origin: Optional[Origin],
+                    queue: OrderedDict[int, Call], now: float) -> None:
+        call = Call(ANSWER, next(self._numbers), fields["destination"], fields, data, now + ANSWER_WAITS, service)
+        call.trace, call.origin = None, origin
+        self._enqueue_answer(call, queue)
+
+    def _go_on(self, hello: Any, now: float) -> None:
+        """Takes over what the connection before this one has left."""
+        is_continued = self.session.is_continued_by(hello)
+        if is_continued:
+            self._queue_untaken(hello["received"], now)
+            for service in self._services.values():
+                service.attached = service.was_attached
+        else:
+            self._fail_written("the router has restarted, and doesn't continue the session")
+        again, cancels = self._restart.end()
+        self._make_ready([*again, *self._ready.values()])
+        self.session.begin_connection(hello)
+        if self.session.is_active and self.session.greetings > 1:
+            self._send_work(now, lists_jobs=True)
+        if is_continued:
+            self._control += cancels
+        self._start_all(now)
+
+    def _no_next_router(self, greetings: int, now: float) -> None:
+        if greetings == self.session.greetings:
+            self._restart.is_under_way = False
+            self._fail_written(f"the router has stopped, and wasn't back within {RESTART_WAITS:g} s")
+            self._start_all(now)
+
+    def _forget_kept(self, greetings: int, now: float) -> None:
+        if greetings == self.session.greetings:
+            self.session.clear()
+
+    def _progress(self, now: float) -> Progress:
+        return Progress(self._services.values(), self._unwritten(), now)
+
+    def _send_work(self, now: float, asked: bool = False, lists_jobs: bool = False) -> None:
+        progress = self._progress(now)
+        self._finished = max(self._finished, self._handled - progress.unwritten_answers)
+        work = {"services": progress.services(), "finished": self._finished, "asked": asked}
+        self._control.append(frame(WORK, self._pack({**work, "jobs": progress.jobs()} if lists_jobs else work)))
 
     # Names.
 
@@ -757,15 +918,19 @@ class Core:
             self._inbox += size
             self._start(service, now)
 
+    def _start_all(self, now: float) -> None:
+        for service in self._services.values():
+            self._start(service, now)
+
     def _start(self, service: Service, now: float) -> None:
         while service.waiting and len(service.running) < service.concurrency:
-            if self._answers > MOST_ANSWERS and self._writing:
-                return  # written() starts it
+            if self._answers > MOST_ANSWERS and (self._writing or self._restart.is_under_way):
+                return  # written() starts it, or the end of the restart
             job = service.waiting.popleft()
             self._inbox -= job.size
             deadline = cancellation_of(job.envelope).deadline
             if deadline is not None and deadline <= now:
-                self._answer(job.envelope, service, now, None, JetwayError("timeout", "it expired before it started"))
+                self._refuse(job, now, "timeout", "it expired before it started")
                 continue
             job.since = now
             service.running[job] = None
@@ -783,11 +948,15 @@ class Core:
                 else:
                     service.waiting.remove(job)
                     self._inbox -= job.size
-                    self._answer(job.envelope, service, now, None, JetwayError("cancelled", "it has not started"))
+                    self._refuse(job, now, "cancelled", "it has not started")
+
+    def _refuse(self, job: Job, now: float, code: str, message: str) -> None:
+        self._answer(job.envelope, job.service, now, None, JetwayError(code, message), job.arrived)
 
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,
-                error: Optional[JetwayError]) -> None:
-        """Answers an envelope, if it wants an answer."""
+                error: Optional[JetwayError], arrived: Optional[float] = None) -> None:
+        """Answers an envelope, if it wants an answer. Only a job has `arrived`: others are refused at once."""
+        self._handled += arrived is not None
         if not wants_answer(envelope):
             return
         fields = answer_fields(envelope)
@@ -807,19 +976,24 @@ class Core:
             fields["error"] = {"code": str(error.code), "message": str(error.message)}
             if error.at:
                 fields["error"]["at"] = error.at
-        self._queue_answer(fields, packed, service, now, trace_of(envelope))
+        origin = None if service is None or arrived is None else origin_of(envelope, service, arrived)
+        self._queue_answer(fields, packed, service, now, trace_of(envelope), origin)
 
     def _queue_answer(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], now: float,
-                      context: trace.Trace) -> None:
+                      context: trace.Trace, origin: Optional[Origin]) -> None:
         call = Call(ANSWER, next(self._numbers), fields["destination"], fields, data, now + ANSWER_WAITS, service)
-        call.trace = context
+        call.trace, call.origin = context, origin
         queue = self._queue_for(call) if self._held else self._ready
-        if self._answers + len(data) > MOST_ANSWERS and self._answers and (queue is not self._ready or
-                                                                           not self.address):
+        # During a restart, _start() bounds the answers instead.
+        is_stuck = queue is not self._ready or not (self.address or self._restart.is_under_way)
+        if is_stuck and self._answers and self._answers + len(data) > MOST_ANSWERS:
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: "
                                             "too many wait for somebody who takes nothing")
             return
-        self._answers += len(data)
+        self._enqueue_answer(call, queue)
+
+    def _enqueue_answer(self, call: Call, queue: OrderedDict[int, Call]) -> None:
+        self._answers += len(call.data)
         self._at(call.deadline, self._expired, call)
         queue[call.number] = call
         call.queue = queue
@@ -851,18 +1025,31 @@ class Core:
 
     # The end.
 
+    def _still_stopping(self, _: None, now: float) -> None:
+        if not (self.closed or self._out_of_time):
+            for line, text in enumerate(self._progress(now).waiting_warnings()):
+                self._note("warning", f"stopping {line}", text)
+            self._at(now + STILL_STOPPING, self._still_stopping, None)
+
+    def _no_pong(self, _: None, now: float) -> None:
+        self._detached = b""
+
     def _end_of_drain(self, _: None, now: float) -> None:
         if not self._draining or self._out_of_time:
             return
         self._out_of_time = True
         self._detached = b""
+        if self._goodbye:
+            self._at(now + LAST_WORDS, self._cut_off, self._connection)
+        for line, text in enumerate(self._progress(now).giving_up_warnings()):
+            self._note("warning", f"gave up {line}", text)
         for service in self._services.values():
             for job in service.waiting:
                 self._inbox -= job.size
-                self._answer(job.envelope, service, now, None, JetwayError("no-instance", "the service is ending"))
+                self._refuse(job, now, "no-instance", "the service is ending")
             service.waiting.clear()
             for job in service.running:
-                self._answer(job.envelope, service, now, None, JetwayError("failed", "the service has ended"))
+                self._refuse(job, now, "failed", "the service has ended")
                 self.events.append(GiveUp(job))
             self._working -= len(service.running)
             service.running.clear()
@@ -878,17 +1065,19 @@ class Core:
             return
         if self.address:
             self._goodbye = "due"
-            self._at(max(self._drain_ends, now + LAST_WORDS), self._cut_off, None)
+            limit = now + ROUTER_WAITS if self._drain_ends == FOREVER else self._drain_ends
+            self._at(max(limit, now + LAST_WORDS), self._cut_off, self._connection)
         else:
             self._close()
 
-    def _cut_off(self, _: None, now: float) -> None:
-        if not self.closed:
+    def _cut_off(self, connection: int, now: float) -> None:
+        if connection == self._connection and self._streaming and not self.closed:
             self._hang_up("the router doesn't take what the client has to say")
 
     def _close(self) -> None:
         self.closed = True
-        for call in [*self._asked.values(), *self._ready.values(),
-                     *(call for queue in self._held.values() for call in queue.values())]:
+        for call in [*self._asked.values(), *self._writing, *self._unwritten()]:
             if call.kind is not ANSWER:
                 self._fail(call, "closed", "the client was closed")
+            elif call.queue is not None:
+                self._give_up(call, "the client was closed")

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from typing import Any
+from typing import Any, Optional
 
 from . import trace
-from .messages import Envelope, JetwayError, trace_of
+from .messages import Envelope, JetwayError, cancellation_of, trace_of
 
+# No caller waits for an ANSWER. So a one-way envelope that is sent again has this kind, too.
 REQUEST, GATHER, SEND, ANSWER, SERVE = "request", "gather", "send", "answer", "serve"
+
+# What WORK says of a job: its service, when it arrived, its deadline, and its `source`, `replyTo` and `id`. An answer
+# keeps this instead of the envelope, whose data may be large.
+Origin = tuple[str, float, Optional[float], str, str, Any]
 
 
 class Call:
@@ -18,7 +23,7 @@ class Call:
     """
 
     __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
-                 "error", "trace")
+                 "error", "trace", "rank", "origin")
 
     trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
 
@@ -31,16 +36,19 @@ class Call:
         self.data = data                # packed
         self.deadline = deadline
         self.waiter = waiter            # whatever the caller wants to find here again
-        self.queue: Optional[Ordereddict[int, Call]] = None  # where it waits to be written
+        self.queue: OrderedDict[int, Call] | None = None  # where it waits to be written
         self.open = True
         self.result: Any = [] if kind is GATHER else None
         self.error: JetwayError | None = None
+        self.rank = number              # after a reconnect, calls are written in this order
+        self.origin: Origin | None = None  # the job that this answers
 
 
 class Service:
     """A name that this client serves."""
 
-    __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "refusal", "call")
+    __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "was_attached",
+                 "refusal", "call")
 
     def __init__(self, name: str, entry: dict[str, Any], concurrency: int, handler: Any, call: Call) -> None:
         self.name = name
@@ -49,7 +57,8 @@ class Service:
         self.handler = handler
         self.waiting: deque[Job] = deque()
         self.running: dict[Job, None] = {}
-        self.attached = False
+        self.attached = False           # answers may have this name as their source
+        self.was_attached = False       # the same on the connection before
         self.refusal: JetwayError | None = None
         self.call: Call | None = call  # until the router has the name for the first time
 
@@ -57,18 +66,24 @@ class Service:
 class Job:
     """An event: call the service's handler with this envelope, and tell Core.finish() what came of it."""
 
-    __slots__ = ("service", "envelope", "size", "since", "noted")
+    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted")
 
     def __init__(self, service: Service, envelope: Envelope, size: int, since: float) -> None:
         self.service = service
         self.envelope = envelope
         self.size = size
+        self.arrived = since
         self.since = since              # when it came, and later when its handler began
         self.noted = False
 
 
 def wants_answer(envelope: Envelope) -> bool:
     return (envelope.id is not None or bool(envelope.reply_to)) and envelope.in_reply_to is None and not envelope.error
+
+
+def origin_of(envelope: Envelope, service: Service, arrived: float) -> Origin:
+    deadline = None if hasattr(envelope, "_ticket") else cancellation_of(envelope).deadline
+    return service.name, arrived, deadline, envelope.source, envelope.reply_to, envelope.id
 
 
 def answer_fields(envelope: Envelope) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from jetway import protocol
 from jetway.protocol import Call, Connected, Core, GiveUp, HangUp, JetwayError, Job, Note, Problem, frame
 
 KINDS = {"HELLO": 1, "ENVELOPE": 2, "PING": 5, "PONG": 6, "ATTACH": 7, "DETACH": 8, "HOLD": 9, "RESUME": 10,
-         "GOODBYE": 11}
+         "GOODBYE": 11, "ACK": 4, "CANCEL": 18, "WORK": 20, "RETURN": 21}
 NAMES = {number: name for name, number in KINDS.items()}
 
 TABLES = {
@@ -257,11 +257,12 @@ TABLES = {
         finish adder 10             ->
         lost                        -> closed
         """,
-    "a second signal ends it at once": """
+    "a second signal gives the jobs up, and a third one ends it at once": """
         serving adder               ->
         arrives adder 1             -> adder handles 1
         close 8                     -> DETACH adder, PING
-        hurry                       -> give up 1, GOODBYE
+        hurry                       -> give up 1, answer failed to 1, GOODBYE
+        hurry                       -> closed
         """,
     "close doesn't wait for a router that reads nothing": """
         up                          ->
@@ -463,15 +464,19 @@ class Play:
         self.frame("GOODBYE", {"code": code, "message": ""})
 
 
+def check_tables(test, tables, make_play):
+    for name, table in tables.items():
+        with test.subTest(name):
+            play = make_play()
+            for line in table.strip().splitlines():
+                step, _, effects = line.strip().partition("->")
+                expected = [effect.strip() for effect in effects.split(", ") if effect.strip()]
+                test.assertEqual(sorted(play.line(step)), sorted(expected), line)
+
+
 class Tables(unittest.TestCase):
     def test_tables(self):
-        for name, table in TABLES.items():
-            with self.subTest(name):
-                play = Play()
-                for line in table.strip().splitlines():
-                    step, _, effects = line.strip().partition("->")
-                    expected = [effect.strip() for effect in effects.split(", ") if effect.strip()]
-                    self.assertEqual(sorted(play.line(step)), sorted(expected), line)
+        check_tables(self, TABLES, Play)
 
 
 class Connections(unittest.TestCase):
