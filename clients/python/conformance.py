@@ -103,7 +103,8 @@ class Driver:
 
     async def do_connect(self, order):
         self.client = self.make_client(
-            timeout=order.get("timeout", 5.0), on_connect=lambda address: say(event="connected", address=address),
+            timeout=order.get("timeout", 5.0), shutdown_timeout=order.get("shutdown_timeout"),
+            on_connect=lambda address: say(event="connected", address=address),
             on_error=lambda error: say(event="error", error=error.code, message=error.message))
 
     async def do_request(self, order):

@@ -32,9 +32,10 @@ class Client:
     def __init__(self, router: Optional[str] = None, *, token: Optional[str] = None,
                  tls: Optional[ssl.SSLContext] = None, tls_name: Optional[str] = None, timeout: float = 5.0,
                  on_connect: Optional[Callable[[str], Any]] = None,
-                 on_error: Optional[Callable[[JetwayError], Any]] = None) -> None:
+                 on_error: Optional[Callable[[JetwayError], Any]] = None,
+                 shutdown_timeout: Optional[float] = None) -> None:
         self._client = _asyncio.Client(router, token=token, tls=tls, tls_name=tls_name, timeout=timeout,
-                                       on_connect=on_connect, on_error=on_error)
+                                       on_connect=on_connect, on_error=on_error, shutdown_timeout=shutdown_timeout)
         self._reset()
         _asyncio.clients.add(self)
 
@@ -108,7 +109,11 @@ class Client:
                                    **({} if id is None else {"id": id})}, data, headers, seconds, begin)
 
     def run(self) -> None:
-        """Serves until close(), SIGTERM or SIGINT, and then closes. Only the main thread heeds signals."""
+        """Serves until close(), SIGTERM or SIGINT, and then closes. Only the main thread heeds signals.
+
+        After a signal it finishes all jobs, within `shutdown_timeout`. A second signal gives them up, and a third one
+        ends at once.
+        """
         thread = self._start()
         before = {}
         if in_main_thread():
@@ -126,7 +131,7 @@ class Client:
     def close(self, timeout: float = 8.0) -> None:
         """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
 
-        In a handler it returns at once.
+        It can shorten a shutdown that has begun, but not prolong it. In a handler it returns at once.
         """
         if self._thread is None:
             self._client.begin_close(timeout)

@@ -14,7 +14,7 @@ from typing import Any, AsyncGenerator, Callable, Dict, Iterator, List, Optional
 from . import forks, streams, trace
 from .engine import Engine, in_main_thread
 from .find_router import named_router
-from .protocol import Call, Envelope, JetwayError
+from .protocol import FOREVER, Call, Envelope, JetwayError
 
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
@@ -30,13 +30,19 @@ class Client:
 
     `tls` is an ssl.SSLContext, and `tls_name` the name in the router's certificate, if that isn't the host.
     `on_connect(address)` is called after each connect, and `on_error(JetwayError)` for errors that no call waits for.
+    `shutdown_timeout` is how many seconds run() waits for the jobs in progress after a signal. None is no limit.
     """
 
     def __init__(self, router: Optional[str] = None, *, token: Optional[str] = None,
                  tls: Optional[ssl.SSLContext] = None, tls_name: Optional[str] = None, timeout: float = 5.0,
                  on_connect: Optional[Callable[[str], Any]] = None,
-                 on_error: Optional[Callable[[JetwayError], Any]] = None) -> None:
+                 on_error: Optional[Callable[[JetwayError], Any]] = None,
+                 shutdown_timeout: Optional[float] = None) -> None:
+        if shutdown_timeout is not None and not shutdown_timeout >= 0:
+            raise ValueError(f"shutdown_timeout is {shutdown_timeout}, and must be None or at least 0")
         self.timeout = timeout
+        self._shutdown_timeout = FOREVER if shutdown_timeout is None else shutdown_timeout
+        self._signals = 0
         token = os.environ.get("JETWAY_TOKEN", "") if token is None else token
         self._options = (named_router(router), token, tls, tls_name, on_connect, on_error)
         self._engine: Optional[Engine] = None
@@ -111,13 +117,20 @@ class Client:
         await self._end(call, waiter)
 
     async def run(self) -> None:
-        """Serves until close(), SIGTERM or SIGINT, and then closes."""
+        """Serves until close(), SIGTERM or SIGINT, and then closes.
+
+        After a signal it finishes all jobs, within `shutdown_timeout`. A second signal gives them up, and a third one
+        ends at once.
+        """
         engine = self.engine()
         with _signals(engine.loop, self.stop):
             await asyncio.shield(engine.ended)
 
     async def close(self, timeout: float = 8.0) -> None:
-        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects."""
+        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
+
+        It can shorten a shutdown that has begun, but not prolong it.
+        """
         self.begin_close(timeout)
         if self._engine is not None:
             await asyncio.shield(self._engine.ended)
@@ -139,12 +152,17 @@ class Client:
             self._engine.proceed()
 
     def stop(self) -> None:
-        """A signal came: closes, or ends the closing that has begun."""
-        if not self.closed:
-            self.begin_close(8.0)
-        elif self._engine is not None:
-            self._engine.core.hurry(self._engine.loop.time())
-            self._engine.proceed()
+        """A signal came: begins the shutdown, or hurries it."""
+        self.closed = True
+        self._signals += 1
+        engine = self._engine
+        if engine is None:
+            return
+        if self._signals == 1:
+            engine.core.shut_down(engine.loop.time(), self._shutdown_timeout)
+        else:
+            engine.core.hurry(engine.loop.time())
+        engine.proceed()
 
     def forked(self) -> None:
         """The program is a forked child now. The connection stays with its parent."""

@@ -45,6 +45,7 @@ class Client(client.Client):
             timeout: float = 5.0,
             on_connect: Callable[[str], Any] | None = None,
             on_error: Callable[[JetwayError], Any] | None = None,
+            shutdown_timeout: float | None = None,
         ) -> _Self: ...
 
         def __new__(cls, *positional: Any, **named: Any) -> Any: ...
