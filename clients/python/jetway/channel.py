@@ -27,6 +27,8 @@ class Channel(asyncio.Protocol):
         self.router: dict[str, Any] | None = None  # its HELLO
         self.is_joined = "connect" in hello  # the other end is there
         self.error: JetwayError | None = None
+        self.goodbye = ""  # the code of the router's GOODBYE
+        self.was_cut = False  # the connection has ended without one
         self.heard_end = False
         self.on_broken: Callable[[], None] = lambda: None
         self._hello = {"protocol": [1], "role": "service", **hello}
@@ -143,6 +145,7 @@ class Channel(asyncio.Protocol):
             self.heard_end = True
         elif kind == GOODBYE:
             error = _error_in(body)
+            self.goodbye = error.code
             if self.router is None:
                 self.close(error)
             else:
@@ -165,6 +168,7 @@ class Channel(asyncio.Protocol):
                 self.on_broken()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self.was_cut = self.error is None
         self._break(str(exc or "the router closed the connection"))
 
     def pause_writing(self) -> None:

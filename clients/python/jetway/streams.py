@@ -12,9 +12,12 @@ from typing import Any
 from .channel import Channel
 from .engine import Engine
 from .messages import Envelope, JetwayError, Reply, cancellation_of
+from .records import Call
+from .restart import REDIAL_PAUSE
 
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
+STOPPING = ("shutdown", "restarting")  # codes of a GOODBYE in place of the HELLO: the router will be back
 
 closing: set[asyncio.Task[Any]] = set()  # the loop itself doesn't keep tasks alive
 
@@ -85,34 +88,90 @@ async def write_all(engine: Engine, channel: Channel, parts: Any) -> None:
         await engine.in_thread(in_thread)
 
 
-async def _open(engine: Engine, channel: Channel, timeout: float) -> dict[str, Any]:
-    """Returns the router's HELLO."""
+async def _open(engine: Engine, hello: dict[str, Any], broken_code: str, deadline: float) -> Channel:
+    """Returns a channel that has the router's HELLO. While the router restarts, it dials again."""
 
-    async def dial() -> None:
+    async def dial(channel: Channel) -> None:
         await engine.dial(channel)
         await channel.until(lambda: channel.router)
 
+    while True:
+        if engine.core.closed:
+            raise JetwayError("closed", "the client was closed")
+        channel = engine.channel(hello, broken_code)
+        try:
+            await asyncio.wait_for(dial(channel), max(0.0, deadline - engine.loop.time()))
+            return channel
+        except BaseException as error:
+            channel.close()
+            is_turned_away = isinstance(error, JetwayError) and (channel.was_cut or channel.goodbye in STOPPING)
+            if not (is_turned_away or isinstance(error, (OSError, ValueError, asyncio.TimeoutError))):
+                raise
+            may_return = is_turned_away or isinstance(error, (ConnectionError, FileNotFoundError))
+            if not may_return or engine.loop.time() + REDIAL_PAUSE >= deadline:
+                why = str(error) or "timeout"
+                raise JetwayError("no-router", f"no connection for the streamed call: {why}") from None
+        await asyncio.sleep(REDIAL_PAUSE)
+
+
+async def _join(
+    engine: Engine, channel: Channel, destination: str, data: Any, headers: dict[str, str] | None, deadline: float
+) -> Call:
+    """Sends the request with the channel's ticket, and returns it when a handler has joined. Else it cancels it."""
+    loop, core = engine.loop, engine.core
+
+    def on_answer(answer: asyncio.Future[Any]) -> None:
+        error = answer.exception()
+        if isinstance(error, JetwayError) and not channel.is_joined:
+            channel.close(error)
+
+    if channel.error is not None:
+        raise channel.error
+    if channel.router is None or channel.router.get("calls") is not True:
+        raise JetwayError("unsupported", "this machine's router is too old for streamed calls")
+    answer = loop.create_future()
+    answer.add_done_callback(on_answer)
+    engine.take_back()
+    request = core.request(destination, data, headers, loop.time(), deadline, answer, ticket=channel.router["address"])
+    engine.proceed()
+    late = JetwayError("timeout", f"no handler of {destination} began in time")
+    timer = loop.call_at(deadline + 1, channel.close, late)  # in case that the answer is no error
     try:
-        await asyncio.wait_for(dial(), timeout)
-    except (OSError, ValueError, asyncio.TimeoutError) as error:
-        raise JetwayError("no-router", f"no connection for the streamed call: {error or 'timeout'}") from None
-    assert channel.router is not None
-    return channel.router
+        await channel.until(lambda: channel.is_joined)
+    except BaseException:
+        core.cancel(request)
+        raise
+    else:
+        core.forget(request)
+    finally:
+        timer.cancel()
+        request.waiter = None
+        engine.proceed()
+    return request
+
+
+async def _begin(
+    engine: Engine, destination: str, data: Any, headers: dict[str, str] | None, deadline: float
+) -> tuple[Channel, Call]:
+    """Returns when a handler has joined. If the router restarts before that, it begins again with a new ticket."""
+    hello = {"accept": destination, "session": engine.core.session.id}
+    while True:
+        await engine.connected(deadline)
+        channel = await _open(engine, hello, "link-lost", deadline)
+        try:
+            return channel, await _join(engine, channel, destination, data, headers, deadline)
+        except BaseException as error:
+            channel.close()
+            if not (isinstance(error, JetwayError) and channel.goodbye == "restarting"):
+                raise
+        await asyncio.sleep(REDIAL_PAUSE)
 
 
 async def call(
     engine: Engine, destination: str, data: Any, parts: Any, headers: dict[str, str] | None, timeout: float
 ) -> AsyncGenerator[Any, None]:
     """Yields the parts of the answer. Closing it early cancels the call."""
-    loop, core = engine.loop, engine.core
-    deadline = loop.time() + timeout
-    channel = engine.channel({"accept": destination}, "link-lost")
-    request, sending = None, None
-
-    def on_answer(answer: asyncio.Future[Any]) -> None:
-        error = answer.exception()
-        if isinstance(error, JetwayError) and not channel.is_joined:
-            channel.close(error)
+    channel, request = await _begin(engine, destination, data, headers, engine.loop.time() + timeout)
 
     async def send_parts() -> None:
         try:
@@ -122,25 +181,8 @@ async def call(
         except Exception as error:  # the handler must not take this for the end
             channel.close(error)  # type: ignore[arg-type]
 
+    sending = engine.loop.create_task(send_parts())
     try:
-        await engine.connected(deadline)
-        router = await _open(engine, channel, max(0.0, deadline - loop.time()))
-        if router.get("calls") is not True:
-            raise JetwayError("unsupported", "this machine's router is too old for streamed calls")
-        answer = loop.create_future()
-        answer.add_done_callback(on_answer)
-        engine.take_back()
-        request = core.request(destination, data, headers, loop.time(), deadline, answer, ticket=router["address"])
-        engine.proceed()
-        late = JetwayError("timeout", f"no handler of {destination} began in time")
-        timer = loop.call_at(deadline + 1, channel.close, late)  # in case that the answer is no error
-        try:
-            await channel.until(lambda: channel.is_joined)
-        finally:
-            timer.cancel()
-        request.waiter = None
-        core.forget(request)
-        sending = loop.create_task(send_parts())
         while True:
             try:
                 part = await channel.read()
@@ -149,14 +191,9 @@ async def call(
                 return
             yield part
     finally:
-        if sending is not None:
-            sending.cancel()
-        if request is not None:
-            request.waiter = None
-            if not channel.is_joined:
-                core.cancel(request)
-            elif not channel.heard_end:
-                core.cancel_handler(request)
+        sending.cancel()
+        if not channel.heard_end:
+            engine.core.cancel_handler(request)
             engine.proceed()
         channel.close()
 
@@ -191,12 +228,11 @@ async def answer(
     error_of: Callable[[BaseException], JetwayError],
     cancel: Callable[[], None],
 ) -> None:
-    """Runs a handler for a streamed call. Raises JetwayError only if the caller wasn't reached."""
-    channel = engine.channel({"connect": envelope._ticket}, "cancelled")
+    """Runs a handler for a streamed call. Raises the JetwayError that the request must be answered with."""
     cancellation_of(envelope).deadline = None  # it was for the beginning
+    channel = await _open(engine, {"connect": envelope._ticket}, "cancelled", engine.loop.time() + JOIN_TIMEOUT)
     envelope._parts = Parts(engine.loop, channel.read)
     try:
-        await _open(engine, channel, JOIN_TIMEOUT)
         channel.greet_caller()
         channel.on_broken = cancel
         try:
@@ -206,11 +242,16 @@ async def answer(
                 await write_all(engine, channel, result)
             elif result is not None:
                 await channel.write(result)
-            channel.end(JetwayError("cancelled", "the call was cancelled") if cancellation_of(envelope) else None)
+            failure = JetwayError("cancelled", "the call was cancelled") if cancellation_of(envelope) else None
         except Exception as error:
-            channel.end(error_of(error))
+            failure = error_of(error)
+        channel.end(failure)
         channel.on_broken = lambda: None
-        with contextlib.suppress(JetwayError):
+        try:
             await channel.finish()
+        except (JetwayError, asyncio.CancelledError):
+            pass  # A caller may cancel when it reads the error. That must not hide the error from breakers.
+        if failure is not None:
+            raise failure
     finally:
         channel.close()
