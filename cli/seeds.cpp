@@ -50,6 +50,7 @@ void add(SeedsTotal& total, const sim::Outcome& outcome) {
     total.connections += outcome.connections;
     total.protected_served += outcome.protected_served;
     total.forbidden += outcome.forbidden;
+    total.jobs += outcome.jobs;
     total.simulated += outcome.simulated;
     if (outcome.settled_after > total.slowest) {
         total.slowest = outcome.settled_after;

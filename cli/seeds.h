@@ -27,6 +27,7 @@ struct SeedsTotal {
     std::uint64_t connections = 0;
     std::uint64_t protected_served = 0;
     std::uint64_t forbidden = 0;
+    std::uint64_t jobs = 0;
     base::Duration simulated{};
     base::Duration slowest{};  // time to settle after the last fault
     std::uint64_t slowest_seed = 0;

@@ -75,6 +75,7 @@ int run_many(const SimOptions& options, const Context& context) {
           std::to_string(total.simulated / std::chrono::hours(1)) + " h simulated\n");
     print("access: " + console::format_count(total.protected_served) + " served through tunnels, " +
           console::format_count(total.forbidden) + " forbidden\n");
+    print("jobs: " + console::format_count(total.jobs) + " through restarts and drains\n");
     std::string faults = "faults:";
     for (std::size_t i = 0; i < total.faults.size(); ++i) {
         faults +=

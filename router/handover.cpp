@@ -25,7 +25,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PoolJob, source, answer_to, id, service, mach
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Call, named, target, has_many_answers, is_traced)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made_unix_ms, clients,
-                                   jobs, protected_calls)
+                                   jobs, awaited_pools, protected_calls)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;

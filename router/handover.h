@@ -19,6 +19,7 @@ struct Handover {
     std::uint64_t made_unix_ms = 0;  // set by the daemon
     std::vector<ClientSession> clients{};
     std::vector<PoolJob> jobs{};
+    std::vector<std::string> awaited_pools{};  // whose workers will probably come back
     std::vector<ProtectedCalls::Stored> protected_calls{};
 };
 

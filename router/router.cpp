@@ -393,8 +393,11 @@ void Router::record(const Cause& cause) {
         }
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
-        if (view && view->selected != nullptr && view->catalog != nullptr &&
-            view->catalog->stopping && !peering_.stopped()) {
+        const MachineEntry* before = table_.machine(machine);
+        const bool stops = (view && view->selected != nullptr && view->catalog != nullptr &&
+                            view->catalog->stopping) ||
+                           (before != nullptr && before->reachable() && before->stopping);
+        if (stops && !peering_.stopped()) {
             forwarder_.returning().on_stop_heard(now_);
         }
         if (options_.history == 0) {
@@ -462,6 +465,10 @@ void Router::on_deadline(base::Instant now) {
     if (forwarder_.waiting() > 0 || !forwarder_.calls().pools().empty()) {
         refresh();
     }
+    if (review_tunnels_at_ <= now) {
+        refresh();
+        review_tunnels();
+    }
     forwarder_.on_deadline(now);
 }
 
@@ -485,11 +492,12 @@ base::Instant Router::next_deadline() const {
     if (forwarder_.has_pieces_due()) {
         return now_;
     }
-    return std::min(
-        {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
-         forwarder_.next_deadline(), services_.next_drain_check(), services_.next_awaited_review(),
-         services_.next_probe(), feed_.next_deadline(), forwarder_.refusal_log().next_report(),
-         requests_.next_deadline(), tunnels_.next_deadline(), stream_ends_.next_deadline()});
+    return std::min({connections_.next_deadline(), peering_.next_deadline(),
+                     gossip_.next_deadline(), forwarder_.next_deadline(),
+                     services_.next_drain_check(), services_.next_awaited_review(),
+                     services_.next_probe(), feed_.next_deadline(),
+                     forwarder_.refusal_log().next_report(), requests_.next_deadline(),
+                     tunnels_.next_deadline(), review_tunnels_at_, stream_ends_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn

@@ -15,14 +15,20 @@ void Router::on_tunnel_down(Neighbour tunnel, const base::Error* failure) {
 }
 
 // Envelopes in a tunnel fail over as they do on a link. Call it when the table has changed.
+// A tunnel outlasts the restart of a relay, so that nothing in it has to be sent twice.
 void Router::review_tunnels() {
+    review_tunnels_at_ = base::never;
     for (const LinkId id : peering_.neighbours().tunnels()) {
         Neighbour* tunnel = peering_.neighbours().find(id);
         if (tunnel == nullptr) {
             continue;
         }
         const MachineEntry* machine = table_.machine(tunnel->machine);
-        if (machine == nullptr || (!machine->reachable() && !machine->awaited)) {
+        const bool is_reachable = machine != nullptr && machine->reachable();
+        if (const base::Instant expected = forwarder_.returning().after_restart(tunnel->machine);
+            !is_reachable && expected > now_) {
+            review_tunnels_at_ = std::min(review_tunnels_at_, expected);
+        } else if (machine == nullptr || (!is_reachable && !machine->awaited)) {
             tunnels_.end(id, "no-route", "the machine can't be reached");
         } else if (!machine->is_sound() && tunnel->kept_bytes() > 0) {
             forwarder_.reroute(*tunnel, now_);

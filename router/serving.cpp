@@ -247,6 +247,9 @@ void Router::check_drains() {
 
 void Router::drain_all(base::Duration quiet, bool ending, base::Instant now) {
     begin_call(now);
+    if (is_stopping()) {  // envelopes for the services here wait, and go back to their senders
+        expect(expected_names(now), now);
+    }
     services_.drain_all(quiet, ending, now);
     services_commanded();
 }

@@ -70,6 +70,7 @@ Handover Router::take_handover(base::Instant now) {
                       .made_at = now,
                       .clients = sessions_.take_all(now),
                       .jobs = forwarder_.calls().pools().running().take_all(),
+                      .awaited_pools = services_.awaited(),
                       .protected_calls = forwarder_.protected_calls().store()};
     connections_.for_each([&](const Connection& client) {
         if (!client.is_handed_over || !client.terminal.up()) {
@@ -111,10 +112,8 @@ void Router::take_over(Handover handover, base::Duration age, base::Instant now)
             forwarder_.returning().note_instance(service, client.number, now);
         }
     }
-    for (const PoolJob& job : handover.jobs) {
-        if (job.client != 0) {
-            services_.await_worker(job.service, Returning::patience, now);
-        }
+    for (const std::string& pool : handover.awaited_pools) {
+        services_.await_worker(pool, Returning::patience, now);
     }
     forwarder_.calls().pools().running().restore(std::move(handover.jobs),
                                                  now - age - handover.made_at, now);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/job_run.h"
 #include "sim/liveness.h"
 #include "sim/plan.h"
 #include "sim/seeded_run.h"
@@ -447,8 +448,7 @@ private:
 
 }  // namespace
 
-void Outcome::note_totals(const World& world, const Checker& checker, const Faults& injected,
-                          base::Instant begin) {
+void Outcome::note_totals(const World& world, const Checker& checker, base::Instant begin) {
     simulated = world.now() - begin;
     events = world.events();
     states = checker.states();
@@ -457,13 +457,20 @@ void Outcome::note_totals(const World& world, const Checker& checker, const Faul
     fingerprint = world.fingerprint();
     output_hash = world.output_hash();
     story = checker.lines();
+}
+
+void Outcome::note_totals(const World& world, const Checker& checker, const Faults& injected,
+                          base::Instant begin) {
+    note_totals(world, checker, begin);
     for (std::size_t i = 0; i < fault_names.size(); ++i) {
         faults[i] = injected.happened(static_cast<Fault>(i));
     }
 }
 
 Outcome run(std::uint64_t seed, const RunOptions& options) {
-    return seed % 8 == 0 ? run_seeded(seed, options) : SeedRun(seed, options).run();
+    return seed % 8 == 0   ? run_seeded(seed, options)
+           : seed % 8 == 4 ? run_jobs(seed, options)
+                           : SeedRun(seed, options).run();
 }
 
 }  // namespace jetway::sim

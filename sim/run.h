@@ -37,12 +37,14 @@ struct Outcome {
     std::uint64_t holds = 0;        // HOLD frames of the routers that were up at the end
     std::uint64_t protected_served = 0;  // requests and streams that had to stay in tunnels
     std::uint64_t forbidden = 0;         // those that an access rule had to refuse
+    std::uint64_t jobs = 0;              // that had to outlast orderly operations
     std::uint64_t fingerprint = 0;
     std::uint64_t output_hash = 0;
     std::array<std::uint64_t, fault_names.size()> faults{};
     std::vector<std::string> story;
 
     // Takes the figures of a run that began at `begin`.
+    void note_totals(const World& world, const Checker& checker, base::Instant begin);
     void note_totals(const World& world, const Checker& checker, const Faults& injected,
                      base::Instant begin);
 };

@@ -17,35 +17,6 @@ constexpr base::Duration whole_check_interval = milliseconds(100);
 // One end may drop a link that the other end still wants. That one dials at once, and requests wait.
 constexpr base::Duration redial_time = milliseconds(200);
 
-// The seeds are public. All sites use the same private addresses.
-Topology draw_network(base::Random& random, const RunOptions& options) {
-    const std::size_t span = options.most_machines - options.least_machines + 1;
-    const std::size_t machines =
-        options.least_machines +
-        std::min({random.below(span), random.below(span), random.below(span)});
-    Topology topology = *make_topology("mesh", machines, random);
-    topology.neighbours = 2 + 2 * random.below(3);
-    const std::size_t seeds = 1 + random.below(std::min<std::size_t>(3, machines - 1));
-    std::vector<std::size_t> site_sizes(random.below(3) == 0 ? 1 : 2 + random.below(4));
-    const std::string prefix = "m" + std::to_string(random.below(1000)) + "-";  // shuffles the ring
-    for (MachineId id = 0; id < machines; ++id) {
-        Machine& machine = topology.machines[id];
-        machine.name = prefix + std::to_string(id);
-        machine.site = id < seeds ? 0 : random.below(site_sizes.size());
-        machine.address = (machine.site == 0 ? "public-" : "private-") +
-                          std::to_string(++site_sizes[machine.site]) + ":9001";
-        if (id < seeds) {
-            topology.seeds.push_back(id);
-        }
-    }
-    for (Link& link : topology.links) {
-        const bool is_local = topology.machines[link.a].site == topology.machines[link.b].site;
-        link.a_dials = link.b_dials = false;
-        link.latency = std::chrono::microseconds(50 + random.below(is_local ? 1'000 : 30'000));
-    }
-    return topology;
-}
-
 // Names two running machines that no links connect. Empty if there are none.
 std::string why_split(const World& world) {
     const auto from = static_cast<HostId>(world.hosts() - 1);  // it is no seed, so it runs
@@ -62,7 +33,7 @@ class SeededRun {
 public:
     SeededRun(std::uint64_t seed, const RunOptions& options)
         : random_(seed),
-          world_(draw_network(random_, options), router_options(), ~seed),
+          world_(draw_seeded_network(random_, options), router_options(), ~seed),
           checker_({.envelopes = false, .story = options.story}),
           faults_(world_, checker_, services_, random_.next()) {
         outcome_.seed = seed;
@@ -235,6 +206,34 @@ private:
 };
 
 }  // namespace
+
+Topology draw_seeded_network(base::Random& random, const RunOptions& options) {
+    const std::size_t span = options.most_machines - options.least_machines + 1;
+    const std::size_t machines =
+        options.least_machines +
+        std::min({random.below(span), random.below(span), random.below(span)});
+    Topology topology = *make_topology("mesh", machines, random);
+    topology.neighbours = 2 + 2 * random.below(3);
+    const std::size_t seeds = 1 + random.below(std::min<std::size_t>(3, machines - 1));
+    std::vector<std::size_t> site_sizes(random.below(3) == 0 ? 1 : 2 + random.below(4));
+    const std::string prefix = "m" + std::to_string(random.below(1000)) + "-";  // shuffles the ring
+    for (MachineId id = 0; id < machines; ++id) {
+        Machine& machine = topology.machines[id];
+        machine.name = prefix + std::to_string(id);
+        machine.site = id < seeds ? 0 : random.below(site_sizes.size());
+        machine.address = (machine.site == 0 ? "public-" : "private-") +
+                          std::to_string(++site_sizes[machine.site]) + ":9001";
+        if (id < seeds) {
+            topology.seeds.push_back(id);
+        }
+    }
+    for (Link& link : topology.links) {
+        const bool is_local = topology.machines[link.a].site == topology.machines[link.b].site;
+        link.a_dials = link.b_dials = false;
+        link.latency = std::chrono::microseconds(50 + random.below(is_local ? 1'000 : 30'000));
+    }
+    return topology;
+}
 
 Outcome run_seeded(std::uint64_t seed, const RunOptions& options) {
     return SeededRun(seed, options).run();

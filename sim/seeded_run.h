@@ -11,4 +11,7 @@ namespace jetway::sim {
 
 Outcome run_seeded(std::uint64_t seed, const RunOptions& options);
 
+// The seeds are public. All sites use the same private addresses.
+Topology draw_seeded_network(base::Random& random, const RunOptions& options);
+
 }  // namespace jetway::sim

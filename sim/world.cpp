@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/ensure.h"
+#include "router/shutdown.h"
 
 namespace jetway::sim {
 
@@ -128,6 +129,12 @@ void World::start(HostId id, std::uint64_t incarnation) {
         host.router->restore(*host.decisions, now_);
     }
     host.router->expect(std::exchange(host.expected, {}), now_);
+    if (auto handover = host.handover.empty()
+                            ? std::nullopt
+                            : router::read_handover(std::exchange(host.handover, {}))) {
+        const base::Duration age = now_ - handover->made_at;
+        host.router->take_over(std::move(*handover), age, now_);
+    }
     if (!topology_.seeds.empty()) {
         start_discovery(id);
     }
@@ -204,6 +211,23 @@ void World::stop(HostId id) {
     host.router->end_shutdown(now_);
     turn(id);
     end_router(id);
+    drop_connections(id, true);
+}
+
+void World::shut_down(HostId id, base::Duration grace) {
+    Host& host = *hosts_[id];
+    story(host.name + " gets SIGTERM");
+    const std::optional<services::Decisions> decisions = host.router->services().decisions();
+    router::Shutdown shutdown(
+        *host.router, grace, [this, id] { turn(id); }, now_);
+    host.expected = host.router->expected_names(now_);
+    std::optional<router::Handover> handover;
+    while (!(handover = shutdown.step(false, now_))) {
+        run_until(now_ + router::Shutdown::step_interval);
+    }
+    host.handover = router::write_handover(*handover);
+    end_router(id);
+    host.decisions = host.has_state ? decisions : std::nullopt;  // without the shutdown's own drain
     drop_connections(id, true);
 }
 

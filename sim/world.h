@@ -87,6 +87,7 @@ struct Host {
     std::optional<discovery::Membership> membership;  // if the mesh has seeds
     std::map<std::string, std::uint64_t> dials;       // to each machine; only the last one counts
     std::vector<std::string> expected;                // what a router leaves for the next one
+    std::string handover;                             // the same, after shut_down()
     router::PeerCertificate certificate;              // without a key, its links have no TLS
     bool has_state = false;                           // the next two outlive its router
     std::optional<services::Decisions> decisions;
@@ -171,6 +172,8 @@ public:
     void stop(HostId host);  // ends the router as SIGTERM does
     // Tells the mesh and the clients that stop() will follow.
     void announce_stop(HostId host);
+    // Ends the router in the daemon's phases, and runs the world until it has ended.
+    void shut_down(HostId host, base::Duration grace);
     void pause(HostId host, base::Duration duration);
 
     // Sends a control request with all rights. Does nothing if the router is down or paused.

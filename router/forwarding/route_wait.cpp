@@ -45,7 +45,8 @@ bool RouteWait::expects_destination(Transit& transit, Refusal refusal, base::Ins
         until = std::max(until, transit.arrived + route_timeout());
     }
     if (until <= now || transit.dry() ||
-        (refusal != Refusal::no_route && refusal != Refusal::no_instance)) {
+        (refusal != Refusal::no_route && refusal != Refusal::no_instance &&
+         refusal != Refusal::link_lost)) {
         return false;
     }
     transit.expires = until;

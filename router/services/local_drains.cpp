@@ -182,6 +182,15 @@ void LocalServices::review_awaited(const std::function<bool(const std::string& s
     next_awaited_review_ = awaited_.empty() ? base::never : now + awaited_review_interval;
 }
 
+std::vector<std::string> LocalServices::awaited() const {
+    std::vector<std::string> names;
+    names.reserve(awaited_.size());
+    for (const auto& [name, until] : awaited_) {
+        names.push_back(name);
+    }
+    return names;
+}
+
 void LocalServices::set_ejected(ClientId worker, const std::string& service, bool is_ejected) {
     if (is_ejected) {
         ejected_.emplace(worker, service);

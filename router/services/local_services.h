@@ -140,6 +140,7 @@ public:
     void await_worker(const std::string& service, base::Duration timeout, base::Instant now);
     void review_awaited(const std::function<bool(const std::string& service)>& is_busy,
                         base::Duration timeout, base::Instant now);
+    std::vector<std::string> awaited() const;
     base::Instant next_awaited_review() const { return next_awaited_review_; }
     void set_ejected(ClientId worker, const std::string& service, bool is_ejected);
     bool is_ejected(ClientId worker, const std::string& service) const {

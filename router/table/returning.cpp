@@ -64,6 +64,9 @@ void Returning::note(const std::string& name, base::Instant now, base::Duration 
             std::erase_if(*names, [now](const auto& one) { return one.second <= now; });
         }
     }
+    if (timeout == patience) {
+        restart_ends_ = now + timeout;
+    }
     const bool is_listener = name.find('@', 1) != std::string::npos;
     Names& names = is_listener ? listeners_ : names_;
     if (names.size() < (is_listener ? listeners_max : most) || names.contains(name)) {

@@ -9,6 +9,7 @@
 // listener of events.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <string_view>
@@ -48,6 +49,10 @@ public:
     // `pin` is the machine that a copy of `service@*` is for.
     base::Instant until(const envelope::Address& destination, std::string_view pin = {}) const;
     base::Instant until(std::string_view name) const;
+    // The same for a machine, but only if the reason is a restart, and not a change of links.
+    base::Instant after_restart(const std::string& machine) const {
+        return std::min(until("@" + machine), restart_ends_);
+    }
     std::vector<std::string> names(base::Instant now) const;
     // The machines where a listener of the service is expected.
     std::vector<std::string_view> machines_of(std::string_view service, base::Instant now) const;
@@ -70,6 +75,7 @@ private:
     Names listeners_;
     std::map<std::string, std::map<std::uint64_t, base::Instant>, std::less<>> instances_;
     base::Instant watches_until_ = base::Instant::min();
+    base::Instant restart_ends_ = base::Instant::min();
     bool links_change_ = false;
     std::uint64_t seen_version_ = 0;
     base::Instant next_sweep_ = base::Instant::min();
