@@ -2,6 +2,8 @@ import type { Socket } from "node:net";
 
 import type { Listener, Transport } from "./transport.js";
 
+const LAST_INPUT = 5000; // ms of silence after a write has failed
+
 /** A connection of Node that carries frames as they are. `opens` is its event for being open. */
 export function overSocket(socket: Socket, opens: "connect" | "secureConnect", listener: Listener): Transport {
   socket.setNoDelay();
@@ -9,10 +11,30 @@ export function overSocket(socket: Socket, opens: "connect" | "secureConnect", l
   socket.on("data", (bytes) => listener.received(plain(bytes)));
   whenLost(socket, (why) => listener.lost(why));
   return {
-    write: (bytes) => void socket.write(bytes, (error) => error || listener.written()),
-    read: (wanted) => pause(socket, !wanted),
+    ...writeAndRead(socket, listener),
     finish: () => void socket.end(),
     drop: () => void socket.destroy(),
+  };
+}
+
+/**
+ * Node destroys a socket when a write fails, and its unread input with it. But the last frames of a router that has
+ * stopped say what to send again. So after such a write, the socket is read to its end, also if it was paused.
+ */
+export function writeAndRead(socket: Socket, listener: Listener): Pick<Transport, "write" | "read"> {
+  let hasFailed = false;
+  const write = socket._write.bind(socket);
+  socket._write = (bytes, encoding, done) => write(bytes, encoding, (error) => {
+    const isClosed = (error as NodeJS.ErrnoException | null | undefined)?.code === "EPIPE";
+    if (isClosed) {
+      hasFailed = true;
+      socket.setTimeout(LAST_INPUT, () => socket.destroy()).resume();
+    }
+    done(isClosed ? null : error);
+  });
+  return {
+    write: (bytes) => void socket.write(bytes, (error) => error || hasFailed || listener.written()),
+    read: (wanted) => pause(socket, !wanted && !hasFailed),
   };
 }
 
@@ -27,7 +49,7 @@ export function whenLost(socket: Socket, lost: (why: string) => void): void {
   socket.on("close", () => lost(why));
 }
 
-export function pause(socket: Socket, wanted: boolean): void {
+function pause(socket: Socket, wanted: boolean): void {
   if (wanted !== socket.isPaused()) {
     wanted ? socket.pause() : socket.resume();
   }

@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 
 import { join } from "./frames.js";
-import { explain, pause, plain, whenLost } from "./socket.js";
+import { explain, plain, whenLost, writeAndRead } from "./socket.js";
 import type { Listener, Transport } from "./transport.js";
 
 const [BINARY, CLOSE, PING, PONG] = [2, 8, 9, 10] as const; // opcodes
@@ -20,6 +20,7 @@ export function connectWebSocket(url: URL, tls: ConnectionOptions, listener: Lis
   const key = randomBytes(16).toString("base64");
   const accept = createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");
   let socket: Socket | undefined;
+  let carrier: ReturnType<typeof writeAndRead> | undefined;
   const asked = (url.protocol === "wss:" ? requestHttps : requestHttp)(url.href.replace(/^ws/, "http"), {
     ...tls,
     agent: false,
@@ -45,6 +46,7 @@ export function connectWebSocket(url: URL, tls: ConnectionOptions, listener: Lis
     }
     socket = upgraded;
     socket.setNoDelay();
+    carrier = writeAndRead(socket, listener);
     const reader = new MessageReader(listener, (opcode, payload) => void upgraded.write(message(opcode, payload)));
     whenLost(socket, (why) => listener.lost(reader.closed || why));
     socket.on("data", (bytes) => reader.read(plain(bytes)));
@@ -53,8 +55,8 @@ export function connectWebSocket(url: URL, tls: ConnectionOptions, listener: Lis
   });
   asked.end();
   return {
-    write: (bytes) => void socket?.write(message(BINARY, bytes), (error) => error || listener.written()),
-    read: (wanted) => socket && pause(socket, !wanted),
+    write: (bytes) => carrier?.write(message(BINARY, bytes)),
+    read: (wanted) => carrier?.read(wanted),
     finish: () => void socket?.write(message(CLOSE, NORMAL)),
     drop: () => void (socket ?? asked).destroy(),
   };
