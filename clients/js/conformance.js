@@ -76,9 +76,10 @@ const handlers = {
 };
 
 const orders = {
-  connect({ timeout }) {
+  connect({ timeout, shutdown_timeout: shutdownTimeout }) {
     client = new Client(undefined, {
       timeout: ms(timeout),
+      shutdownTimeout: ms(shutdownTimeout),
       onConnect: (address) => say({ event: "connected", address }),
       onError: ({ code, message }) => say({ event: "error", error: code, message }),
     });

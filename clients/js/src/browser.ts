@@ -19,6 +19,7 @@ class Browser implements Platform {
   readonly where: string;
   readonly network = true;
   readonly token: string | undefined;
+  readonly session = globalThis.crypto?.getRandomValues(new Uint8Array(16));
   #due: (() => void)[] = [];
   #channel = new MessageChannel();
 
@@ -58,6 +59,10 @@ class Browser implements Platform {
   soon(work: () => void): void {
     this.#due.push(work);
     this.#channel.port2.postMessage(null);
+  }
+
+  busyTime(): number {
+    return 0; // a browser reads a WebSocket also while the page computes
   }
 
   onSignal(): () => void {

@@ -1,13 +1,16 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { CatchUp } from "./catch_up.js";
 import { Channel } from "./channel.js";
 import { type Arrived, type Asked, type Envelope, type Id, Reply } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job, Service } from "./inbox.js";
 import { Log } from "./log.js";
+import type { Call as ProtocolCall } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import type { Fields } from "./outbox.js";
-import { type Answer, type Call as ProtocolCall, Protocol } from "./protocol.js";
+import { type Answer, Protocol } from "./protocol.js";
+import { Queue } from "./queue.js";
 import { Sent } from "./sent.js";
 import * as streams from "./streams.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
@@ -26,11 +29,13 @@ export interface Options {
   token?: string;
   /** For calls without a timeout of their own, in ms. The default is 5000. */
   timeout?: number;
+  /** How long run() waits for the jobs in progress after SIGTERM or SIGINT, in ms. The default is no limit. */
+  shutdownTimeout?: number;
   /** For `tls://` and `wss://` in Node: options of `tls.connect()`, such as `ca`. */
   tls?: object;
-  /** Called on each new connection. What was sent to your services while there was none is lost. */
+  /** Called on each new connection. What was sent to your services while there was none may be lost. */
   onConnect?(address: string): void;
-  /** Called when something is refused that no call waits for. */
+  /** Called when something is refused or given up that no call waits for. */
   onError?(error: JetwayError): void;
 }
 
@@ -71,6 +76,7 @@ export class BaseClient {
   readonly #protocol: Protocol;
   readonly #log = new Log();
   readonly #channels = new Set<Channel>(); // of streamed calls
+  readonly #catchUp: CatchUp;
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
   #writing = false;
@@ -82,6 +88,7 @@ export class BaseClient {
   protected constructor(platform: Platform, options: Options) {
     this.#platform = platform;
     this.#options = options;
+    this.#catchUp = new CatchUp(platform, () => within(undefined, () => this.#tick()));
     this.#protocol = new Protocol({
       open: () => within(undefined, () => this.#open()), // a handler may make the first call
       drop: () => this.#drop(),
@@ -96,7 +103,8 @@ export class BaseClient {
         this.#ended();
       },
       warn: (kind, text) => this.#log.warn(kind, text),
-    }, { where: platform.where, network: platform.network, token: platform.token, random: Math.random });
+      warnAlways: (text) => this.#log.warnAlways(text),
+    }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random });
   }
 
   /** The connection's own address. Empty while there is none. */
@@ -210,15 +218,14 @@ export class BaseClient {
     return sent;
   }
 
-  /** Serves until close(), SIGTERM or SIGINT. Signals that the program handles itself are left to it. */
+  /**
+   * Serves until close(), SIGTERM or SIGINT. After a signal it finishes all jobs, however long they take. A second
+   * signal or `shutdownTimeout` gives them up. Signals that the program handles itself are left to it.
+   */
   async run(): Promise<void> {
     const stop = this.#platform.onSignal(() => {
-      if (this.#closing === undefined) {
-        void this.close();
-      } else {
-        this.#protocol.leave(performance.now());
-        this.#turn();
-      }
+      this.#protocol.signalled(this.#options.shutdownTimeout ?? Infinity, performance.now());
+      this.#turn();
     });
     try {
       await this.#end;
@@ -227,16 +234,14 @@ export class BaseClient {
     }
   }
 
-  #closing: Promise<void> | undefined;
-
-  /** Gives back all names, lets handlers finish for at most `timeout` ms (8000), and ends the connection. */
+  /**
+   * Gives back all names, lets handlers finish for at most `timeout` ms (8000), and ends the connection. It can only
+   * shorten a shutdown that is in progress.
+   */
   close({ timeout = TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
-    if (this.#closing === undefined) {
-      this.#closing = this.#end;
-      this.#protocol.close(timeout, performance.now());
-      this.#turn();
-    }
-    return this.#closing;
+    this.#protocol.close(timeout, performance.now());
+    this.#turn();
+    return this.#end;
   }
 
   [asyncDispose](): Promise<void> {
@@ -281,15 +286,22 @@ export class BaseClient {
   // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
   // in one write. Then the event loop gets a turn.
   #starter(handler: AskedHandler, concurrency: number): (job: Job) => void {
+    const due = new Queue<Job>();
     let sliceEnds = 0;
+    const start = () => {
+      if (this.#catchUp.isRunning) { // the answer before must not wait for this handler
+        this.#platform.soon(start);
+      } else {
+        sliceEnds = performance.now() + SLICE;
+        this.#handle(handler, due.shift()!);
+      }
+    };
     return (job) => {
       if (concurrency === 1 && job.since < sliceEnds) {
         void RESOLVED.then(() => this.#handle(handler, job));
       } else {
-        this.#platform.soon(() => {
-          sliceEnds = performance.now() + SLICE;
-          this.#handle(handler, job);
-        });
+        due.add(job);
+        this.#platform.soon(start);
       }
     };
   }
@@ -398,8 +410,14 @@ export class BaseClient {
       }
     };
     const listener: Listener = {
-      opened: input((now) => this.#protocol.opened(now)),
-      received: input((now, bytes: Uint8Array) => this.#protocol.received(bytes, now)),
+      opened: input((now) => {
+        this.#catchUp.heard();
+        this.#protocol.opened(now);
+      }),
+      received: input((now, bytes: Uint8Array) => {
+        this.#catchUp.heard();
+        this.#protocol.received(bytes, now);
+      }),
       written: input((now) => {
         this.#writing = false;
         this.#protocol.written(now);
@@ -423,9 +441,17 @@ export class BaseClient {
     this.#listener = this.#transport = undefined;
   }
 
+  // No timeout may pass for lack of something that has arrived, and is still unread.
+  #tick(): void {
+    if (!this.#catchUp.isNeeded()) {
+      this.#protocol.tick(performance.now());
+      this.#turn();
+    }
+  }
+
   // Does what is due after every change: writes, pauses or goes on reading, and sets the timer.
   #turn(): void {
-    if (this.#transport !== undefined && !this.#writing) {
+    if (this.#transport !== undefined && !this.#writing && !this.#catchUp.isNeeded()) {
       const bytes = this.#protocol.next(performance.now());
       if (bytes !== undefined) {
         this.#writing = true;
@@ -442,8 +468,7 @@ export class BaseClient {
       this.#timerAt = wake;
       this.#timer = within(undefined, () => setTimeout(() => {
         this.#timerAt = Infinity;
-        this.#protocol.tick(performance.now());
-        this.#turn();
+        this.#tick();
       }, Math.min(Math.max(0, wake - performance.now()), LONGEST_TIMER)));
     }
   }

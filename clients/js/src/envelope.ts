@@ -1,6 +1,6 @@
 import { JetwayError } from "./error.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
-import { decode, Packed, Reader } from "./msgpack.js";
+import { copy, decode, Packed, Reader } from "./msgpack.js";
 import { type Trace, traceOf } from "./trace.js";
 
 export type Id = number | bigint | string | Uint8Array;
@@ -52,6 +52,11 @@ export interface Arrived {
   readonly trace: Trace | undefined;
 }
 
+/** Answers and errors never get an answer. */
+export function wantsAnswer({ envelope: { error, inReplyTo, replyTo }, id }: Arrived): boolean {
+  return inReplyTo === undefined && error === undefined && (id !== undefined || replyTo !== undefined);
+}
+
 const NIL = new Uint8Array([0xc0]);
 
 /** Reads an ENVELOPE. Throws JetwayError `bad-data` if it isn't one. */
@@ -76,7 +81,7 @@ export function readEnvelope(frame: Frame): Arrived {
       }
     } else if (key === "id") {
       const bytes = reader.skip();
-      id = bytes[0] === NIL[0] ? undefined : new Packed(bytes);
+      id = bytes[0] === NIL[0] ? undefined : new Packed(copy(bytes)); // an answer that is kept must not keep the request
     } else if (key === "source") {
       fields.source = reader.value();
     } else if (key === "destination") {

@@ -5,6 +5,7 @@ import { allocate, encode } from "./msgpack.js";
 
 export const HELLO = 1;
 export const ENVELOPE = 2;
+export const ACK = 4;
 export const PING = 5;
 export const PONG = 6;
 export const ATTACH = 7;
@@ -16,6 +17,8 @@ export const DATA = 13;
 export const END = 14;
 export const CANCEL = 18;
 export const VALUE = 19;
+export const WORK = 20;
+export const RETURN = 21;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
 
@@ -34,6 +37,11 @@ export function frame(kind: number, body: unknown): Uint8Array {
   const bytes = encode(body, HEADER, "replace");
   bytes[4] = kind;
   return withLength(bytes);
+}
+
+/** The kind of a frame that frame() has made. */
+export function kindOf(bytes: Uint8Array): number | undefined {
+  return bytes[LENGTH];
 }
 
 function withLength(bytes: Uint8Array): Uint8Array {

@@ -24,6 +24,8 @@ export interface Service {
 export interface Job {
   readonly at: Attachment;
   readonly arrived: Arrived;
+  readonly arrivedAt: number;
+  /** When its handler began. */
   readonly since: number;
   /** It has run for so long that the log says so. */
   slow: boolean;
@@ -40,7 +42,7 @@ export interface Attachment {
   readonly deadline: number;
   /** serve() has ended well. The name is attached again on every new connection. */
   served: boolean;
-  /** The router has the name on this connection, so that answers can bear it. */
+  /** The latest connection has or had the name, so that answers can bear it. */
   live: boolean;
   /** Why the router refused it last. */
   refusal: JetwayError | undefined;
@@ -60,6 +62,8 @@ export class Inbox {
   readonly jobs = new Set<Job>();
   /** The bytes that wait for handlers. */
   bytes = 0;
+  /** How many envelopes have ever come in. */
+  arrivals = 0;
 
   add(service: Service, deadline: number): Attachment {
     const attachment: Attachment = {
@@ -90,6 +94,7 @@ export class Inbox {
   push(attachment: Attachment, waiting: Waiting): void {
     attachment.waiting.add(waiting);
     this.bytes += waiting.size;
+    ++this.arrivals;
   }
 
   /** Takes the oldest envelope out, if there is one. */

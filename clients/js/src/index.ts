@@ -1,8 +1,10 @@
 // The client for Node.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
+import { performance } from "node:perf_hooks";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
 
 import { BaseClient, type Options } from "./client.js";
@@ -31,6 +33,7 @@ class Node implements Platform {
   readonly where: string;
   readonly network: boolean;
   readonly token: string | undefined;
+  readonly session = randomBytes(16);
   readonly #connect: (listener: Listener) => Transport;
 
   constructor(router: string | undefined, options: Options) {
@@ -64,6 +67,10 @@ class Node implements Platform {
 
   soon(work: () => void): void {
     setImmediate(work);
+  }
+
+  busyTime(): number {
+    return performance.now() - performance.nodeTiming.idleTime;
   }
 
   onSignal(work: () => void): () => void {

@@ -8,6 +8,11 @@ export class Log {
     this.#write(kind, (count) => console.warn(`jetway: ${text}${count}`));
   }
 
+  /** For lines whose number the caller limits. */
+  warnAlways(text: string): void {
+    console.warn(`jetway: ${text}`);
+  }
+
   /** With the stack of the error. */
   error(kind: string, text: string, error: unknown): void {
     this.#write(kind, (count) => {

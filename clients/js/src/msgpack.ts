@@ -82,7 +82,8 @@ export function allocate(size: number): Uint8Array {
   return new Uint8Array(pool, POOL - poolFree - size, size);
 }
 
-function copy(bytes: Uint8Array): Uint8Array {
+/** The same bytes, which don't keep a larger buffer alive. */
+export function copy(bytes: Uint8Array): Uint8Array {
   const room = allocate(bytes.length);
   room.set(bytes);
   return room;

@@ -50,6 +50,12 @@ export class Outbox<T extends Outgoing> {
     this.bytes += item.size;
   }
 
+  /** Puts items before all others. Nothing may be held. */
+  prepend(items: readonly T[]): void {
+    this.#ready = new Set([...items, ...this.#ready]);
+    this.bytes += items.reduce((sum, item) => sum + item.size, 0);
+  }
+
   /** Returns false if it doesn't wait here any more. */
   remove(item: T): boolean {
     const removed = this.#ready.delete(item) || (this.#held.get(item.destination)?.delete(item) ?? false);

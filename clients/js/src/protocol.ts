@@ -9,19 +9,26 @@
 //     a call     time is up    opened()     HELLO     the router has     all is done
 //                                                     the names again
 
-import { type Arrived, readEnvelope } from "./envelope.js";
+import { type Arrived, readEnvelope, wantsAnswer } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, plainEnvelope, PING, PONG, RESUME,
+  ACK, ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
+  RESUME, RETURN, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
+import { again, ANSWER_WAITS, type Call, isAnswer, type Message, pack, reply } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import { type Fields, mostBytes, Outbox } from "./outbox.js";
+import { Progress, recordOf } from "./progress.js";
+import { readReturned, type ReturnBody } from "./returned.js";
+import { Session } from "./session.js";
+import { Shutdown } from "./shutdown.js";
 import type { Trace } from "./trace.js";
 
 const MiB = 1 << 20;
 const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refused
 const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then further ones are dropped
+const MOST_IN_RESTART = 128 * MiB; // the same while the router restarts: what it has handed back counts, too
 const INBOX_FULL = 8 * MiB; // then the client stops reading, if it can,
 const INBOX_REFUSES = 32 * MiB; // and otherwise refuses envelopes from here on
 const MOST_AT_ONCE = 64 << 10; // bytes of frames in one write, unless a single frame is longer
@@ -31,11 +38,11 @@ const ROOM_FOR_ROUTERS = 1024; // routers add less than this to a frame
 
 const TO_CONNECT = 5000;
 const TO_LEAVE = 1000;
+const TO_DETACH = 8000; // for the last PONG, once all is done
 const STEADY = 1000; // a connection that has lasted so long is replaced at once
 const FIRST_PAUSE = 100; // between two attempts; the next ones are twice as long,
 const LONGEST_PAUSE = 1000; // up to this one,
 const LONGEST_PAUSE_OVER_NETWORK = 5000; // or this one
-const ANSWER_WAITS = 30_000;
 const LONG_WAIT = 5000; // of an envelope for its handler
 const LONG_WORK = 60_000; // of a handler
 const SILENCE_ASKS = 5000; // over a network: a PING after this silence,
@@ -54,37 +61,13 @@ export interface Host {
   /** Nothing more will be written. Read until the router closes the connection, and say lost(). */
   finish(): void;
   connected(address: string): void;
-  /** The router refused something that no call waits for. */
+  /** Something that no call waits for was refused, or given up. */
   refused(error: JetwayError): void;
   closed(): void;
   /** Write a warning. `kind` says which ones are alike. */
   warn(kind: string, text: string): void;
-}
-
-/** Something that the program sends. It ends with done() or failed(), unless it is cancelled. */
-export interface Call {
-  /** `request` ends with the first answer. `requestAll` ends when its time is up, with all answers.
-   * `connect` sends nothing, and ends when there is a connection. */
-  readonly kind: "send" | "request" | "requestAll" | "connect";
-  readonly destination: string;
-  readonly fields: Fields;
-  readonly timeout: number;
-  done(answers: Arrived[]): void;
-  failed(error: JetwayError): void;
-}
-
-/** An envelope on its way, with the call that waits for it, or the service that answers with it. */
-export interface Message {
-  readonly destination: string;
-  readonly fields: Fields;
-  readonly size: number;
-  readonly deadline: number;
-  readonly call?: Call;
-  readonly from?: Attachment | undefined;
-  readonly trace?: Trace | undefined; // of an answer: for the error that replaces it if it is too large
-  readonly number: number; // the id, if it is a request
-  readonly answers: Arrived[];
-  written: boolean; // that has begun
+  /** Write a warning, however many there have been. */
+  warnAlways(text: string): void;
 }
 
 export type Answer = Pick<Fields, "data" | "error" | "headers">;
@@ -95,6 +78,8 @@ export interface Settings {
   /** The router's address, for messages. */
   where: string;
   token?: string | undefined;
+  /** Without it, the client has no session. */
+  session?: Uint8Array | undefined;
   /** True if packets can get lost without a word. */
   network: boolean;
   random(): number;
@@ -115,8 +100,9 @@ export class Protocol {
   #since = Infinity; // when this connection's HELLO came
   #why = ""; // there is no connection
   #refusal: JetwayError | undefined; // while the router doesn't want this client
-  #closeBy = Infinity;
-  #abandoned = false; // what wasn't done in time has been refused
+  #hasConnected = false;
+  readonly #session: Session;
+  readonly #shutdown = new Shutdown();
 
   #reader = new FrameReader();
   #longest = 0; // the highest length of a frame that the router accepts
@@ -133,17 +119,20 @@ export class Protocol {
   readonly #firstNumber: number;
   #lastNumber: number;
   #inbox = new Inbox();
+  readonly #progress = new Progress(this.#inbox, this.#messages);
 
   constructor(host: Host, settings: Settings) {
     this.#host = host;
     this.#settings = settings;
+    this.#session = new Session(settings.session);
     // Programs choose small ids for what they send themselves. The answers to that must not match a request.
     this.#firstNumber = this.#lastNumber = 2 ** 40 + Math.floor(settings.random() * 2 ** 50);
   }
 
   /** False while the program has more than enough to do. Calls that wait for the router need to read on. */
   get reading(): boolean {
-    return this.#phase !== "up" || this.#inbox.bytes <= INBOX_FULL || this.#asked.size > 0 || this.#outbox.holds || this.#pings.length > 0;
+    return this.#phase !== "up" || this.#inbox.bytes <= INBOX_FULL || this.#asked.size > 0 || this.#outbox.holds ||
+      this.#pings.length > 0 || this.#session.isStopping;
   }
 
   // What the program does
@@ -158,7 +147,7 @@ export class Protocol {
     const { destination, fields, kind, timeout } = call;
     const message: Message = {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
-      number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false,
+      number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
     };
     this.#post(message);
     this.#begin(now);
@@ -174,7 +163,12 @@ export class Protocol {
 
   /** Tells whoever works on a request. */
   cancelHandler({ destination, number, written }: Message): void {
-    if (written && number !== 0 && this.#hasCalls && this.#phase === "up") {
+    if (!written || number === 0 || !this.#hasCalls) {
+      return;
+    }
+    if (this.#session.awaitsRouter) {
+      this.#session.keepCancel(frame(CANCEL, { destination, id: number }));
+    } else if (this.#phase === "up" || this.#phase === "attaching") {
       this.#urgent.push(frame(CANCEL, { destination, id: number }));
     }
   }
@@ -189,7 +183,7 @@ export class Protocol {
   }
 
   serve(service: Service, now: number): void {
-    const refusal = this.#closeBy < Infinity ? ended() : this.#refuses();
+    const refusal = this.#shutdown.hasBegun ? ended() : this.#refuses();
     if (refusal !== undefined) {
       service.failed(refusal);
       return;
@@ -217,56 +211,41 @@ export class Protocol {
   finished(job: Job, answer: Answer, now: number): void {
     if (this.#inbox.jobs.delete(job)) { // else it was answered already, as the client ends
       --job.at.running;
-      this.#answer(job.arrived, answer, now, job.at);
+      this.#answer(job.arrived, answer, now, job.at, job.arrivedAt);
       this.#handle(job.at, now);
       this.#settle(now);
     }
   }
 
-  /** Gives back all names, lets the handlers finish what is here, and ends the connection. */
+  /** Gives back all names, lets the handlers finish what is here, and ends the connection. A second call can shorten that. */
   close(timeout: number, now: number): void {
-    if (this.#closeBy < Infinity) {
-      return;
+    if (!this.#shutdown.hasBegun) {
+      this.#detachAll();
     }
-    this.#closeBy = now + timeout;
-    this.#due(this.#closeBy);
-    const attachments = [...this.#inbox.attachments.values()];
-    const live = attachments.filter((attachment) => attachment.live);
-    if (live.length > 0) {
-      this.#urgent.push(frame(DETACH, { services: live.map(({ service }) => service.name) }));
-      this.#ping(); // what the router has sent to these names comes before the PONG
-    }
-    for (const attachment of attachments) {
-      if (!attachment.served) {
-        this.#inbox.attachments.delete(attachment.service.name);
-        attachment.service.failed(ended());
-      }
-    }
+    this.#shutdown.limit(now + timeout);
     this.#settle(now);
   }
 
-  /** Ends the connection without waiting for anything. */
-  leave(now: number): void {
-    if (this.#phase === "leaving" || this.#phase === "closed") {
-      return;
-    }
-    this.#closeBy = Math.min(this.#closeBy, now);
-    this.#failCalls(ended());
-    if (this.address === "") {
+  /** The first signal closes the client, the second one gives up its jobs, and the third one ends it at once. */
+  signalled(timeout: number, now: number): void {
+    if (!this.#shutdown.hasBegun) {
+      this.#shutdown.remindsAt = now;
+      this.close(timeout, now);
+    } else if (!this.#shutdown.hasGivenUp && this.#phase !== "leaving") {
+      this.close(0, now);
+    } else if (this.#phase !== "closed") {
+      this.#dropAll();
       this.#host.drop();
       this.#end();
-    } else {
-      this.#urgent.push(frame(GOODBYE, { code: "shutdown", message: "the client ends" }));
-      this.#enter("leaving", now + TO_LEAVE);
     }
   }
 
   // What the connection does
 
   opened(now: number): void {
-    const { token } = this.#settings;
+    const { token, session } = this.#settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true }));
+    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, session }));
     this.#enter("greeting", now + TO_CONNECT);
   }
 
@@ -282,9 +261,10 @@ export class Protocol {
     while (this.#urgent[0] !== undefined && fits(this.#urgent[0].length)) {
       take(this.#urgent.shift()!);
     }
-    if (this.#phase === "up" && this.#urgent.length === 0) {
+    if (this.#phase === "up" && this.#urgent.length === 0 && !this.#session.isStopping) {
+      const { isActive, unconfirmed } = this.#session;
       for (const message of this.#outbox.ready()) {
-        if (message.call !== undefined && this.#outbox.held("*")) {
+        if (!isAnswer(message) && this.#outbox.held("*")) {
           continue; // the router stops, and takes only answers
         }
         if (!fits(message.size)) {
@@ -293,6 +273,9 @@ export class Protocol {
         const bytes = this.#pack(message, now);
         if (bytes !== undefined) {
           take(bytes);
+          if (isActive && unconfirmed.add(message, bytes.length)) {
+            take(unconfirmed.ping());
+          }
         }
       }
     }
@@ -301,19 +284,11 @@ export class Protocol {
 
   /** The operating system has all that next() returned. */
   written(now: number): void {
-    const written = this.#writing;
-    this.#writing = [];
-    for (const message of written) {
-      if (message.call?.kind === "send" && this.#forget(message)) {
-        message.call.done([]);
-      }
-    }
+    this.#endSends();
     if (this.#phase === "leaving" && this.#urgent.length === 0) {
       this.#host.finish();
     }
-    for (const attachment of this.#inbox.bytes > 0 ? this.#inbox.attachments.values() : []) {
-      this.#handle(attachment, now); // this may have waited for room in the outbox
-    }
+    this.#handleAll(now);
     this.#settle(now);
   }
 
@@ -348,6 +323,7 @@ export class Protocol {
       const what = this.address !== "" ? "lost the connection to" : "can't connect to";
       this.#host.warn("connection", `${what} the router at ${this.#settings.where}, and tries again: ${why}`);
     }
+    const resent = this.address !== "" ? this.#session.end(now) : [];
     this.address = "";
     this.#why = why;
     this.#refusal = undefined;
@@ -355,16 +331,14 @@ export class Protocol {
     this.#pings = [];
     this.#writing = [];
     this.#outbox.resumeAll();
-    for (const attachment of this.#inbox.attachments.values()) {
-      attachment.live = false;
-    }
-    for (const message of this.#messages) {
-      if (message.written) {
-        this.#fail(message, "link-lost", `the connection to the router broke: ${why}. ${message.destination} may have got it`);
-      }
+    this.#outbox.prepend(resent.filter((message) => this.#messages.has(message)));
+    this.#due(this.#session.graceEnds);
+    if (!this.#session.awaitsRouter) {
+      this.#failWritten(why);
     }
     const longest = this.#settings.network ? LONGEST_PAUSE_OVER_NETWORK : LONGEST_PAUSE;
     this.#attempts = now - this.#since >= STEADY ? 0 : this.#attempts;
+    this.#attempts = this.#session.awaitsRouter ? Math.min(this.#attempts, 1) : this.#attempts;
     const pause = this.#attempts === 0 ? 0 : Math.min(longest, FIRST_PAUSE * 2 ** (this.#attempts - 1));
     this.#since = Infinity;
     this.#attempts = Math.min(this.#attempts + 1, 16);
@@ -383,6 +357,11 @@ export class Protocol {
     }
     this.#due(this.#phaseEnds);
     this.#keepAlive(now);
+    if (now >= this.#session.graceEnds) {
+      this.#session.graceEnds = Infinity;
+      this.#failWritten(this.#why);
+    }
+    this.#due(this.#session.graceEnds);
     for (const message of this.#messages) {
       if (now >= message.deadline) {
         this.#expire(message);
@@ -406,8 +385,8 @@ export class Protocol {
         this.#due(job.since + LONG_WORK);
       }
     }
+    this.#handleAll(now);
     this.#settle(now);
-    this.#due(this.#phase === "leaving" ? Infinity : this.#closeBy);
   }
 
   // The connection
@@ -452,7 +431,8 @@ export class Protocol {
     }
     if (!this.reading) {
       if (now >= this.#heard + SIGN_OF_LIFE) {
-        this.#urgent.push(frame(PONG, null)); // the router takes any frame as a sign of life
+        // The router takes any frame as a sign of life.
+        this.#urgent.push(this.#session.isActive ? this.#progress.report(now, false) : frame(PONG, null));
         this.#heard = now;
       }
       this.#due(this.#heard + SIGN_OF_LIFE);
@@ -477,7 +457,7 @@ export class Protocol {
   }
 
   #take({ kind, flags, hops, body }: Frame, now: number): void {
-    if (this.#phase === "leaving") {
+    if (this.#phase === "leaving" && kind !== RETURN) {
       return;
     }
     if (this.#phase === "greeting" && kind !== HELLO && kind !== GOODBYE) {
@@ -487,11 +467,18 @@ export class Protocol {
       this.#urgent.push(frame(PONG, new Packed(body)));
     } else if (kind === ENVELOPE) {
       this.#arrive({ kind, flags, hops, body }, now);
+    } else if (kind === WORK && this.#session.isActive) {
+      this.#urgent.push(this.#progress.report(now, true));
+    } else if (kind === ACK && this.#session.isActive && !this.#session.isStopping) {
+      this.#routerStops(Number(decode(body)), now);
+    } else if (kind === RETURN && this.#session.isActive) {
+      this.#returned(decode(body) as ReturnBody, now);
     } else if ([HELLO, PONG, HOLD, RESUME, GOODBYE, CANCEL].includes(kind)) {
       const value = decode(body) as any;
       if (kind === HELLO && this.#phase === "greeting") {
         this.#greeted(value, now);
       } else if (kind === PONG) {
+        this.#session.unconfirmed.ponged(value);
         this.#ponged(value);
       } else if (kind === HOLD) {
         this.#outbox.hold(String(value?.destination));
@@ -517,7 +504,8 @@ export class Protocol {
     this.#refusal = undefined;
     this.#since = now;
     this.#enter("attaching", now + TO_CONNECT);
-    if (this.#closeBy === Infinity) {
+    this.#beginSession(hello, now);
+    if (!this.#shutdown.hasBegun) {
       this.#inbox.attachments.forEach((attachment) => this.#attach(attachment));
     }
     this.#ready();
@@ -528,6 +516,7 @@ export class Protocol {
   #ready(): void {
     if (this.#phase === "attaching" && this.#pings.length === 0) {
       this.#enter("up");
+      this.#session.isRestarting = this.#session.isStopping;
       this.#due(this.#heard + SILENCE_ASKS);
     }
   }
@@ -578,33 +567,142 @@ export class Protocol {
     }
   }
 
-  // The end of everything that can change what is due.
-  #settle(now: number): void {
-    if (!this.reading) {
-      this.#due(this.#heard + SIGN_OF_LIFE);
+  // A restart of the router
+
+  #beginSession(hello: any, now: number): void {
+    const session = this.#session;
+    const isContinued = session.isContinuedBy(hello);
+    if (isContinued) {
+      const missed = this.#takeUntaken(Number(hello.received ?? Infinity)).map((message) => again(message, session.lostAt));
+      missed.forEach((message) => this.#keep(message));
+      this.#outbox.prepend(missed);
+    } else {
+      this.#failWritten("the next router has not continued the session");
+      this.#inbox.attachments.forEach((attachment) => (attachment.live = false));
     }
-    if (this.#closeBy === Infinity || this.#phase === "leaving" || this.#phase === "closed") {
-      return;
+    const cancels = session.begin(hello);
+    if (session.isActive && this.#hasConnected) {
+      this.#urgent.push(this.#progress.firstReport(now, this.#longest));
     }
-    if (now >= this.#closeBy) {
-      if (this.#abandoned || this.#phase !== "up") {
-        this.leave(now);
-        return;
-      }
-      this.#abandon(now);
+    this.#urgent = this.#urgent.concat(isContinued ? cancels : []); // a CANCEL counts only from the request's address
+    this.#hasConnected = true;
+  }
+
+  // The router has taken so many envelopes, and ignores all frames from now on.
+  #routerStops(taken: number, now: number): void {
+    const requests = [...this.#asked.values()].filter(({ ordinal }) => ordinal > taken);
+    const others = this.#takeUntaken(taken).map((message) => (this.#messages.has(message) ? message : again(message, now)));
+    const untaken = [...requests, ...others].sort((a, b) => a.ordinal - b.ordinal);
+    untaken.forEach((message) => this.#keep(message));
+    this.#session.stop(untaken);
+    this.#endSends();
+    this.#urgent.filter((bytes) => kindOf(bytes) === CANCEL).forEach((bytes) => this.#session.keepCancel(bytes));
+  }
+
+  // The answers and one-way envelopes that came after the first `taken` envelopes of the latest connection.
+  #takeUntaken(taken: number): Message[] {
+    const { unconfirmed } = this.#session;
+    if (unconfirmed.forgotten > taken) {
+      const text = `up to ${unconfirmed.forgotten - taken} envelopes were lost: the router stopped, and too much was unconfirmed`;
+      this.#host.refused(new JetwayError("link-lost", text));
+      unconfirmed.forgotten = 0;
     }
-    // Requests that no handler waits for don't keep the client. What is on its way out does.
-    const unsent = [...this.#messages].some((message) => message.call === undefined || message.call.kind === "send");
-    if (this.#inbox.idle && !unsent && this.#pings.length + this.#urgent.length + this.#writing.length === 0) {
-      this.leave(now);
+    return unconfirmed.takeBeyond(taken);
+  }
+
+  #returned(body: ReturnBody, now: number): void {
+    const message = body?.id == null ? readReturned(body, this.#inbox, now) : this.#asked.get(body.id as number);
+    if (message === undefined) {
+      return; // its call has ended
+    }
+    if (this.#phase === "leaving") {
+      this.#discard(message, "the client was closed");
+    } else if (this.#session.keepReturned(message)) {
+      this.#keep(message);
+    } else {
+      this.#discard(message, "the router has handed back too much");
     }
   }
 
+  // From now on, the message counts as never written. The caller finds it a place in the outbox.
+  #keep(message: Message): void {
+    message.written = false;
+    this.#asked.delete(message.number);
+    this.#messages.add(message);
+    this.#due(message.deadline);
+  }
+
+  #failWritten(why: string): void {
+    for (const message of this.#messages) {
+      if (message.written) {
+        this.#fail(message, "link-lost", `the connection to the router broke: ${why}. ${message.destination} may have got it`);
+      }
+    }
+  }
+
+  // The end of the client
+
+  #detachAll(): void {
+    const attachments = [...this.#inbox.attachments.values()];
+    const attaching = new Set(this.#pings.map(({ attachment }) => attachment));
+    const names = attachments.filter((one) => one.live || attaching.has(one)).map(({ service }) => service.name);
+    if (names.length > 0 && this.address !== "") {
+      this.#urgent.push(frame(DETACH, { services: names }));
+      this.#ping(); // what the router has sent to these names comes before the PONG
+    }
+    for (const attachment of attachments) {
+      if (!attachment.served) {
+        this.#inbox.attachments.delete(attachment.service.name);
+        attachment.service.failed(ended());
+      }
+    }
+  }
+
+  // The end of everything that can change what is due.
+  #settle(now: number): void {
+    const shutdown = this.#shutdown;
+    if (!this.reading) {
+      this.#due(this.#heard + SIGN_OF_LIFE);
+    }
+    if (!shutdown.hasBegun || this.#phase === "leaving" || this.#phase === "closed") {
+      return;
+    }
+    const isLate = now >= shutdown.deadline;
+    if (isLate && shutdown.hasGivenUp) {
+      this.#leave(now);
+      return;
+    }
+    if (isLate) {
+      this.#giveUp(now);
+    } else if (now >= shutdown.remindsAt) {
+      shutdown.remind(this.#progress.jobs(), now).forEach((line) => this.#host.warnAlways(line));
+    }
+    if ((isLate && this.address === "" && !this.#session.awaitsRouter) || this.#mayLeave(now)) {
+      this.#leave(now);
+    } else {
+      this.#due(shutdown.wake);
+    }
+  }
+
+  // Requests that no handler waits for don't keep the client. What is on its way out does, until the router has it.
+  #mayLeave(now: number): boolean {
+    const { graceEnds, isStopping, unconfirmed } = this.#session;
+    const shutdown = this.#shutdown;
+    if (!this.#inbox.idle || [...this.#messages].some(({ number }) => number === 0)) {
+      shutdown.routerDeadline = Infinity;
+      return false;
+    }
+    if (this.address !== "" && unconfirmed.needsPing) {
+      this.#urgent.push(unconfirmed.ping());
+    }
+    shutdown.routerDeadline = Math.min(shutdown.routerDeadline, now + (unconfirmed.isEmpty ? TO_DETACH : ANSWER_WAITS));
+    const isInDoubt = isStopping || (!unconfirmed.isEmpty && (this.address !== "" || graceEnds < Infinity));
+    return now >= shutdown.routerDeadline || (!isInDoubt && this.#pings.length + this.#urgent.length + this.#writing.length === 0);
+  }
+
   // The time to end is up: refuses what no handler has begun, and answers for those that still run.
-  #abandon(now: number): void {
-    this.#abandoned = true;
-    this.#closeBy = now + TO_LEAVE;
-    this.#due(this.#closeBy);
+  #giveUp(now: number): void {
+    this.#shutdown.giveUp(this.#progress.unanswered(), now, now + TO_LEAVE).forEach((line) => this.#host.warnAlways(line));
     for (const attachment of this.#inbox.attachments.values()) {
       for (let next = this.#inbox.shift(attachment); next !== undefined; next = this.#inbox.shift(attachment)) {
         this.#refuse(next.arrived, "no-instance", `${attachment.service.name} has ended`, now);
@@ -615,6 +713,23 @@ export class Protocol {
       cancelJob(job);
     }
     this.#inbox.jobs.clear();
+  }
+
+  // Ends the connection without waiting for anything.
+  #leave(now: number): void {
+    this.#dropAll();
+    if (this.address === "") {
+      this.#host.drop();
+      this.#end();
+    } else {
+      this.#urgent.push(frame(GOODBYE, { code: "shutdown", message: "the client ends" }));
+      this.#enter("leaving", now + TO_LEAVE);
+    }
+  }
+
+  #dropAll(): void {
+    this.#failCalls(ended());
+    this.#messages.forEach((message) => this.#discard(message, "the client was closed"));
   }
 
   // Envelopes to the router
@@ -632,6 +747,27 @@ export class Protocol {
     this.#messages.add(message);
     this.#outbox.add(message);
     this.#due(message.deadline);
+  }
+
+  // send() ends when its envelope has left, unless that has to be sent again.
+  #endSends(): void {
+    const written = this.#writing;
+    this.#writing = [];
+    for (const message of written) {
+      if (message.call?.kind === "send" && message.written && this.#forget(message)) {
+        message.call.done([]);
+      }
+    }
+  }
+
+  // Gives up an envelope that no call waits for.
+  #discard(message: Message, why: string): void {
+    this.#forget(message);
+    if (isAnswer(message)) {
+      this.#host.warn("answer", `an answer to ${message.destination} was dropped: ${why}`);
+    } else {
+      this.#host.refused(new JetwayError("link-lost", `an envelope to ${message.destination} was dropped: ${why}`));
+    }
   }
 
   // Returns false if that was done already.
@@ -665,21 +801,13 @@ export class Protocol {
 
   // Makes the frame. Returns nothing if the router wouldn't take it.
   #pack(message: Message, now: number): Uint8Array | undefined {
-    const { call, deadline, destination, fields: { replyTo, stream, id, inReplyTo, headers, error, data }, from, number } = message;
-    const asks = call !== undefined && call.kind !== "send";
+    const { call, number } = message;
     if (call?.kind === "connect") {
       this.#forget(message);
       call.done([]);
       return undefined;
     }
-    const isPlain = call?.kind === "send" && replyTo === undefined && id === undefined && headers === undefined;
-    const bytes = isPlain && data !== undefined ? plainEnvelope(destination, data.bytes) : frame(ENVELOPE, {
-      source: from?.live ? `${from.service.name}${this.address.slice(this.address.indexOf("@"))}` : undefined,
-      destination, replyTo, stream, inReplyTo, headers, error,
-      id: asks ? number : id,
-      timeoutMs: asks ? Math.max(1, Math.ceil(deadline - now)) : undefined,
-      data, // the last one: routers stop reading there
-    });
+    const bytes = pack(message, this.address, now);
     this.#outbox.remove(message);
     if (bytes.length > this.#longest) {
       this.#tooLarge(message, bytes.length, now);
@@ -691,7 +819,7 @@ export class Protocol {
       message.written = true;
       this.#writing.push(message);
     }
-    if (asks) {
+    if (number !== 0) {
       this.#asked.set(number, message);
     }
     return bytes;
@@ -703,19 +831,22 @@ export class Protocol {
       this.#fail(message, "too-large", `the envelope to ${message.destination} ${text}`);
       return;
     }
+    if (!isAnswer(message)) {
+      this.#discard(message, `it ${text}`);
+      return;
+    }
     const { inReplyTo } = message.fields;
     const error = { code: "failed", message: `the answer ${text}` };
     this.#messages.delete(message);
     this.#host.warn("answer", `${error.message}: ${message.destination} got an error instead`);
     const headers = packTrace(message.trace); // only once: the context itself may be too large
-    this.#post(this.#reply(message.destination, { inReplyTo: inReplyTo!, headers, error }, now, message.from));
+    this.#post(reply(message.destination, { inReplyTo: inReplyTo!, headers, error }, now, message.from, message.job));
   }
 
   #expire(message: Message): void {
     const { call, destination } = message;
     if (call === undefined) {
-      this.#forget(message);
-      this.#host.warn("answer", `an answer to ${destination} was dropped: it could not be sent for ${ANSWER_WAITS / 1000} s`);
+      this.#discard(message, `it could not be sent for ${ANSWER_WAITS / 1000} s`);
     } else if (call.kind === "requestAll" && message.written) {
       this.#forget(message);
       call.done(message.answers);
@@ -752,6 +883,8 @@ export class Protocol {
     const attachment = this.#inbox.find(envelope.destination);
     if (attachment === undefined) {
       this.#refuse(arrived, "no-instance", `${envelope.destination} is not served here`, now);
+    } else if (this.#shutdown.hasGivenUp) {
+      this.#refuse(arrived, "no-instance", `${attachment.service.name} has ended`, now);
     } else if (this.#inbox.bytes > INBOX_REFUSES) {
       this.#refuse(arrived, "overloaded", `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`, now);
     } else {
@@ -797,23 +930,31 @@ export class Protocol {
     }
   }
 
+  // Envelopes may have waited for room in the outbox.
+  #handleAll(now: number): void {
+    for (const attachment of this.#inbox.bytes > 0 ? this.#inbox.attachments.values() : []) {
+      this.#handle(attachment, now);
+    }
+  }
+
   // Begins as many handlers as the service allows.
   #handle(attachment: Attachment, now: number): void {
     const { service } = attachment;
-    while (attachment.running < service.concurrency && (this.#phase !== "up" || this.#outbox.bytes <= MOST_ANSWERS)) {
+    const expectsRoom = this.#phase === "up" || this.#session.isRestarting;
+    while (attachment.running < service.concurrency && (!expectsRoom || this.#outbox.bytes <= MOST_ANSWERS)) {
       const next = this.#inbox.shift(attachment);
       if (next === undefined) {
         return;
       }
       const deadline = next.arrived.timeout === undefined ? undefined : next.since + next.arrived.timeout;
       if (deadline !== undefined && deadline <= now) {
-        this.#answer(next.arrived, { error: { code: "timeout", message: "it expired before it started" } }, now, attachment);
+        this.#answer(next.arrived, { error: { code: "timeout", message: "it expired before it started" } }, now, attachment, next.since);
         continue;
       }
       if (now - next.since >= LONG_WAIT) {
         this.#host.warn("late", `an envelope to ${service.name} waited ${Math.round((now - next.since) / 1000)} s for its handler`);
       }
-      const job: Job = { at: attachment, arrived: next.arrived, since: now, slow: false, deadline, cancelled: false };
+      const job: Job = { at: attachment, arrived: next.arrived, arrivedAt: next.since, since: now, slow: false, deadline, cancelled: false };
       ++attachment.running;
       this.#inbox.jobs.add(job);
       this.#due(now + LONG_WORK);
@@ -827,7 +968,7 @@ export class Protocol {
     for (const attachment of this.#inbox.attachments.values()) {
       for (const waiting of [...attachment.waiting].filter(isIt)) {
         this.#inbox.remove(attachment, waiting);
-        this.#answer(waiting.arrived, { error: { code: "cancelled", message: "it has not started" } }, now, attachment);
+        this.#answer(waiting.arrived, { error: { code: "cancelled", message: "it has not started" } }, now, attachment, waiting.since);
       }
     }
   }
@@ -836,27 +977,21 @@ export class Protocol {
     this.#answer(arrived, { error: { code, message } }, now);
   }
 
-  // Answers an envelope if it wants an answer. Answers and errors never get one.
-  #answer(arrived: Arrived, answer: Answer, now: number, from?: Attachment): void {
-    const { envelope: { error, inReplyTo, replyTo, source }, id, trace } = arrived;
-    if (inReplyTo !== undefined || error !== undefined || (id === undefined && replyTo === undefined)) {
+  // Answers an envelope if it wants an answer. One that has been in the inbox is a job of `from`.
+  #answer(arrived: Arrived, answer: Answer, now: number, from?: Attachment, arrivedAt = now): void {
+    if (!wantsAnswer(arrived)) {
       return;
     }
+    const { envelope: { replyTo, source }, id, trace } = arrived;
     const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error };
-    const message = this.#reply(replyTo ?? source, fields, now, from, trace);
+    const message = reply(replyTo ?? source, fields, now, from, from && recordOf(from.service.name, arrived, arrivedAt), trace);
     const waits = this.#phase !== "up" || this.#outbox.held(message.destination);
-    if (waits && this.#outbox.bytes > 0 && this.#outbox.bytes + message.size > MOST_ANSWERS) {
-      this.#host.warn("answer", `an answer to ${message.destination} was dropped: ${MOST_ANSWERS / MiB} MiB wait already`);
+    const most = this.#session.isRestarting ? MOST_IN_RESTART : MOST_ANSWERS;
+    if (waits && this.#outbox.bytes > 0 && this.#outbox.bytes + message.size > most) {
+      this.#discard(message, `${most / MiB} MiB wait already`);
     } else {
       this.#post(message);
     }
-  }
-
-  #reply(destination: string, fields: Fields, now: number, from: Attachment | undefined, trace?: Trace): Message {
-    return {
-      destination, fields, from, size: mostBytes(destination, fields), deadline: now + ANSWER_WAITS, number: 0, answers: [],
-      written: false, trace,
-    };
   }
 }
 

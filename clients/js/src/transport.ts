@@ -25,10 +25,14 @@ export interface Platform {
   /** True if packets can get lost without a word. */
   readonly network: boolean;
   readonly token: string | undefined;
+  /** Secret random bytes that name the client's session. Undefined if the platform has no source for them. */
+  readonly session: Uint8Array | undefined;
   /** Throws an Error if there is nothing to connect to. */
   connect(listener: Listener): Transport;
   /** Calls this after what has arrived meanwhile has been read. */
   soon(work: () => void): void;
+  /** A clock in ms that stands still while the event loop waits. It may always be 0 if a failed write loses no input. */
+  busyTime(): number;
   /** Calls this at each signal that asks the process to end. Returns how to stop that. */
   onSignal(work: () => void): () => void;
 }
