@@ -13,6 +13,8 @@ const PART_OVERHEAD = 64;
 const WRITES_IN_A_TURN = 64;
 const HEADER = 8;
 
+export type ChannelHello = { accept: string; session: Uint8Array | undefined } | { connect: string };
+
 /** Carries parts in both directions. Parts that came before an error can still be read. */
 export class Channel implements Listener {
   /** The router's HELLO. */
@@ -20,7 +22,11 @@ export class Channel implements Listener {
   /** The other end is there. */
   joined: boolean;
   heardEnd = false;
+  /** The handler has ended with an error. */
+  heardError = false;
   failure: { readonly error: unknown } | undefined;
+  /** The failure came from a restart of the router, before the call had begun. */
+  mayRetry = false;
   onBroken: () => void = () => {};
 
   readonly #platform: Platform;
@@ -38,7 +44,7 @@ export class Channel implements Listener {
   #discards = false;
   #waiters: (() => void)[] = [];
 
-  constructor(platform: Platform, hello: { accept: string } | { connect: string }) {
+  constructor(platform: Platform, hello: ChannelHello) {
     this.#platform = platform;
     this.joined = "connect" in hello;
     this.#brokenCode = this.joined ? "cancelled" : "link-lost";
@@ -148,6 +154,7 @@ export class Channel implements Listener {
 
   lost(why: string): void {
     if (this.failure === undefined) {
+      this.mayRetry ||= this.router === undefined;
       this.close(new JetwayError(this.router === undefined ? "no-router" : this.#brokenCode, `the stream broke: ${why}`));
       if (!this.heardEnd || !this.#saidEnd) {
         this.onBroken();
@@ -160,15 +167,14 @@ export class Channel implements Listener {
       this.router = { ...(decode(body) as object) };
     } else if (kind === END) {
       this.heardEnd = true;
-    } else if (kind === GOODBYE && this.router === undefined) {
-      this.close(errorIn(body));
     } else if (kind === GOODBYE) {
-      this.lost(describe(errorIn(body)));
+      this.#dismissed(errorIn(body));
     } else if (kind === DATA && !this.#discards) {
       for (const part of this.#inner.read(body)) {
         if (part.kind === HELLO) {
           this.joined = true;
         } else if (part.kind === GOODBYE) {
+          this.heardError = true;
           this.end();
           this.close(errorIn(part.body));
         } else if (part.kind === DATA || part.kind === VALUE) {
@@ -176,6 +182,17 @@ export class Channel implements Listener {
           this.#buffered += part.body.length + PART_OVERHEAD;
         }
       }
+    }
+  }
+
+  #dismissed(error: JetwayError): void {
+    if (this.router !== undefined) {
+      this.mayRetry = error.code === "restarting" && !this.joined;
+      this.lost(describe(error));
+    } else if (error.code === "shutdown" || error.code === "restarting") {
+      this.lost(describe(error));
+    } else {
+      this.close(error);
     }
   }
 

@@ -1,7 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { CatchUp } from "./catch_up.js";
-import { Channel } from "./channel.js";
+import type { Channel } from "./channel.js";
+import { Dialer } from "./dialer.js";
 import { type Arrived, type Asked, type Envelope, type Id, Reply } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job, Service } from "./inbox.js";
@@ -75,7 +76,7 @@ export class BaseClient {
   readonly #options: Options;
   readonly #protocol: Protocol;
   readonly #log = new Log();
-  readonly #channels = new Set<Channel>(); // of streamed calls
+  readonly #dialers = new Set<Dialer>(); // of streamed calls
   readonly #catchUp: CatchUp;
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
@@ -99,7 +100,7 @@ export class BaseClient {
         this.#tell(() => options.onError?.(error));
       },
       closed: () => {
-        this.#channels.forEach((channel) => channel.close(new JetwayError("closed", "the client was closed")));
+        this.#dialers.forEach((dialer) => dialer.close(new JetwayError("closed", "the client was closed")));
         this.#ended();
       },
       warn: (kind, text) => this.#log.warn(kind, text),
@@ -152,9 +153,9 @@ export class BaseClient {
     const fields = { headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
     // An error of a Node stream that has no listener ends the process. Reading it throws the error later.
     (parts as { on?: (event: string, listener: () => void) => void }).on?.("error", () => {});
-    await this.#call("connect", "", undefined, options);
-    const channel = new Channel(this.#platform, { accept: destination });
-    const invite = (stream: string): streams.Invitation => {
+    const connected = () => this.#call("connect", "", undefined, { ...options, timeout: Math.ceil(deadline - performance.now()) });
+    const dialer = new Dialer(this.#platform, { accept: destination, session: this.#platform.session });
+    const invite = (channel: Channel, stream: string): streams.Invitation => {
       const now = performance.now();
       const message = this.#protocol.call({
         kind: "request", destination, fields: { ...fields, stream }, timeout: Math.ceil(deadline - now),
@@ -172,11 +173,11 @@ export class BaseClient {
         },
       };
     };
-    this.#channels.add(channel);
+    this.#dialers.add(dialer);
     try {
-      yield* streams.call(channel, invite, parts, deadline, signal) as AsyncGenerator<T, void>;
+      yield* streams.call(dialer, { connected, invite }, parts, deadline, signal) as AsyncGenerator<T, void>;
     } finally {
-      this.#channels.delete(channel);
+      this.#dialers.delete(dialer);
     }
   }
 
@@ -369,13 +370,18 @@ export class BaseClient {
   }
 
   async #answerInParts(run: () => unknown, work: Work, ticket: string): Promise<void> {
-    const channel = new Channel(this.#platform, { connect: ticket });
+    const dialer = new Dialer(this.#platform, { connect: ticket });
     work.job.deadline = undefined; // it was for the beginning
-    work.parts = channel.read();
-    work.onCancel = () => channel.close(new JetwayError("cancelled", "the caller has cancelled"));
-    channel.onBroken = () => work.cancel();
-    this.#channels.add(channel);
-    await streams.answer(channel, run, (error) => this.#errorOf(error, work)).finally(() => this.#channels.delete(channel));
+    work.onCancel = () => dialer.close(new JetwayError("cancelled", "the caller has cancelled"));
+    dialer.onBroken = () => work.cancel();
+    this.#dialers.add(dialer);
+    const failure = await streams.answer(dialer, (parts) => {
+      work.parts = parts;
+      return run();
+    }, (error) => this.#errorOf(error, work)).finally(() => this.#dialers.delete(dialer));
+    if (failure !== undefined) {
+      throw new JetwayError(failure.code, failure.message, failure.at); // for the answer to the request
+    }
   }
 
   #errorOf(thrown: unknown, work: Work): { code: string; message: string; at?: string } {

@@ -1,6 +1,7 @@
 // Streamed calls: the caller's iterator, and the handler's side.
 
 import type { Channel } from "./channel.js";
+import type { Dialer } from "./dialer.js";
 import { Reply } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import { setDeadline } from "./work.js";
@@ -29,27 +30,47 @@ async function writeAll(channel: Channel, parts: Parts): Promise<void> {
   }
 }
 
-/** Yields the parts of the answer. `invite` sends the request with a ticket. */
-export async function* call(channel: Channel, invite: (ticket: string) => Invitation, parts: Parts, deadline: number,
+/** What a streamed call does on the client's usual connection. */
+export interface Caller {
+  /** Resolves when that connection takes requests. */
+  connected(): Promise<unknown>;
+  /** Sends the request with the ticket of a channel. */
+  invite(channel: Channel, ticket: string): Invitation;
+}
+
+/** Yields the parts of the answer. */
+export async function* call(dialer: Dialer, caller: Caller, parts: Parts, deadline: number,
   signal: AbortSignal | undefined): AsyncGenerator<unknown, void> {
+  let channel: Channel | undefined;
   let request: Invitation | undefined;
   const abort = () => {
-    channel.close(signal?.reason);
+    dialer.close(signal?.reason);
     request?.cancel();
   };
   const late = new JetwayError("timeout", "no handler began in time");
-  const stopTimer = setDeadline(deadline + ANSWER_GRACE, () => channel.close(late));
+  const stopTimer = setDeadline(deadline + ANSWER_GRACE, () => dialer.close(late));
   signal?.addEventListener("abort", abort);
   try {
-    await channel.until(() => channel.router);
-    if (channel.router?.calls !== true) {
-      throw new JetwayError("unsupported", "this machine's router is too old for streamed calls");
+    for (;;) {
+      await caller.connected(); // a ticket from a router that stops would be of no use
+      channel = await dialer.dial(deadline);
+      if (channel.router?.calls !== true) {
+        throw new JetwayError("unsupported", "this machine's router is too old for streamed calls");
+      }
+      request = caller.invite(channel, String(channel.router.address));
+      if (await isJoined(channel)) {
+        break;
+      }
+      request.cancel();
+      request = undefined;
+      if (performance.now() >= deadline) {
+        throw late;
+      }
     }
-    request = invite(String(channel.router.address));
-    await channel.until(() => channel.joined);
     stopTimer();
     request.joined();
-    writeAll(channel, parts).then(() => channel.end(), (error) => channel.close(error));
+    const joined = channel; // only this one gets to see the parts
+    writeAll(joined, parts).then(() => joined.end(), (error) => joined.close(error));
     for await (const part of channel.read()) {
       signal?.throwIfAborted();
       yield part;
@@ -58,33 +79,42 @@ export async function* call(channel: Channel, invite: (ticket: string) => Invita
   } finally {
     stopTimer();
     signal?.removeEventListener("abort", abort);
-    if (!channel.heardEnd && !signal?.aborted) {
+    if (!channel?.heardEnd && !channel?.heardError && !signal?.aborted) {
       request?.cancel();
     }
-    channel.close();
+    dialer.close();
   }
 }
 
-/** Runs a handler for a streamed call. Rejects only if the caller wasn't reached. */
-export async function answer(channel: Channel, run: () => unknown,
-  errorOf: (error: unknown) => { code: string; message: string }): Promise<void> {
+// Waits for the handler. Resolves with false if the router restarts first.
+async function isJoined(channel: Channel): Promise<boolean> {
+  await channel.until(() => channel.joined || channel.mayRetry);
+  return channel.joined;
+}
+
+/** Runs a handler for a streamed call, and resolves with its error, if any. Rejects only if the caller wasn't reached. */
+export async function answer<Failure extends { code: string; message: string }>(dialer: Dialer,
+  run: (parts: AsyncIterable<unknown>) => unknown, errorOf: (error: unknown) => Failure): Promise<Failure | undefined> {
   const late = new JetwayError("no-route", "the caller can't be reached");
-  const stopTimer = setDeadline(performance.now() + JOIN_TIMEOUT, () => channel.close(late));
+  const deadline = performance.now() + JOIN_TIMEOUT;
+  const stopTimer = setDeadline(deadline, () => dialer.close(late));
   try {
-    await channel.until(() => channel.router).finally(stopTimer);
+    const channel = await dialer.dial(deadline).finally(stopTimer);
+    let failure: Failure | undefined;
     channel.greetCaller();
     try {
-      const returned = await run();
+      const returned = await run(channel.read());
       const result = returned instanceof Reply ? returned.data : returned;
       const isStream = isGenerator(result) || (typeof result === "object" && result !== null && Symbol.asyncIterator in result);
       await writeAll(channel, isStream ? result as Parts : result === undefined || result === null ? [] : [result]);
-      channel.end();
     } catch (error) {
-      channel.end(errorOf(error));
+      failure = errorOf(error);
     }
+    channel.end(failure);
     channel.onBroken = () => {};
     await channel.finish().catch(() => {});
+    return failure;
   } finally {
-    channel.close();
+    dialer.close();
   }
 }
