@@ -4,6 +4,7 @@ import json
 import pathlib
 import signal
 import sys
+import threading
 import time
 import unittest
 
@@ -175,6 +176,32 @@ class WebPage(TestCase):
             printed = run_jetway("doctor", "--json", socket=self.routers["a"].socket).stdout
             return any(finding["look"] in self.browser.text() for finding in json.loads(printed)["findings"])
         until(agrees, 30, "a finding of `jetway doctor`", every=0.2)
+
+    def test_a_pool_shows_the_queue_of_all_routers_and_its_workers(self):
+        may_finish = threading.Event()
+        self.addCleanup(may_finish.set)
+        self.world.serve(self.routers["d"], "render", handler=lambda envelope: may_finish.wait(60))
+        self.routers["d"].ask("policy", service="render", policy="pool")
+        for router in self.routers.values():
+            until(lambda router=router: router.ask("pools")["pools"], 30, "the pool")
+        for machine in "aabc":
+            self.routers[machine].client().send("render", 1, reply_to="screen")
+        self.go("services")
+        pools = '[data-key="Worker pools"]'
+        until(lambda: self.browser.all(f"{pools} td:not(:nth-child(3))") == ["render", "3", "1 of 1", "1"], 30,
+              "the row of the pool", every=0.05)
+        self.browser.evaluate(f"document.querySelector('{pools} a').focus()")
+        self.browser.press("Enter")
+        self.says("Jobs waiting3", "[data-key=Queue]")
+        self.assertRegex(self.browser.text("[data-key=Queue]"), r"Oldest waiting\d+ s")
+        self.says("up1 of 1", "[data-key=Workers]")
+        self.assertEqual(self.browser.all("[data-key=Workers] a"), ["d"])
+        self.browser.resize(360, 740)
+        self.addCleanup(self.browser.resize, 1440, 860)
+        self.assertLessEqual(self.browser.evaluate(
+            "document.querySelector('[data-key=Workers] table').getBoundingClientRect().right"), 360)
+        may_finish.set()
+        self.says("Jobs waiting0Oldest waiting–Busy slots0 of 1", "[data-key=Queue]")
 
     def test_the_keyboard_and_the_mouse_select_in_the_graph(self):
         self.browser.press(*["Tab"] * 8)

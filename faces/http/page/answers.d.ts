@@ -74,7 +74,27 @@ interface RouterEvent {
   ageMs: number;
 }
 
+interface PoolReport {
+  name: string;
+  waiting: number;
+  waitingBytes: number;
+  oldestWaitingMs: number;
+  slots: number;
+  busy: number;
+}
+
+interface WorkerReport {
+  service: string;
+  terminal: string;
+  version: string;
+  state: string;
+  slots: number;
+  busy: number;
+  oldestJobMs: number;
+}
+
 interface Answers {
+  pools: { pools: PoolReport[]; workers: WorkerReport[] };
   statistics: Statistics;
   explain: Explanation;
   services: { services: Instance[] };

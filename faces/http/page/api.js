@@ -4,6 +4,15 @@
 const BYTES_PER_MS = 100;
 const UNUSED_MS = 5000;
 
+/** A router's error, with its code. */
+export class Refusal extends Error {
+  /** @param {string} code @param {string} message */
+  constructor(code, message) {
+    super(message);
+    this.code = code;
+  }
+}
+
 /**
  * @template {keyof Answers} Name
  * @param {Name} name @param {Record<string, string>} args @param {number} timeoutMs
@@ -22,7 +31,7 @@ export async function ask(name, args = {}, timeoutMs = 6000) {
     throw new Error(`HTTP status ${response.status}`);
   }
   const answer = JSON.parse(text);
-  if (!response.ok) throw new Error(answer.error?.message ?? `HTTP status ${response.status}`);
+  if (!response.ok) throw new Refusal(answer.error?.code ?? "", answer.error?.message ?? `HTTP status ${response.status}`);
   return { ...answer, pauseMs: text.length / BYTES_PER_MS };
 }
 

@@ -11,6 +11,7 @@ import { overview } from "./overview.js";
 import { linkView, machineView } from "./part_views.js";
 import { currentPlace, href } from "./place.js";
 import { Poller } from "./poller.js";
+import { Pools } from "./pools.js";
 import { pathView, routesView } from "./routing_views.js";
 import { servicesView, serviceView } from "./service_views.js";
 import { note, unknown } from "./widgets.js";
@@ -36,6 +37,7 @@ const ZOOM_KEYS = new Map([
 
 const mesh = new Mesh();
 const events = new EventLog();
+const pools = new Pools();
 const live = new LiveAnswers(showSoon);
 const graph = new Graph(byId("graph"));
 const panel = byId("panel");
@@ -63,11 +65,12 @@ function show() {
   const links = mesh.links();
   const known = VIEWS.get(place.view);
   if (place.view !== "events") events.follow("", "");
+  pools.follow(place.view === "services" ? "" : place.view === "service" ? place.names[0] : undefined);
   /** @type {import("./widgets.js").View} */
   const view =
     mesh.home === ""
       ? { title: "Connecting", content: note("Waiting for the router.") }
-      : (known?.show({ mesh, links, place, live, events }) ?? unknown("such view"));
+      : (known?.show({ mesh, links, place, live, events, pools }) ?? unknown("such view"));
   document.title = `${view.title} · Jetway`;
   document.body.classList.toggle("disconnected", mesh.problem !== "");
   panel.classList.toggle("wide", view.isWide === true);
@@ -134,4 +137,4 @@ document.addEventListener("keydown", (event) => {
 });
 
 show();
-new Poller(mesh, events, showSoon).run();
+new Poller(mesh, events, pools, showSoon).run();

@@ -5,6 +5,7 @@ import { ask } from "./api.js";
 /** @import { Mesh } from "./mesh.js" */
 /** @import { Machine } from "./machine.js" */
 /** @import { EventLog } from "./event_log.js" */
+/** @import { Pools } from "./pools.js" */
 
 const HOME_INTERVAL_MS = 700;
 const AT_ONCE = 4; // a browser has 6 connections to a server
@@ -22,10 +23,11 @@ export class Poller {
   #graphDue = 0;
   #servicesDue = 0;
 
-  /** @param {Mesh} mesh @param {EventLog} events @param {() => void} onChange */
-  constructor(mesh, events, onChange) {
+  /** @param {Mesh} mesh @param {EventLog} events @param {Pools} pools @param {() => void} onChange */
+  constructor(mesh, events, pools, onChange) {
     this.mesh = mesh;
     this.events = events;
+    this.pools = pools;
     this.onChange = onChange;
   }
 
@@ -63,6 +65,7 @@ export class Poller {
       this.mesh.instances = services.filter((instance) => !instance.onlyPolicy);
     }
     await this.events.read(home, true);
+    await this.pools.read(home, this.mesh.home, 3000);
   }
 
   /** @param {Machine} machine */
@@ -124,6 +127,7 @@ export class Poller {
       plan.due = Math.max(plan.due, began + Math.min(this.mesh.intervalMs + 2000, 3 * tookMs)); // spares a slow link
       this.#add(machine, statistics);
       await this.events.read(machine, false);
+      await this.pools.read(machine, this.mesh.home, plan.timeoutMs);
     } catch {
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, 2 * plan.timeoutMs);
       plan.due = Date.now() + this.mesh.intervalMs;

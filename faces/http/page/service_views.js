@@ -4,6 +4,7 @@ import { ask } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { href } from "./place.js";
+import { poolSections, poolsSection } from "./pool_views.js";
 import { Load, loadsOf, openBreakers } from "./service_load.js";
 import * as ui from "./widgets.js";
 
@@ -12,11 +13,12 @@ import * as ui from "./widgets.js";
 /** @param {Instance[]} instances */
 function instancesBadge(instances) {
   const up = instances.filter(({ health, reachable }) => health === "up" && reachable).length;
-  return ui.badge(up === instances.length ? "up" : up === 0 ? "down" : "warning", `${up} of ${instances.length} up`);
+  return ui.badge(up === 0 ? "down" : up === instances.length ? "up" : "warning", `${up} of ${instances.length} up`);
 }
 
 /** @param {Context} context @returns {View} */
-export function servicesView({ mesh, place }) {
+export function servicesView(context) {
+  const { mesh, place } = context;
   const filter = place.query.get("q") ?? "";
   /** @type {Map<string, Instance[]>} */
   const services = new Map();
@@ -43,15 +45,19 @@ export function servicesView({ mesh, place }) {
           ...ui.loadCells(loads.get(name)),
         ];
       }),
+      poolsSection(context, filter),
     ],
   };
 }
 
 /** @param {Context} context @returns {View} */
-export function serviceView({ mesh, place, live }) {
+export function serviceView(context) {
+  const { mesh, place, live, pools } = context;
   const [name = ""] = place.names;
   const instances = mesh.instances.filter((instance) => instance.name === name);
-  if (instances.length === 0) return ui.unknown(`service ${name}`);
+  // A pool can have jobs without an instance: they wait for a worker, or a detached one finishes them.
+  const pool = pools.byName(mesh).get(name);
+  if (instances.length === 0 && pool === undefined) return ui.unknown(`service ${name}`);
   const load = loadsOf(mesh).get(name) ?? new Load();
   const [calls, errors, time] = ui.loadCells(load);
   const policy = live.get(`policy ${name}`, 5000, () => ask("policy", { service: name })).value?.services[0]?.policy;
@@ -73,7 +79,8 @@ export function serviceView({ mesh, place, live }) {
       ]),
       instances.some(({ machineId }) => mesh.machines.get(machineId)?.statistics?.serviceMetrics === undefined) &&
         ui.note("Not all of its routers report their load."),
-      ui.note("Policy: ", h("code", {}, policy ?? "…")),
+      ui.note("Policy: ", h("code", {}, policy ?? (pool ? "pool" : "…"))),
+      h("div", {}, pool && poolSections(context, pool)),
       ui.section(
         "Instances",
         ui.table(["Machine", "Health", "Version", "Address", "Breaker"], instances, (instance) => {

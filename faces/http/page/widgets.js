@@ -9,15 +9,15 @@ import { href } from "./place.js";
 /** @import { Load } from "./service_load.js" */
 /**
  * @typedef {{mesh: Mesh, links: Link[], place: import("./place.js").Place, live: import("./api.js").LiveAnswers,
- *   events: import("./event_log.js").EventLog}} Context
+ *   events: import("./event_log.js").EventLog, pools: import("./pools.js").Pools}} Context
  * @typedef {{title: string, content: Content, marks?: import("./drawing.js").Marks, isWide?: boolean}} View
  */
 
 const ROWS_MAX = 200;
 const TONES = new Map([
   ...["up", "selected"].map((word) => /** @type {const} */ ([word, "good"])),
-  ...["suspect", "draining", "warning"].map((word) => /** @type {const} */ ([word, "warning"])),
-  ...["down", "unreachable", "unhealthy", "error", "open"].map((word) => /** @type {const} */ ([word, "bad"])),
+  ...["suspect", "draining", "finishing", "warning"].map((word) => /** @type {const} */ ([word, "warning"])),
+  ...["down", "unreachable", "unhealthy", "ejected", "error", "open"].map((word) => /** @type {const} */ ([word, "bad"])),
 ]);
 
 /** @param {string} word @param {string} text */
