@@ -7,8 +7,8 @@ import * as ui from "./widgets.js";
 /** @import { Pool } from "./pools.js" */
 /** @import { Context } from "./widgets.js" */
 
-/** @param {{busy: number, slots: number}} row */
-const slotsText = ({ busy, slots }) => `${busy} of ${slots}`;
+/** A worker that has detached has no slots any more. @param {{busy: number, slots: number}} row */
+const slotsText = ({ busy, slots }) => (slots === 0 ? String(busy) : `${busy} of ${slots}`);
 /** @param {{waiting: number, oldestWaitingMs: number}} row */
 const oldestWaiting = ({ waiting, oldestWaitingMs }) => (waiting > 0 ? format.age(oldestWaitingMs) : "–");
 
