@@ -18,9 +18,9 @@ namespace jetway::router {
 // too: raise `format` when RequestKey::hash() or ProtectedCalls::shard_of() changes.
 constexpr int format = 1;
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ClientSession, session, owner, number, received, attached,
-                                   services, protected_callers, has_called_protected)
+                                   services, protected_callers, has_called_protected, has_jobs)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PoolJob, source, answer_to, id, service, machine, far_end,
-                                   incarnation, is_protected, expires, began, version, client,
+                                   incarnation, is_protected, expires, began, version, client, pid,
                                    has_session, is_watched)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Call, named, target, has_many_answers, is_traced)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)

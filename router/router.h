@@ -238,6 +238,9 @@ public:
     void set_tcp_sampler(Peering::TcpSampler sampler) {
         peering_.set_tcp_sampler(std::move(sampler));
     }
+    void set_process_check(std::function<bool(std::int64_t pid)> exists) {
+        forwarder_.calls().pools().running().set_process_check(std::move(exists));
+    }
     // The CPU time of this thread. It measures how long answers to control requests take.
     void set_cpu_clock(std::function<base::Instant()> clock) {
         requests_.set_clock(std::move(clock));

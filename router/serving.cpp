@@ -64,12 +64,13 @@ void Router::record_services() {
         }
         if (change.cause == services::ServiceChange::Cause::attach && client != nullptr) {
             forwarder_.returning().forget_instance(change.service, client->client_number);
+            forwarder_.calls().pools().running().on_attached(*client, change.service, now_);
         }
         const bool has_left = (change.cause == services::ServiceChange::Cause::detach ||
                                change.cause == services::ServiceChange::Cause::drain) &&
                               (!change.state || change.state->up == 0);
         if (has_left && is_pool(change.service)) {
-            services_.await_worker(change.service, Returning::patience, now_);
+            services_.await_worker(change.service, Returning::worker_timeout, now_);
         }
         history_.note_service(options_.machine, change.service, change.state,
                               {event_of(change.cause), client != nullptr ? client->client : "", {}},
@@ -94,7 +95,7 @@ void Router::review_awaited_workers() {
         }
     });
     services_.review_awaited([&busy](const std::string& name) { return busy.contains(name); },
-                             Returning::patience, now_);
+                             Returning::worker_timeout, now_);
 }
 
 void Router::pool_turn() {
@@ -247,9 +248,6 @@ void Router::check_drains() {
 
 void Router::drain_all(base::Duration quiet, bool ending, base::Instant now) {
     begin_call(now);
-    if (is_stopping()) {  // envelopes for the services here wait, and go back to their senders
-        expect(expected_names(now), now);
-    }
     services_.drain_all(quiet, ending, now);
     services_commanded();
 }

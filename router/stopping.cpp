@@ -33,8 +33,10 @@ std::vector<std::string> Router::expected_names(base::Instant now) const {
 }
 
 bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
-    bool quiet_now = forwarder_.waiting() == forwarder_.calls().pools().waiting() &&
-                     !tunnels_.has_unacknowledged();
+    bool quiet_now =
+        forwarder_.waiting() == forwarder_.calls().pools().waiting() &&
+        !tunnels_.has_unacknowledged() &&
+        std::ranges::count(stream_ends_.uses(), StreamUse::Purpose::call, &StreamUse::purpose) == 0;
     connections_.for_each([&](const Connection& connection) {
         const ForwardingState& client = connection.forwarding;
         if (connection.terminal.is_router()) {  // the news needs time to spread
@@ -92,6 +94,10 @@ Handover Router::take_handover(base::Instant now) {
         }
         handover.clients.push_back(std::move(session));
     });
+    for (ClientSession& client : handover.clients) {
+        client.has_jobs = std::ranges::find(handover.jobs, client.number, &PoolJob::client) !=
+                          handover.jobs.end();
+    }
     return handover;
 }
 
@@ -113,7 +119,7 @@ void Router::take_over(Handover handover, base::Duration age, base::Instant now)
         }
     }
     for (const std::string& pool : handover.awaited_pools) {
-        services_.await_worker(pool, Returning::patience, now);
+        services_.await_worker(pool, Returning::worker_timeout, now);
     }
     forwarder_.calls().pools().running().restore(std::move(handover.jobs),
                                                  now - age - handover.made_at, now);
@@ -146,6 +152,15 @@ bool Router::drained() const {
 void Router::end_shutdown(base::Instant now) {
     begin_call(now);
     refresh();
+    connections_.for_each([&](Connection& connection) {
+        if (const std::size_t unread = connection.terminal.output().size();
+            connection.client_number != 0 && unread > 0) {
+            say(base::Report::Level::warning, "client loses envelopes",
+                {{"terminal", connection.client},
+                 {"bytes", std::to_string(unread)},
+                 {"why", "it has not read them within shutdown_grace"}});
+        }
+    });
     forwarder_.refuse_unacknowledged(now);
     requests_.dismiss_own_followers(now);
     connections_.for_each([&](Connection& connection) {

@@ -29,7 +29,8 @@ struct PoolJob {
     std::uint32_t version = 0;  // of its worker, if that is on this machine
     // The number of its worker on this machine. After a restart, `worker` is 0 until that is back.
     std::uint64_t client = 0;
-    bool has_session = false;  // of that worker
+    std::int64_t pid = 0;      // of that worker, if known
+    bool has_session = false;  // the same
     bool is_watched = false;   // only until the restarting router at `far_end` is back
 
     bool is_worker_absent() const { return client != 0 && worker == 0; }

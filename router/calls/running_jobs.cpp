@@ -10,6 +10,7 @@ constexpr base::Duration job_lifetime = std::chrono::hours(24);  // of one that 
 // A worker that has not answered so long after the deadline gets the slot back.
 constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
 constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
+constexpr base::Duration process_check_interval = std::chrono::seconds(1);
 
 constexpr std::string_view worker_ended =
     "its worker has ended; it may have done a part of the job";
@@ -30,6 +31,7 @@ base::Instant expiry_of(std::optional<std::uint64_t> timeout_ms, base::Instant n
 void set_worker(PoolJob& job, const Connection& worker) {
     job.worker = worker.terminal.id();
     job.client = worker.client_number;
+    job.pid = worker.arrival.user ? worker.arrival.user->pid : 0;
     job.has_session = !worker.session.empty();
 }
 
@@ -102,6 +104,22 @@ void RunningJobs::on_client_ended(const Connection& client) {
     if (jobs_.size() > 0 && !client.address.empty()) {
         ended_.insert(client.terminal.id());
         ended_addresses_.insert(client.address);
+    }
+}
+
+// Such a client may have lost its answer in the restart, so the slot doesn't stay taken for a day.
+void RunningJobs::on_attached(const Connection& worker, const std::string& service,
+                              base::Instant now) {
+    if (restore_deadline_ == base::never || !worker.session.empty() || !worker.arrival.user) {
+        return;
+    }
+    for (PoolJob& job : jobs_.take_if([&](const PoolJob& one) {
+             return one.is_worker_absent() && !one.has_session && one.service == service &&
+                    one.pid != 0 && one.pid == worker.arrival.user->pid;
+         })) {
+        set_worker(job, worker);
+        job.expires = std::min(job.expires, now + ClientWork::open_ended_timeout);
+        jobs_.add(std::move(job));
     }
 }
 
@@ -221,29 +239,18 @@ void RunningJobs::settle_far_ends(base::Instant now) {
     }
 }
 
-std::vector<TerminalId> RunningJobs::workers_without_session(const std::string& service) const {
-    std::vector<TerminalId> workers;
-    if (const ServiceEntry* known = table_.service(service)) {
-        std::ranges::copy_if(known->here, std::back_inserter(workers), [this](TerminalId id) {
-            return connections_.find(id)->session.empty();
-        });
-    }
-    return workers;
-}
-
 // Ends the jobs of those clients of the router before this one that have not come back.
 void RunningJobs::settle_restored(base::Instant now) {
-    for (PoolJob& job : jobs_.take_if([](const PoolJob& one) { return one.is_worker_absent(); })) {
-        const std::vector<TerminalId> candidates =
-            job.has_session ? std::vector<TerminalId>() : workers_without_session(job.service);
-        if (candidates.empty()) {
-            actions_.fail_job(job, worker_ended, now);
-            continue;
-        }
-        if (candidates.size() == 1) {
-            set_worker(job, *connections_.find(candidates.front()));
-        }
-        jobs_.add(std::move(job));
+    for (const PoolJob& job : jobs_.take_if([&](const PoolJob& one) {
+             const bool lives = one.is_worker_absent() && one.pid != 0 && process_exists_ &&
+                                process_exists_(one.pid);
+             restore_deadline_ = lives ? now + process_check_interval : restore_deadline_;
+             return one.is_worker_absent() && !lives;
+         })) {
+        actions_.fail_job(job, worker_ended, now);
+    }
+    if (std::exchange(has_settled_callers_, true)) {
+        return;
     }
     jobs_.for_each([this](const PoolJob& job) {
         const envelope::Address caller = envelope::split_address(job.answer_to);

@@ -53,6 +53,8 @@ public:
 
     void on_client_ended(const Connection& client);
     void on_table_changed() { has_new_table_ = !empty(); }
+    // Gives a client without a session the jobs that its process had before the restart.
+    void on_attached(const Connection& worker, const std::string& service, base::Instant now);
     // Takes the jobs that a client has when it connects again.
     void on_report(const Connection& worker, const std::vector<envelope::WorkReport::Job>& reported,
                    base::Instant now);
@@ -60,6 +62,11 @@ public:
     // These two carry the jobs over a restart. The times of the jobs are moved by `shift`.
     std::vector<PoolJob> take_all();
     void restore(std::vector<PoolJob> jobs, base::Duration shift, base::Instant now);
+
+    // Sets who tells whether a process exists. A worker can be too busy to connect again.
+    void set_process_check(std::function<bool(std::int64_t pid)> exists) {
+        process_exists_ = std::move(exists);
+    }
 
     // Ends the jobs whose worker, machine or caller is gone. The route table must be up to date.
     void settle(base::Instant now);
@@ -76,13 +83,13 @@ private:
     void settle_far_ends(base::Instant now);
     void settle_restored(base::Instant now);
     FarEnd far_end_of(const PoolJob& job, base::Instant now);
-    std::vector<TerminalId> workers_without_session(const std::string& service) const;
 
     const Options& options_;
     const ConnectionTable& connections_;
     const RouteTable& table_;
     const Returning& returning_;
     Actions& actions_;
+    std::function<bool(std::int64_t pid)> process_exists_;
     PoolJobs jobs_;
     WorkerBreakers breakers_;
     std::set<TerminalId> ended_;             // clients, since the last settle()
@@ -90,6 +97,7 @@ private:
     base::Instant sweep_at_{};
     base::Instant return_deadline_ = base::never;   // of the first far end that may come back
     base::Instant restore_deadline_ = base::never;  // for the clients of the router before
+    bool has_settled_callers_ = false;
     bool has_new_table_ = false;
 };
 

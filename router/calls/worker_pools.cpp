@@ -108,6 +108,10 @@ void WorkerPools::send_next(WaitingQueue& queue, const PoolWorkers& workers,
     WaitingQueue::Entry entry = std::move(queue.take_some(1).front());
     --waiting_;
     Transit job = entry.ready(now);
+    if (worker != nullptr && job.origin == Origin::router && !started_.begin(job, now)) {
+        job.needs_no_error = has_news_ = true;
+        return outlet_.refuse_job(job, Refusal::link_lost, "the job has begun before", now);
+    }
     if (!running_.begin(job, *workers.service(), machine, worker, now)) {
         return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
     }
@@ -142,9 +146,9 @@ void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instan
         Transit& job = entry.ready(now);
         const envelope::EnvelopeView& view = job.view;
         const MachineEntry* sender = table().machine(envelope::split_address(view.source).machine);
-        job.is_handed_back = sender != nullptr && !sender->self && sender->knows_jobs() &&
+        job.needs_no_error = sender != nullptr && !sender->self && sender->knows_jobs() &&
                              !job.reroutable() && now < job.arrived + SentJobs::lifetime / 2;
-        if (job.is_handed_back) {
+        if (job.needs_no_error) {
             actions_.send_notice(
                 JobNotice{.code = JobNotice::return_code,
                           .job = {.answer_to = std::string(view.answer_to()),
@@ -212,7 +216,7 @@ void WorkerPools::refuse_orphans(Pool& pool, const PoolWorkers& workers, base::I
     }
     pool.orphaned_at = std::min(pool.orphaned_at, now);
     const base::Instant deadline =
-        std::max(pool.orphaned_at + Returning::patience, returning_.until(pool.key.name));
+        std::max(pool.orphaned_at + Returning::worker_timeout, returning_.until(pool.key.name));
     if (workers.has_old_router()) {
         refuse_all(pool.unbound.take_all(), Refusal::unsupported,
                    "the routers of its workers are too old for this policy", now);

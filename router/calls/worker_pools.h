@@ -23,6 +23,7 @@
 #include "router/calls/pool_workers.h"
 #include "router/calls/running_jobs.h"
 #include "router/calls/sent_jobs.h"
+#include "router/calls/started_jobs.h"
 #include "router/connections/counters.h"
 
 namespace jetway::router {
@@ -198,6 +199,7 @@ private:
     std::deque<Grant> grants_;                        // in the order in which they expire
     RunningJobs running_;
     SentJobs sent_;
+    StartedJobs started_;
     std::set<TerminalId> ended_;  // clients, since the last turn
     std::size_t waiting_ = 0;
     std::uint64_t slots_given_ = 0;

@@ -18,6 +18,7 @@ struct SystemUser {
     std::uint32_t uid = 0;
     std::uint32_t gid = 0;
     std::vector<std::uint32_t> groups{};  // supplementary groups
+    std::int64_t pid = 0;                 // of the process that has connected; 0 if unknown
 };
 
 // What a revocation is compared with.

@@ -13,7 +13,7 @@ void ClientSessions::restore(const std::vector<ClientSession>& sessions, base::I
 
 std::optional<ClientSession> ClientSessions::take(const Connection& client, base::Instant now) {
     if (now >= until_) {
-        by_number_.clear();
+        std::erase_if(by_number_, [](const auto& one) { return !one.second.has_jobs; });
     }
     const auto found = std::ranges::find_if(by_number_, [&](const auto& one) {
         return one.second.session == client.session && one.second.owner == client.owner;
@@ -27,7 +27,7 @@ std::optional<ClientSession> ClientSessions::take(const Connection& client, base
 std::vector<ClientSession> ClientSessions::take_all(base::Instant now) {
     std::vector<ClientSession> sessions;
     for (auto& [number, session] : std::exchange(by_number_, {})) {
-        if (now < until_) {
+        if (now < until_ || session.has_jobs) {
             sessions.push_back(std::move(session));
         }
     }

@@ -20,6 +20,7 @@ struct ClientSession {
     std::vector<std::string> services{};  // all that it may owe answers for
     ProtectedCallers::Names protected_callers{};
     bool has_called_protected = false;
+    bool has_jobs = false;  // of a pool: the session then outlasts `lifetime`
 };
 
 class ClientSessions {

@@ -90,6 +90,19 @@ bool FlowControl::review_listener(Congestion& congestion, const Connection& list
     return false;
 }
 
+void FlowControl::on_route_wait(Transit& transit, std::size_t bytes, base::Instant now) {
+    if (bytes > options_.high_mark() && transit.origin == Origin::service) {
+        route_reason_ = route_reason_ != 0 ? route_reason_ : ++last_reason_;
+        hold_sender(transit, route_reason_, now);
+    }
+}
+
+void FlowControl::on_route_wait_shorter(std::size_t bytes, base::Instant now) {
+    if (route_reason_ != 0 && bytes <= options_.low_mark()) {
+        end_reason(std::exchange(route_reason_, 0), now);
+    }
+}
+
 // Held destinations.
 
 bool FlowControl::leads_to(LinkId link, const MachineEntry& machine) const {

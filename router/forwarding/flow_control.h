@@ -90,6 +90,11 @@ public:
         return found != services_.end() && found->second.is_stalled;
     }
 
+    // Call these when an envelope has begun to wait for a route, and when fewer may wait. `bytes`
+    // is what waits now.
+    void on_route_wait(Transit& transit, std::size_t bytes, base::Instant now);
+    void on_route_wait_shorter(std::size_t bytes, base::Instant now);
+
     // Call it before an envelope is sent to another machine. If its destination is held, the
     // envelope is kept here.
     enum class Keeping { not_held, waits, no_room, malformed };
@@ -194,6 +199,7 @@ private:
     const Destinations& destinations_;
     Counters& counters_;
     HoldReason last_reason_ = 0;
+    HoldReason route_reason_ = 0;  // while many envelopes wait for a route
     Congestions services_;
     Congestions links_;
     std::map<std::string, std::map<std::string, HeldDestination, std::less<>>, std::less<>> held_;

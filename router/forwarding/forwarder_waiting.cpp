@@ -9,7 +9,9 @@ namespace jetway::router {
 
 void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
     const RouteWait::Added added = waiting_.add(transit, now);
-    if (added == RouteWait::Added::no_room) {
+    if (added == RouteWait::Added::waits && transit.arrived == now) {
+        flow_.on_route_wait(transit, waiting_.bytes(), now);
+    } else if (added == RouteWait::Added::no_room) {
         refuse(transit, Refusal::overloaded, "too many envelopes wait for a route", now);
     } else if (added == RouteWait::Added::too_late && parse(transit, now)) {
         refuse(transit, Refusal::no_route, "no route was found in time", now);
@@ -52,6 +54,7 @@ void Forwarder::on_table_changed(base::Instant now) {
         }
         count_waited(transit, done, now);
     }
+    flow_.on_route_wait_shorter(waiting_.bytes(), now);
 }
 
 void Forwarder::on_deadline(base::Instant now) {
@@ -68,6 +71,7 @@ void Forwarder::on_deadline(base::Instant now) {
         }
         count_waited(transit, done, now);
     }
+    flow_.on_route_wait_shorter(waiting_.bytes(), now);
 }
 
 bool Forwarder::hand_back(base::Instant now) {
@@ -97,7 +101,7 @@ bool Forwarder::hand_back(base::Instant now) {
             envelope::append_return(body, transit.body, transit.view, client.address);
             client.terminal.send_control(envelope::Kind::returned, body, now);
             connections_.list_for_write(client);
-            transit.is_handed_back = true;
+            transit.needs_no_error = true;
             refuse_job(transit, Refusal::no_instance,
                        "this router stops, so the sender has got it back", now);
         }

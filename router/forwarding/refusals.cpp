@@ -88,7 +88,7 @@ void Forwarder::refuse(const Transit& transit, Refusal refusal, std::string_view
     const bool says_not_arrived = refusal == Refusal::no_route || refusal == Refusal::no_instance ||
                                   refusal == Refusal::overloaded || refusal == Refusal::hop_limit ||
                                   refusal == Refusal::too_large;
-    if (transit.is_handed_back) {
+    if (transit.needs_no_error) {
         ++counters_.refused[static_cast<std::size_t>(refusal)];
         return;
     }

@@ -29,6 +29,7 @@ public:
         return queue_.take_if(is_wanted);
     }
     base::Instant next_deadline() const { return queue_.next_expiry(); }
+    std::size_t bytes() const { return queue_.bytes(); }
     std::size_t size() const { return queue_.size(); }
 
     Returning& returning() { return returning_; }

@@ -31,13 +31,15 @@ public:
         bool ending = false;  // the router stops afterwards: drained services stay attached
         bool done = false;
         bool is_restored = false;  // it began before this router started
+        bool serves_locally = false;  // only other machines stop choosing the services
     };
 
     void begin(const std::string& service, base::Duration quiet, base::Instant now) {
         services_.insert_or_assign(service, Drain{.since = now, .quiet = quiet});
     }
     void begin_all(base::Duration quiet, bool ending, base::Instant now) {
-        all_ = Drain{.since = now, .quiet = quiet, .ending = ending};
+        all_ = Drain{
+            .since = now, .quiet = quiet, .ending = ending, .serves_locally = ending && !all_};
     }
     // Both return false if nothing was draining.
     bool undo(std::string_view service);

@@ -89,19 +89,19 @@ std::vector<envelope::CatalogService> LocalServices::catalog() const {
     std::vector<envelope::CatalogService> all;
     all.reserve(names.size());
     for (const std::string_view name : names) {
-        append_entries(all, name);
+        append_entries(all, name, true);
     }
     return all;
 }
 
 std::vector<envelope::CatalogService> LocalServices::entries(std::string_view service) const {
     std::vector<envelope::CatalogService> entries;
-    append_entries(entries, service);
+    append_entries(entries, service, false);
     return entries;
 }
 
 void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
-                                   std::string_view service) const {
+                                   std::string_view service, bool is_for_others) const {
     if (!deployment_.access.may_offer(service, deployment_.machine)) {
         return;  // the rule came after the service
     }
@@ -109,7 +109,8 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
     const ConfiguredService* listed = configured(service);
     if (const auto attached = attachments_.instances().find(service);
         attached != attachments_.instances().end()) {
-        const bool draining = drains_.of(service) != nullptr;
+        const Drains::Drain* drain = drains_.of(service);
+        const bool draining = drain != nullptr && (is_for_others || !drain->serves_locally);
         for (const Instance& instance : attached->second) {
             const envelope::Health health = draining           ? envelope::Health::draining
                                             : instance.healthy ? envelope::Health::up

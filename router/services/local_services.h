@@ -181,7 +181,8 @@ public:
 private:
     using Cause = ServiceChange::Cause;
 
-    void append_entries(std::vector<envelope::CatalogService>& to, std::string_view service) const;
+    void append_entries(std::vector<envelope::CatalogService>& to, std::string_view service,
+                        bool is_for_others) const;
     std::optional<ServiceState> state_of(std::string_view service) const;
     std::optional<base::Error> why_not_set_policy(std::string_view service) const;
     const ConfiguredService* listed_without_address(std::string_view service) const;

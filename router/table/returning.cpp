@@ -18,6 +18,9 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
         const auto after = gossip.find(name);
         const bool is_lost = before != nullptr && before->reachable() &&
                              before->catalog != nullptr && (!after || after->selected == nullptr);
+        if (is_lost && before->stopping) {
+            renew_all(now);
+        }
         if (!watches(now)) {
             if (is_lost) {
                 note(*before->catalog, now, relink_timeout);
@@ -28,6 +31,15 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
             }
         } else if (is_lost) {
             note(*before->catalog, now);
+        }
+    }
+}
+
+// A router cuts other machines off a while before it ends, but its time counts from its end.
+void Returning::renew_all(base::Instant now) {
+    for (Names* names : {&names_, &listeners_}) {
+        for (auto& [name, until] : *names) {
+            until = until > now ? now + patience : until;
         }
     }
 }

@@ -22,8 +22,10 @@ namespace jetway::router {
 
 class Returning {
 public:
-    // A router has 5 s to come back. Its links and clients need the last second.
-    static constexpr base::Duration patience = std::chrono::seconds(6);
+    // A router has 5 s to come back. Its neighbours need up to 2 s more to find it and link to it.
+    static constexpr base::Duration patience = std::chrono::seconds(7);
+    // A pool's only worker has 5 s to come back, and another second to attach.
+    static constexpr base::Duration worker_timeout = std::chrono::seconds(6);
     static constexpr base::Duration relink_timeout = std::chrono::seconds(2);
     static constexpr std::size_t most = 10'000;  // names
     static constexpr std::size_t listeners_max = 50'000;
@@ -67,6 +69,7 @@ public:
                                                                       base::Instant now) const;
 
 private:
+    void renew_all(base::Instant now);
     void note(const envelope::Catalog& catalog, base::Instant now,
               base::Duration timeout = patience);
 

@@ -9,7 +9,7 @@ namespace jetway::daemon {
 router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     router::Arrival arrival{.by = by, .peer_address = stream.peer_name()};
     if (const io::PeerCredentials peer = stream.peer_credentials(); peer.known) {
-        arrival.user = {.uid = peer.uid, .gid = peer.gid, .groups = peer.groups};
+        arrival.user = {.uid = peer.uid, .gid = peer.gid, .groups = peer.groups, .pid = peer.pid};
     }
     arrival.encrypted = stream.encrypted();
     arrival.certified = stream.certified();

@@ -1,5 +1,7 @@
 #include "runtime/daemon/handover_file.h"
 
+#include <cerrno>
+#include <csignal>
 #include <cstdio>
 
 #include "runtime/io/file.h"
@@ -28,6 +30,8 @@ void load_handover(const std::string& path, router::Router& router, base::Instan
     }
     const std::uint64_t unix_ms = io::wall_clock_ms();
     const std::chrono::milliseconds age(unix_ms - std::min(unix_ms, handover->made_unix_ms));
+    router.set_process_check(
+        [](std::int64_t pid) { return ::kill(static_cast<pid_t>(pid), 0) == 0 || errno == EPERM; });
     router.take_over(std::move(*handover), age, now);
 }
 

@@ -477,8 +477,8 @@ private:
     void fail(std::uint64_t id, const JetwayError& error) {
         const Entry& entry = calls_.at(id);
         if (entry.call.kind == Call::Kind::again && lost_) {
-            lost_(JetwayError(error.code, "an envelope to " + entry.call.destination +
-                                              " is lost: " + error.message));
+            lost_(JetwayError("link-lost", "an envelope to " + entry.call.destination +
+                                               " is lost: " + error.message));
         } else if (entry.is_answer()) {
             dropped_("an answer of `" + entry.call.service + "` to " + entry.call.destination +
                      ": " + error.what());

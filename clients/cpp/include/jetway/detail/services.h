@@ -65,7 +65,8 @@ public:
     // False if the owner should stop reading, so that the router holds the senders. While a call
     // waits, everything is read. Otherwise a handler that asks another service would get no answer.
     bool reads() const {
-        return inbox_.bytes() < enough_bytes || protocol_.calls().has_calls() || !is_open();
+        return inbox_.bytes() < enough_bytes || protocol_.calls().has_calls() || !is_open() ||
+               !protocol_.is_up() || protocol_.calls().is_suspended();
     }
 
     // A second call can only shorten the time.
