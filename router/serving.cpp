@@ -301,7 +301,8 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
          .now = now_,
          .work = [this] { return work_in_progress(); },
          .outgoing_streams = [this] { return count_outgoing(stream_ends_.uses()); },
-         .neighbour_groups = [this] { return group_neighbours(gossip_, neighbours()); }});
+         .neighbour_groups = [this] { return group_neighbours(gossip_, neighbours()); },
+         .waiting_jobs = forwarder_.calls().pools().waiting()});
 }
 
 // Tries the requests on a copy of the services. The copy replaces the present services only if all

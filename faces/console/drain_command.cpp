@@ -72,6 +72,10 @@ std::vector<std::string> warnings_of(const Json& answer, const std::string& mach
                            format_plural(streams, "open stream") +
                            " to other services, which a stop would break");
     }
+    if (const std::uint64_t jobs = number_at(answer, "waitingJobs"); jobs > 0) {
+        warnings.push_back("programs at " + machine + " have " + format_plural(jobs, "job") +
+                           " in the queues of pools, which only a restart within 5 s would keep");
+    }
     return warnings;
 }
 

@@ -190,6 +190,7 @@ Json drain_state(const ServicesNow& here) {
             {"done", !drains.active()},
             {"services", std::move(rows)},
             {"outgoingStreams", here.outgoing_streams()},
+            {"waitingJobs", here.waiting_jobs},
             {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }
 

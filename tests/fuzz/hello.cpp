@@ -2,6 +2,7 @@
 #include "envelope/hello.h"
 
 #include "envelope/address.h"
+#include "envelope/work.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -87,6 +88,9 @@ void hello(base::ByteView bytes) {
     Input input(bytes);
     const std::size_t kind = input.last() % 4;
     const base::ByteView body = input.bytes(bytes.size());
+    if (const std::optional<envelope::WorkReport> work = envelope::read_work(body)) {
+        ensure(work->jobs.size() <= envelope::WorkReport::entries_max, "a WORK has a bound");
+    }
     switch (kind) {
         case 0:
             return read_hello(body);

@@ -1,53 +1,9 @@
 // Worker pools, cancellation, and `service@**`.
 #include "base/random.h"
 #include "tests/router/asking.h"
+#include "tests/router/calls/pool_peers.h"
 
 namespace jetway::router::testing {
-
-namespace {
-
-void with_pool(Options& options) {
-    services::ConfiguredService farm;
-    farm.name = "farm";
-    farm.policy = *services::parse_policy("pool");
-    options.services.push_back(farm);
-}
-
-Peer& pool_worker(Mesh& mesh, const std::string& at, std::uint32_t slots = 1,
-                  const std::vector<std::string>& capabilities = {}) {
-    envelope::Hello hello;
-    hello.protocol = {envelope::protocol_version};
-    hello.calls = true;
-    hello.services = {
-        {.name = "farm", .capabilities = capabilities, .version = {}, .concurrency = slots}};
-    Peer& peer = mesh.connect(at);
-    peer.say_hello(hello);
-    mesh.wait(milliseconds(50));
-    return peer;
-}
-
-void submit(Peer& caller, std::uint64_t id, std::uint32_t timeout_ms = 600'000,
-            std::string_view to = "farm") {
-    const Bytes raw_id = number(id);
-    envelope::EnvelopeFields job = fields(to);
-    job.id = raw_id;
-    job.timeout_ms = timeout_ms;
-    caller.send(job);
-}
-
-void complete(Peer& worker, const Got& job) {
-    envelope::EnvelopeFields answer = fields(job.view().answer_to());
-    answer.in_reply_to = job.view().id;
-    worker.send(answer);
-}
-
-void withdraw(Peer& caller, std::uint64_t id, std::string_view to = "farm") {
-    Bytes body;
-    envelope::Packer(body).map(2).text("destination").text(to).text("id").number(id);
-    caller.say(Kind::cancel, body);
-}
-
-}  // namespace
 
 TEST_SUITE("router.pools") {
     TEST_CASE("an answer or a cancellation may write the id of its job in another width") {
@@ -367,14 +323,6 @@ TEST_SUITE("router.pools") {
         for (Peer* listener : listeners) {
             CHECK(listener->envelopes().size() == 1);
         }
-    }
-
-    TEST_CASE("a pool refuses the options that it would ignore") {
-        for (const char* text :
-             {"pool split=v1:100", "pool breaker=errors:1", "pool rules=a=b:version=c"}) {
-            CHECK_FALSE(services::parse_policy(text));
-        }
-        CHECK(services::parse_policy("pool timeout=5s")->text() == "pool timeout=5s");
     }
 }
 
