@@ -305,20 +305,50 @@ The columns:
 
 ## Restarts and upgrades
 
-With the [client libraries](../clients/README.md), no request fails when routers restart one after another. New requests wait until
-the router is back. (The table's client is simpler: it counts these requests as *not taken*.) This also holds when the router is the
-only path between two machines. There are limits:
+With the [client libraries](../clients/README.md) and `jetway serve`, jobs outlast planned operations, however long they take.
 
-- The router must be back within 5 s, and within the request's timeout.
-- A router waits 2 s (half of `shutdown_grace`) for the answers that its own clients expect. Slower requests fail with `link-lost`.
-- A request also fails with `link-lost` if its handler is on the stopping router's machine, and begins a request of its own during that wait.
-  For example, `shop` handles a request by calling `db`. Its client holds that new call until the router is back, so `shop` answers too late.
-- Messages that a slow link has not carried within `shutdown_grace` fail with `link-lost`, too.
-- Byte streams that begin or end at this router break.
+- **A router restarts.** After SIGTERM, it hands its clients' [sessions](protocol.md#client-sessions) and jobs to its successor. If that
+  is back within 5 s, no request, message, hairpin, pool job or event fails, and no streamed call that has not begun. Handlers keep
+  running, and new calls wait. This also holds when the router is the only relay between two machines.
+- **A machine is drained.** `jetway drain --all` waits for the jobs and the open streams of its services, and shows them. It warns if
+  the machine is the only relay between others. The drain outlives a restart of the router, and `jetway undrain all` attaches the
+  workers again.
+- **A worker gets SIGTERM.** It takes no new jobs, and finishes those that it has, also across a restart of its router. A second signal
+  or `--shutdown-timeout` gives them up, and their callers get an error.
 
-When a router is killed, the requests in it fail with `link-lost` or `timeout`. Services connect again and serve on.
+To upgrade a machine, drain it, restart its router and its workers, and undrain it. Without a drain, SIGTERM to the router and the
+workers at once fails no pool job either.
 
-`tests/clients/test_restarts.py` tests both, and `tests/packages` upgrades the Debian package under load.
+The table lists the calls that such an operation does affect. The service has its only instance on the worker's machine, and the caller
+reaches it through a relay. A call *is new* if it is sent while that instance is drained, stopping or gone.
+
+| operation | kind of call | if the call | then it |
+|---|---|---|---|
+| restart of the caller's router, restart of the worker's router | streamed call | has begun | fails with `link-lost` |
+| drain of the worker's machine, SIGTERM to the worker | request, send, hairpin, streamed call | is new | fails with `no-instance` or `no-route` |
+| drain of the worker's machine, SIGTERM to the worker | `@*`, `@**` | is new | skips that listener |
+
+A broken streamed call never looks complete. A call that fails with `no-instance` or `no-route` has not begun, so you can retry it.
+The sender of an event isn't told of a skipped listener while the service has another one.
+
+These limits apply:
+
+- The router must stop gracefully, and be back within 5 s and within the call's timeout. If it is killed or comes later, the requests that
+  it had taken fail with `link-lost` or `timeout`, and new ones with `no-route`. Services connect again and serve on.
+- A client without a session, such as an older library, can't continue at the next router. Its router waits 2 s (half of
+  `shutdown_grace`) for the answers that it expects, and slower requests fail with `link-lost`. The client of the first table is such a
+  client, and counts the requests during a restart as *not taken*.
+- Callers that use `/svc` by 9P at the restarting router lose their connections, and so do callers of HTTP services there.
+- Messages that a slow link has not carried within `shutdown_grace` fail with `link-lost`.
+- Byte streams that begin or end at the restarting router break. Those that it only relays go on.
+- Only a [pool](calls.md#worker-pools) keeps new jobs for a worker that restarts. They wait while it finishes its jobs, and for 5 s after its end.
+  Give any other service a second instance.
+- With an [access rule](access.md), a request that is on its way to an instance that has just left gets `no-instance`, even if another
+  machine has an instance. This doesn't apply to pool jobs.
+
+`tests/e2e/test_operations.py` crosses each kind of call with each operation, with and without access rules, and checks this table.
+`tests/e2e/test_farm.py` upgrades a pool of six workers machine by machine, with jobs of 20 s if `JETWAY_LONG=1` is set.
+`tests/clients/test_restarts.py` restarts and kills routers, and `tests/packages` upgrades the Debian package under load.
 
 ## HTTP requests from outside
 

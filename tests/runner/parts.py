@@ -24,6 +24,7 @@ LONG_JOBS = {
     "tests/e2e/test_admin.py": 40,
     "tests/e2e/test_calls.py": 40,
     "tests/programs/test_web_page.py": 40,
+    "tests/e2e/test_operations.py": 30,
     "tests/clients/test_cpp.py": 30,
     "tests/clients/test_js.py": 30,
     "tests/clients/test_restarts.py": 30,
