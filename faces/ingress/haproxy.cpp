@@ -43,7 +43,11 @@ constexpr std::string_view frontend_start = R"(
 backend clients from usual
     stick-table type ipv6 size 100k expire 1h store conn_cur
 
-frontend ingress from usual
+# The frontend watches for clients that hang up. Only backends with the same option act on that.
+defaults watching from usual
+    option abortonclose
+
+frontend ingress from watching
     # At a listener for IPv6, a client with IPv4 has a mapped address.
     tcp-request connection set-var(sess.client) src,regsub(^::ffff:,)
     tcp-request connection track-sc2 var(sess.client),ipmask(32,64) table clients

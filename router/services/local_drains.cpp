@@ -142,13 +142,15 @@ void LocalServices::check_drains(const RouterActivity& activity, base::Instant n
     const bool alone = services.empty() && !activity.has_neighbours;
     bool done = (all->ending || activity.work.empty()) && !activity.has_queued &&
                 (alone || is_quiet(*all, activity.last_transit, now));
-    for (const std::string& service : services) {
-        const bool drained = is_drained(service, *all, activity, now);
-        if (drained && !all->ending) {
-            detach_drained(service, activity);
-        }
-        done = done && drained;
+    // The notice of a detach is an envelope, which would end the quiet time of the client's other services.
+    std::vector<std::string> drained;
+    std::ranges::copy_if(services, std::back_inserter(drained), [&](const std::string& service) {
+        return is_drained(service, *all, activity, now);
+    });
+    for (const std::string& service : all->ending ? std::vector<std::string>() : drained) {
+        detach_drained(service, activity);
     }
+    done = done && drained.size() == services.size();
     all->done = done;
     if (done) {
         report("drained", {{"what", "all"}});
