@@ -22,10 +22,11 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ClientSession, session, owner, number, receiv
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PoolJob, source, answer_to, id, service, machine, far_end,
                                    incarnation, is_protected, expires, began, version, client, pid,
                                    has_session, is_watched)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(LeftEnvelope, body, flags, is_protected, is_watched)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Call, named, target, has_many_answers, is_traced)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made_unix_ms, clients,
-                                   jobs, awaited_pools, protected_calls)
+                                   jobs, envelopes, awaited_pools, protected_calls)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;

@@ -9,6 +9,7 @@
 #include "router/calls/pool_jobs.h"
 #include "router/connections/client_sessions.h"
 #include "router/forwarding/protected_calls.h"
+#include "router/forwarding/transit.h"
 
 namespace jetway::router {
 
@@ -19,6 +20,7 @@ struct Handover {
     std::uint64_t made_unix_ms = 0;  // set by the daemon
     std::vector<ClientSession> clients{};
     std::vector<PoolJob> jobs{};
+    std::vector<LeftEnvelope> envelopes{};
     std::vector<std::string> awaited_pools{};  // whose workers will probably come back
     std::vector<ProtectedCalls::Stored> protected_calls{};
 };

@@ -391,6 +391,7 @@ private:
     Requests requests_;
     std::function<void(std::string_view)> watch_;
     base::Instant stopping_since_ = base::never;
+    std::vector<LeftEnvelope> left_behind_;  // for the handover
     base::Instant review_tunnels_at_ = base::never;
     bool was_drained_ = false;    // by command, before it began to stop
     bool has_new_state_ = false;  // see Effects

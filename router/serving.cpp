@@ -156,8 +156,8 @@ bool Router::is_excused_by_work(Connection& client, bool is_silent) {
         return false;
     }
     client.busy_until = client.busy_until.value_or(client.forwarding.work.owed_until());
-    refresh();
     const auto is_only_instance = [this](const std::string& name) {
+        refresh();
         const ServiceEntry* service = table_.service(name);
         return service != nullptr && std::ranges::count_if(service->offers, &Offer::up) == 1;
     };

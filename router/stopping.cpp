@@ -63,7 +63,9 @@ bool Router::hand_over_clients(base::Instant now) {
     });
     forwarder_.calls().pools().begin_stop(now);
     forwarder_.calls().pools().turn(now);
-    return !forwarder_.hand_back(now) && !tunnels_.has_unacknowledged();
+    const bool has_more = forwarder_.hand_back(now);
+    std::ranges::move(forwarder_.take_left_behind(now), std::back_inserter(left_behind_));
+    return !has_more && !tunnels_.has_unacknowledged();
 }
 
 Handover Router::take_handover(base::Instant now) {
@@ -72,6 +74,7 @@ Handover Router::take_handover(base::Instant now) {
                       .made_at = now,
                       .clients = sessions_.take_all(now),
                       .jobs = forwarder_.calls().pools().running().take_all(),
+                      .envelopes = std::move(left_behind_),
                       .awaited_pools = services_.awaited(),
                       .protected_calls = forwarder_.protected_calls().store()};
     connections_.for_each([&](const Connection& client) {
@@ -103,7 +106,15 @@ Handover Router::take_handover(base::Instant now) {
 
 void Router::take_over(Handover handover, base::Duration age, base::Instant now) {
     begin_call(now);
-    if (handover.machine != options_.machine || age >= ClientSessions::lifetime) {
+    if (handover.machine != options_.machine) {
+        return;
+    }
+    for (const LeftEnvelope& envelope : handover.envelopes) {
+        if (age < (envelope.is_watched ? Returning::patience : std::chrono::hours(1))) {
+            forwarder_.restore(envelope, now);
+        }
+    }
+    if (age >= ClientSessions::lifetime) {
         return;
     }
     sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
@@ -116,6 +127,11 @@ void Router::take_over(Handover handover, base::Duration age, base::Instant now)
             std::string(envelope::client_prefix) + std::to_string(client.number), now);
         for (const std::string& service : client.attached) {
             forwarder_.returning().note_instance(service, client.number, now);
+        }
+    }
+    for (const PoolJob& job : handover.jobs) {
+        if (!job.far_end.empty()) {
+            forwarder_.returning().note("@" + job.far_end, now);
         }
     }
     for (const std::string& pool : handover.awaited_pools) {

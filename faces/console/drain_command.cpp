@@ -89,6 +89,16 @@ bool is_drained(const Json& answer, const std::string& service) {
     });
 }
 
+// Routers before 0.2.0 forget a finished drain so soon that nobody can tell.
+bool is_called_off(const Json& answer, const std::string& service) {
+    const Json& services = list_at(answer, "services");
+    return !flag_at(answer, "all") &&
+           (service.empty() ||
+            (answer.contains("separated") && std::ranges::none_of(services, [&](const Json& one) {
+                 return text_at(one, "name") == service;
+             })));
+}
+
 struct DrainOptions {
     std::string service{};   // empty: the whole router
     base::Duration quiet{};  // how long a service must have been quiet; zero: the router's default
@@ -119,6 +129,10 @@ public:
         const std::string about = name() + " of router@" + machine;
         if (!answer) {
             host.fail(about, answer.error());
+            return;
+        }
+        if (!options_.undo && is_called_off(*answer, options_.service)) {
+            host.fail(about, {"cancelled", "the drain was called off, so it is in use again"});
             return;
         }
         if (options_.undo || is_drained(*answer, options_.service)) {

@@ -201,7 +201,7 @@ void RunningJobs::settle_ended_clients(base::Instant now) {
 
 // A machine that a restart has cut off is waited for.
 RunningJobs::FarEnd RunningJobs::far_end_of(const PoolJob& job, base::Instant now) {
-    if (job.far_end.empty()) {
+    if (job.far_end.empty() || is_stopped_) {
         return FarEnd::there;
     }
     const MachineEntry* machine = table_.machine(job.far_end);

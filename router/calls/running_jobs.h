@@ -59,6 +59,8 @@ public:
     void on_report(const Connection& worker, const std::vector<envelope::WorkReport::Job>& reported,
                    base::Instant now);
 
+    // From now on, the routes say nothing about the jobs, since this router gives them up.
+    void stop() { is_stopped_ = true; }
     // These two carry the jobs over a restart. The times of the jobs are moved by `shift`.
     std::vector<PoolJob> take_all();
     void restore(std::vector<PoolJob> jobs, base::Duration shift, base::Instant now);
@@ -99,6 +101,7 @@ private:
     base::Instant restore_deadline_ = base::never;  // for the clients of the router before
     bool has_settled_callers_ = false;
     bool has_new_table_ = false;
+    bool is_stopped_ = false;
 };
 
 }  // namespace jetway::router

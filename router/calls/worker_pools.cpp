@@ -270,9 +270,12 @@ void WorkerPools::turn(base::Instant now) {
 }
 
 // No caller waits for a hairpin, so its receiver would never hear that this machine has gone.
-void WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
+bool WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
     const std::string_view receiver = envelope::split_address(job.answer_to).machine;
     const MachineEntry* sender = table().machine(envelope::split_address(job.source).machine);
+    if (sender != nullptr && !sender->self && sender->name == receiver) {
+        return true;  // the sender's router follows a job if the answer comes back to it
+    }
     std::vector<const MachineEntry*> machines{sender, table().machine(receiver)};
     if (const ServiceEntry* service = table().service(job.answer_to)) {
         for (const std::uint32_t machine : service->reachable) {
@@ -282,35 +285,19 @@ void WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
     const auto watcher = std::ranges::find_if(machines, [](const MachineEntry* one) {
         return one != nullptr && !one->self && one->reachable() && one->knows_jobs();
     });
-    // The sender's router follows a job anyway if the answer comes back to it.
-    if (watcher != machines.end() &&
-        (sender == nullptr || sender->self || sender->name != receiver)) {
+    if (watcher != machines.end()) {
         JobNotice notice{.code = JobNotice::watch_code, .job = job, .number = options_.incarnation};
         notice.job.machine = (*watcher)->name;
         actions_.send_notice(notice, now);
     }
+    return watcher != machines.end();
 }
 
 void WorkerPools::begin_stop(base::Instant now) {
     if (std::exchange(is_stopping_, true)) {
         return;
     }
-    const auto is_left_behind = [this](const WaitingQueue::Entry& entry) {
-        const Connection* sender = connections_.find(entry.transit.from);
-        return (sender == nullptr || !sender->is_handed_over) && !entry.view().reply_to.empty();
-    };
     for (auto& [text, pool] : pools_) {
-        const PoolWorkers workers(destinations_, pool.key);
-        std::vector<const MachineEntry*> others = workers.machines();
-        std::erase_if(others, [](const MachineEntry* one) { return one->self; });
-        WaitingQueue leaving;
-        for (WaitingQueue::Entry& job :
-             others.empty() ? Entries() : pool.unbound.take_if(is_left_behind)) {
-            leaving.put_back(std::move(job));
-        }
-        while (leaving.size() > 0) {
-            send_next(leaving, workers, *others[leaving.size() % others.size()], nullptr, now);
-        }
         pool.wants.clear();
         pool.asked.clear();
         pool.granted.clear();
@@ -329,6 +316,7 @@ void WorkerPools::begin_stop(base::Instant now) {
 
 void WorkerPools::stop(base::Instant now) {
     is_stopping_ = is_stopped_ = true;
+    running_.stop();
     for (WaitingQueue::Entry& job : take_if(is_any)) {
         outlet_.refuse_job(job.ready(now), Refusal::no_instance,
                            "this router stops; the job has not started", now);

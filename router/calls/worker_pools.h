@@ -102,10 +102,11 @@ public:
     void turn(base::Instant now);
     void expire_copies(base::Instant now) { sent_.expire(now); }
 
-    // For a router that stops. The first call starts no more jobs, and leaves those that need no
-    // caller here to other routers. Then take_if() gets the jobs that go back to their callers, and
-    // stop() refuses the rest.
+    // For a router that stops. begin_stop() starts no more jobs, take_if() gets those that go back to
+    // their callers or on to the next router, and stop() refuses the rest.
     void begin_stop(base::Instant now);
+    // Asks another router to fail this hairpin unless this one comes back. Returns false if none can.
+    bool ask_to_watch(const PoolJob& job, base::Instant now);
     std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted);
     void stop(base::Instant now);
 
@@ -176,7 +177,6 @@ private:
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
     void refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now);
-    void ask_to_watch(const PoolJob& job, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp

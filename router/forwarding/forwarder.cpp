@@ -171,11 +171,7 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
 // Binds an envelope at its first router.
 void Forwarder::bind(Transit& transit, base::Instant now) {
     const Destination to = find(transit);
-    Decision decision = decider(transit.view, now).at_first(to, transit.view.destination);
-    if (to.address.everywhere() && decision.refusal != Refusal::bad_envelope &&
-        !listening_machines(to, table(), returning(), now).empty()) {
-        decision.outcome = Decision::Outcome::copied;
-    }
+    const Decision decision = decide_at_first(to, transit.view.destination, &transit.view, now);
     if (!to.address.machine.empty()) {
         transit.flags &= static_cast<std::uint8_t>(~flag::reroutable);
         transit.pin = to.address.machine;
@@ -257,8 +253,20 @@ Destination Forwarder::resolve(std::string_view destination,
 
 Decision Forwarder::decide(std::string_view destination, base::Instant now,
                            const envelope::EnvelopeView* envelope) const {
-    const Decider decider(destinations_.table(), connections_, flow_, envelope, now);
-    return decider.at_first(resolve(destination, envelope), destination);
+    return decide_at_first(resolve(destination, envelope), destination, envelope, now);
+}
+
+// An event also goes to listeners that aren't up at this moment.
+inline Decision Forwarder::decide_at_first(const Destination& to, std::string_view text,
+                                           const envelope::EnvelopeView* envelope,
+                                           base::Instant now) const {
+    Decision decision = Decider(table(), connections_, flow_, envelope, now).at_first(to, text);
+    if (decision.outcome == Decision::Outcome::refused && to.address.everywhere() &&
+        decision.refusal != Refusal::bad_envelope &&
+        !listening_machines(to, table(), returning(), now).empty()) {
+        decision.outcome = Decision::Outcome::copied;
+    }
+    return decision;
 }
 
 // `web@machine-b#2` is the second instance there.

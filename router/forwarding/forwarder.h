@@ -99,6 +99,9 @@ public:
     // For shutdown: gives the waiting envelopes of handed-over clients back to them, as far as their
     // queues have room. Returns true if more are left.
     bool hand_back(base::Instant now);
+    // Then this one takes the hairpins of other clients, and what senders that have ended left behind.
+    std::vector<LeftEnvelope> take_left_behind(base::Instant now);
+    void restore(const LeftEnvelope& envelope, base::Instant now);
     ProtectedCalls& protected_calls() { return access_.calls(); }
     // Call it at the end of every turn.
     void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
@@ -208,6 +211,8 @@ private:
     Decider decider(const envelope::EnvelopeView& envelope, base::Instant now) const {
         return {destinations_.table(), connections_, flow_, &envelope, now};
     }
+    Decision decide_at_first(const Destination& to, std::string_view text,
+                             const envelope::EnvelopeView* envelope, base::Instant now) const;
     void bind(Transit& transit, base::Instant now);
     void bind_again(Transit& transit, base::Instant now);
     Destination find(Transit& transit) {
@@ -263,6 +268,9 @@ private:
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
                      base::Instant now);
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
+
+    // forwarder_handover.cpp
+    std::deque<WaitingQueue::Entry> take_waiting_if(const WaitingQueue::Filter& is_wanted);
 
     // forwarder_waiting.cpp
     bool somebody_waits(const Transit& transit, base::Instant now);

@@ -2,7 +2,6 @@
 // RouteWait, FlowControl and WorkerPools.
 #include <algorithm>
 
-#include "envelope/work.h"
 #include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
@@ -72,41 +71,6 @@ void Forwarder::on_deadline(base::Instant now) {
         count_waited(transit, done, now);
     }
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
-}
-
-bool Forwarder::hand_back(base::Instant now) {
-    bool has_more = false;
-    std::map<TerminalId, std::size_t> planned;  // bytes
-    const auto goes_back = [&](const WaitingQueue::Entry& entry) {
-        const Connection* client = connections_.find(entry.transit.from);
-        if (client == nullptr || !client->is_handed_over || !client->terminal.up() ||
-            (entry.transit.flags & envelope::flag::possible_duplicate) != 0 ||
-            entry.view().destination.ends_with('*')) {
-            return false;
-        }
-        std::size_t& bytes = planned[entry.transit.from];
-        if (bytes + client->terminal.output().size() > options_.terminal.low_mark()) {
-            has_more = true;
-            return false;
-        }
-        bytes += entry.body->size();
-        return true;
-    };
-    for (auto entries : {calls_.pools().take_if(goes_back), flow_.take_if(goes_back),
-                         waiting_.take_if(goes_back)}) {
-        for (WaitingQueue::Entry& entry : entries) {
-            Transit& transit = entry.ready(now);
-            Connection& client = *connections_.find(transit.from);
-            base::Bytes body;
-            envelope::append_return(body, transit.body, transit.view, client.address);
-            client.terminal.send_control(envelope::Kind::returned, body, now);
-            connections_.list_for_write(client);
-            transit.needs_no_error = true;
-            refuse_job(transit, Refusal::no_instance,
-                       "this router stops, so the sender has got it back", now);
-        }
-    }
-    return has_more;
 }
 
 void Forwarder::flow_turn(base::Instant now) {

@@ -73,6 +73,14 @@ struct Transit {
     }
 };
 
+// An envelope that waits in a router that stops, for the next one, since its sender can't take it back.
+struct LeftEnvelope {
+    std::string body;
+    std::uint8_t flags = 0;
+    bool is_protected = false;
+    bool is_watched = false;  // another router reports it as lost unless the next one is in time
+};
+
 // A queue in the order of arrival, with a limit in bytes. It copies the envelopes.
 class WaitingQueue {
 public:

@@ -34,8 +34,10 @@ bool Drains::active() const {
                        [](const auto& entry) { return !entry.second.done; });
 }
 
-void Drains::forget_finished() {
-    std::erase_if(services_, [](const auto& entry) { return entry.second.done; });
+void Drains::forget_finished(base::Instant before) {
+    std::erase_if(services_, [before](const auto& entry) {
+        return entry.second.done && entry.second.done_at < before;
+    });
 }
 
 }  // namespace jetway::services

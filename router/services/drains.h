@@ -31,6 +31,7 @@ public:
         bool ending = false;  // the router stops afterwards: drained services stay attached
         bool done = false;
         bool is_restored = false;  // it began before this router started
+        base::Instant done_at{};
         bool serves_locally = false;  // only other machines stop choosing the services
     };
 
@@ -55,8 +56,8 @@ public:
 
     // True if any drain is unfinished.
     bool active() const;
-    // Drops finished drains of single services.
-    void forget_finished();
+    // Drops the drains of single services that were done before then.
+    void forget_finished(base::Instant before);
 
 private:
     std::map<std::string, Drain, std::less<>> services_;

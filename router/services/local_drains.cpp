@@ -42,7 +42,7 @@ Result<void> LocalServices::drain(const std::string& service, base::Duration qui
         return Error{"no-instance", "no instance of " + in_quotes(service) +
                                         " is attached or registered here: see jetway services"};
     }
-    drains_.forget_finished();
+    drains_.forget_finished(now - std::chrono::seconds(10));  // its command may still ask
     registrations_.set_draining(service, true);
     drains_.begin(service, quiet, now);
     report("draining", {{"what", service}});
@@ -128,6 +128,7 @@ void LocalServices::check_drains(const RouterActivity& activity, base::Instant n
         }
         drain.done = is_drained(service, drain, activity, now);
         if (drain.done) {
+            drain.done_at = now;
             detach_drained(service, activity);
             report("drained", {{"what", service}});
         } else {

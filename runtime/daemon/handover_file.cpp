@@ -9,6 +9,18 @@
 
 namespace jetway::daemon {
 
+namespace {
+
+// A process that has ended still exists until its parent has waited for it. /proc may be hidden.
+bool is_running(std::int64_t pid) {
+    constexpr std::size_t stat_size_max = 4'096;
+    const auto stat = io::read_file("/proc/" + std::to_string(pid) + "/stat", stat_size_max);
+    const bool is_zombie = stat && stat->substr(stat->rfind(')') + 1).starts_with(" Z");
+    return !is_zombie && (::kill(static_cast<pid_t>(pid), 0) == 0 || errno == EPERM);
+}
+
+}  // namespace
+
 base::Result<void> save_handover(const std::string& path, router::Handover& handover) {
     constexpr unsigned owner_only = 0600;
     handover.made_unix_ms = io::wall_clock_ms();
@@ -30,8 +42,7 @@ void load_handover(const std::string& path, router::Router& router, base::Instan
     }
     const std::uint64_t unix_ms = io::wall_clock_ms();
     const std::chrono::milliseconds age(unix_ms - std::min(unix_ms, handover->made_unix_ms));
-    router.set_process_check(
-        [](std::int64_t pid) { return ::kill(static_cast<pid_t>(pid), 0) == 0 || errno == EPERM; });
+    router.set_process_check(is_running);
     router.take_over(std::move(*handover), age, now);
 }
 

@@ -334,7 +334,11 @@ The sender of an event isn't told of a skipped listener while the service has an
 These limits apply:
 
 - The router must stop gracefully, and be back within 5 s and within the call's timeout. If it is killed or comes later, the requests that
-  it had taken fail with `link-lost` or `timeout`, and new ones with `no-route`. Services connect again and serve on.
+  it had taken fail with `link-lost` or `timeout`, and new ones with `no-route`. Services connect again and serve on. Their answers can then follow
+  such an error. Hairpins that waited in a killed router are lost.
+- A worker over TCP or WebSocket must connect again within 7 s, so a handler must not block its client for that long. A listener loses the
+  events that it has not read within `shutdown_grace`, and the router logs that.
+- `jetway request` and `jetway send` need a running router when they start. The libraries and `jetway serve` wait for it.
 - A client without a session, such as an older library, can't continue at the next router. Its router waits 2 s (half of
   `shutdown_grace`) for the answers that it expects, and slower requests fail with `link-lost`. The client of the first table is such a
   client, and counts the requests during a restart as *not taken*.

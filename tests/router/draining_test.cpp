@@ -189,7 +189,7 @@ TEST_SUITE("router.draining") {
         mesh.wait(milliseconds(100));
         CHECK(back.envelopes().size() == 2);
         back.hang_up();
-        mesh.wait(seconds(5));
+        mesh.wait(Returning::patience);
         asker.send("web");
         mesh.wait(milliseconds(100));
         CHECK(asker.error() == "no-route");

@@ -23,6 +23,10 @@ Peer& session_client(Mesh& mesh, const std::string& at, std::uint8_t secret,
     return peer;
 }
 
+std::string address_of(Peer& client) {
+    return envelope::read_hello(client.take(Kind::hello).at(0).body, 0)->address;
+}
+
 Handover stop_gracefully(Mesh& mesh, const std::string& machine) {
     mesh[machine].announce_stop(mesh.now);
     mesh.wait(milliseconds(100));
@@ -66,6 +70,7 @@ TEST_SUITE("router.handover") {
         line(mesh, with_pool);
         Peer& worker = pool_worker(mesh, "c");
         Peer& caller = session_client(mesh, "a", 1);
+        const std::string address = address_of(caller);
         submit(caller, 1);
         submit(caller, 2);
         mesh.wait(milliseconds(100));
@@ -78,12 +83,12 @@ TEST_SUITE("router.handover") {
         start_after(mesh, handover, {"b"});
         Peer& stranger = session_client(mesh, "a", 2);  // at the terminal that the caller had
         mesh.wait(seconds(2));
-        CHECK(stranger.address() != caller.address());
+        CHECK(address_of(stranger) != address);
         CHECK(stranger.envelopes().empty());
         Peer& back = session_client(mesh, "a", 1);
-        CHECK(back.address() == caller.address());
+        CHECK(address_of(back) == address);
         CHECK(back.only().view().error.empty());
-        CHECK(session_client(mesh, "a", 1).address() != caller.address());
+        CHECK(address_of(session_client(mesh, "a", 1)) != address);
     }
 
     TEST_CASE("nobody else can answer a protected call after the restart") {
@@ -97,7 +102,8 @@ TEST_SUITE("router.handover") {
         start_after(mesh, stop_gracefully(mesh, "a"), {}, protect);
         Peer& back = session_client(mesh, "a", 1);
         Peer& forger = mesh.service("a", {"other"});
-        envelope::EnvelopeFields answer = fields(back.address(), "other@a");
+        const std::string address = address_of(back);
+        envelope::EnvelopeFields answer = fields(address, "other@a");
         const Bytes id = number(7);
         answer.in_reply_to = id;
         forger.send(answer);
@@ -118,6 +124,26 @@ TEST_SUITE("router.handover") {
         CHECK(collector.envelopes().empty());
         mesh.wait(seconds(5));
         CHECK(collector.error() == "link-lost");
+    }
+
+    TEST_CASE("a hairpin whose sender has ended waits on in the next router") {
+        Mesh mesh;
+        line(mesh, with_pool);
+        Peer& worker = pool_worker(mesh, "c");
+        Peer& collector = mesh.service("b", {"collect"});
+        submit(mesh.service("b"), 9);
+        Peer& sender = mesh.service("a");
+        mesh.wait(milliseconds(100));
+        submit_hairpin(sender);
+        sender.hang_up();
+        const std::vector<std::string> names{"farm"};
+        start_after(mesh, stop_gracefully(mesh, "a"), {"b"}).expect(names, mesh.now);
+        mesh.wait(seconds(20));
+        CHECK(ask(mesh, "a", asking("pools", {}))["pools"][0]["waiting"] == 1);
+        complete(worker, worker.only());
+        mesh.wait(seconds(2));
+        CHECK(worker.only().view().reply_to == "collect");
+        CHECK(collector.envelopes().empty());
     }
 
     TEST_CASE("a worker that doesn't connect again keeps its job while its process exists") {
@@ -174,9 +200,11 @@ TEST_SUITE("router.handover") {
             mesh.add("a");
             Peer& worker = mesh.service("a", {"farm"});
             submit(mesh.service("a"), 1, 20'000);
+            mesh.run();
             ask(mesh, "a", asking("drain", {{"service", "farm"}}));
             mesh.wait(seconds(10));
-            CHECK(ask(mesh, "a", asking("drain", {}))["services"][0]["jobs"] == 1);
+            const nlohmann::json state = ask(mesh, "a", asking("drain", {}));
+            CHECK(state["services"][0]["jobs"] == 1);
             if (answers) {
                 complete(worker, worker.only());
             }

@@ -881,15 +881,20 @@ export class Protocol {
       return;
     }
     const attachment = this.#inbox.find(envelope.destination);
-    if (attachment === undefined) {
-      this.#refuse(arrived, "no-instance", `${envelope.destination} is not served here`, now);
+    if (envelope.error !== undefined && envelope.inReplyTo === undefined &&
+        envelope.source.startsWith('router@')) {
+        this.#host.refused(envelope.error);  // it is about an answer, so no handler can do anything
+    } else if (attachment === undefined) {
+        this.#refuse(arrived, "no-instance", `${envelope.destination} is not served here`, now);
     } else if (this.#shutdown.hasGivenUp) {
-      this.#refuse(arrived, "no-instance", `${attachment.service.name} has ended`, now);
+        this.#refuse(arrived, "no-instance", `${attachment.service.name} has ended`, now);
     } else if (this.#inbox.bytes > INBOX_REFUSES) {
-      this.#refuse(arrived, "overloaded", `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`, now);
+        this.#refuse(
+            arrived, "overloaded",
+            `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`, now);
     } else {
-      this.#inbox.push(attachment, { arrived, size: frame.body.length, since: now });
-      this.#handle(attachment, now);
+        this.#inbox.push(attachment, {arrived, size: frame.body.length, since: now});
+        this.#handle(attachment, now);
     }
   }
 
@@ -906,10 +911,6 @@ export class Protocol {
       if (attachment !== undefined && (refused === "" || refused === attachment.service.name)) {
         attachment.refusal = error; // of its ATTACH
         return;
-      }
-      const drained = this.#inbox.attachments.get(refused);
-      if (drained !== undefined) {
-        drained.live = false;
       }
       this.#host.refused(error);
     } else if (error !== undefined) {

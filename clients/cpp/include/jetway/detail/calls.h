@@ -99,6 +99,12 @@ public:
         refusal_.reset();
         machine_ = std::move(machine);
         max_frame_ = max_frame;
+        for (const std::uint64_t id : std::exchange(returned_, {})) {
+            if (const auto found = calls_.find(id);
+                found != calls_.end() && found->second.step == Step::waiting) {
+                queue(id, found->second);
+            }
+        }
         queue_waiting();
     }
 
@@ -171,6 +177,7 @@ public:
 
     // Takes an envelope that the router returns. `id` is 0 unless it is a request.
     void take_back(std::uint64_t id, Call call, Time now) {
+        returned_.push_back(id == 0 ? next_returned_id_ : id);
         if (id == 0) {
             send_again(next_returned_id_++, std::move(call), now);
         } else {
@@ -338,6 +345,7 @@ private:
         if (!call.asks()) {
             kept.destination = std::move(call.destination);
             kept.service = std::move(call.service);
+            kept.asked_by = std::move(call.asked_by);
             kept.in_reply_to = std::move(call.in_reply_to);
         }
         unconfirmed_.add({entry.number, id, std::move(kept)});
@@ -521,7 +529,8 @@ private:
     std::set<std::string> attached_;
     std::uint64_t first_id_ = 0;
     std::uint64_t next_id_ = 0;
-    std::uint64_t next_returned_id_ = 1;  // below all others, since they were sent first
+    std::uint64_t next_returned_id_ = 1;   // below all others
+    std::vector<std::uint64_t> returned_;  // they go first on the next connection
     Unconfirmed unconfirmed_;
     std::uint64_t envelopes_written_ = 0;  // on this connection
     bool keeps_ = false;

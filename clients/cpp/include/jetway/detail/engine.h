@@ -269,6 +269,7 @@ private:
             }
         };
         std::unique_lock<std::mutex> lock(mutex_);
+        const std::uint64_t connections = connections_;
         const std::uint64_t id = begin(std::move(call), Clock::now());
         lock.unlock();
         std::optional<JetwayError> broken;
@@ -283,6 +284,8 @@ private:
         if (channel->is_sent_back() && !failure) {
             protocol_.cancel(id);
             wire_.flush();
+            changed_.wait_until(lock, deadline,
+                                [&] { return connections_ != connections || has_ended_; });
             return std::nullopt;
         }
         protocol_.calls().cancel(id);
@@ -464,6 +467,8 @@ private:
     // --- What the wire's thread does, with the mutex locked
 
     void connected(const std::string& address) {
+        ++connections_;
+        changed_.notify_all();
         if (options_.on_connect) {
             notice([this, address] { options_.on_connect(address); });
         }
@@ -546,6 +551,7 @@ private:
     int runners_ = 0;  // threads in run()
     std::size_t idle_threads_ = 0;
     int signals_seen_ = 0;
+    std::uint64_t connections_ = 0;  // that a router has greeted
 
     bool has_ended_ = false;
     bool is_paused_ = false;  // the wire doesn't read

@@ -144,6 +144,9 @@ private:
         call.kind = Call::Kind::answer;
         call.destination = asked.asker;
         call.service = asked.service;
+        if (asked.source != asked.asker) {
+            call.asked_by = asked.source;
+        }
         call.in_reply_to = asked.id;
         call.trace = asked.trace;
         call.timeout = Calls::answers_wait;

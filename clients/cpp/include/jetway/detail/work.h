@@ -38,10 +38,15 @@ inline Value::Map describe_work(const Inbox& inbox, const Calls& calls, bool has
         }
         ++loads[answer.service].count;
         if (has_jobs && jobs.size() < entries_max) {
-            jobs.emplace_back(Value::Map{{"service", answer.service},
-                                         {"source", answer.destination},
-                                         {"id", answer.in_reply_to},
-                                         {"ageMs", 0}});
+            Value::Map job{
+                {"service", answer.service},
+                {"source", answer.asked_by.empty() ? answer.destination : answer.asked_by},
+                {"id", answer.in_reply_to},
+                {"ageMs", 0}};
+            if (!answer.asked_by.empty()) {
+                job.emplace_back("replyTo", answer.destination);
+            }
+            jobs.emplace_back(std::move(job));
         }
     });
     Value::Array services;
