@@ -172,7 +172,12 @@ void Router::on_work(Connection& connection, base::ByteView body) {
     if (!connection.forwarding.work.on_report(*report, now_)) {
         return;
     }
-    std::erase_if(report->jobs, [&](const auto& job) { return is_foreign(job.service); });
+    std::erase_if(report->jobs, [&](const auto& job) {
+        const std::string& answer_to = job.reply_to.empty() ? job.source : job.reply_to;
+        return is_foreign(job.service) ||
+               (connection.rules != nullptr &&
+                !may_send(*connection.rules, answer_to, options_.machine));
+    });
     for (const envelope::WorkReport::Job& job : report->jobs) {
         if (options_.access.protects(job.service)) {
             connection.forwarding.protected_callers.add(job.reply_to.empty() ? job.source

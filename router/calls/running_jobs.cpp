@@ -10,6 +10,8 @@ constexpr base::Duration job_lifetime = std::chrono::hours(24);  // of one that 
 // A worker that has not answered so long after the deadline gets the slot back.
 constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
 constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
+// Jobs that a client or another router only speaks of leave room for those that start here.
+constexpr std::size_t reported_jobs_max = PoolJobs::size_max / 2;
 constexpr base::Duration process_check_interval = std::chrono::seconds(1);
 
 constexpr std::string_view worker_ended =
@@ -91,7 +93,7 @@ bool RunningJobs::on_answer(const Transit& answer, base::Instant now) {
 }
 
 void RunningJobs::watch(PoolJob job, base::Instant now) {
-    if (jobs_.size() < PoolJobs::size_max) {
+    if (jobs_.size() < reported_jobs_max) {
         job.is_watched = true;
         job.began = now;
         job.expires = now + job_lifetime;
@@ -141,7 +143,7 @@ void RunningJobs::on_report(const Connection& worker,
         // Right after a start, this router may not have heard of the service's policy yet.
         const bool may_be_pool = service == nullptr || service->policy_revision == 0 ||
                                  service->policy->kind == services::Policy::Kind::pool;
-        if (!job && may_be_pool && jobs_.size() < PoolJobs::size_max &&
+        if (!job && may_be_pool && jobs_.size() < reported_jobs_max &&
             one.id.size() <= InFlight::longest_id) {
             job = {.source = one.source,
                    .answer_to = answer_to,

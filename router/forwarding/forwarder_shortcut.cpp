@@ -18,6 +18,13 @@ Id in_turn(const std::vector<Id>& all, std::uint32_t turn) {
     return all.size() == 1 ? all.front() : all[turn % all.size()];
 }
 
+// A client that continues a session has another terminal than its name says.
+[[gnu::noinline, gnu::pure]] TerminalId terminal_of(const ConnectionTable& connections,
+                                                    const Destinations::Slot& to) {
+    const Connection* client = connections.find_client(std::uint64_t{to.client});
+    return client != nullptr ? client->terminal.id() : 0;
+}
+
 }  // namespace
 
 // The frame that leaves. Its body is `head` and then `rest`.
@@ -58,17 +65,13 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
                                        const Destinations::Slot& to, std::uint32_t turns,
                                        base::Instant now) {
     const bool has_instance = to.service != nullptr && !to.service->here.empty();
-    TerminalId id = has_instance ? in_turn(to.service->here, to.service->turn + turns) : to.client;
+    const TerminalId id = has_instance ? in_turn(to.service->here, to.service->turn + turns)
+                          : connections_.has_renamed_clients() ? terminal_of(connections_, to)
+                                                               : to.client;
     Connection* taker = connections_.find(id);
-    if (const std::string_view name(to.text.data(), to.service_size);
-        !has_instance && (taker == nullptr || !base::is_same_text(taker->client, name))) {
-        const Connection* renamed =
-            connections_.has_renamed_clients() ? connections_.find_client(name) : nullptr;
-        id = renamed != nullptr ? renamed->terminal.id() : 0;
-        taker = connections_.find(id);
-    }
     if (taker == nullptr || taker->unhealthy || !transmitter_.has_room(*taker, frame.size()) ||
-        !duplicates_.empty()) {
+        !duplicates_.empty() ||
+        (!has_instance && !base::is_same_text(taker->client, {to.text.data(), to.service_size}))) {
         return false;
     }
     if (has_instance) {

@@ -25,7 +25,7 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
         std::vector<std::string_view> known = machines;
         std::ranges::sort(known);
         std::ranges::sort(others);
-        others.erase(std::ranges::unique(others).begin(), others.end());
+        others.erase(std::unique(others.begin(), others.end()), others.end());
         std::ranges::set_difference(others, known, std::back_inserter(machines));
     }
     return machines;
