@@ -6,6 +6,7 @@
 #include "cli/next_start.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
+#include "config/mesh_file.h"
 #include "config/yaml.h"
 #include "faces/console/text.h"
 #include "faces/ingress/routing.h"
@@ -15,9 +16,6 @@
 
 namespace jetway::cli {
 
-namespace {
-
-// `level` is "warning: ", or empty.
 void print_problems(const std::vector<config::Problem>& problems, const std::string& file,
                     const std::string& level) {
     for (config::Problem problem : problems) {
@@ -26,8 +24,6 @@ void print_problems(const std::vector<config::Problem>& problems, const std::str
         std::fwrite(line.data(), 1, line.size(), stderr);
     }
 }
-
-}  // namespace
 
 std::optional<config::Deployment> read_deployment(const std::string& file, int& exit_code) {
     const base::Result<std::string> text = io::read_file(file, config::max_yaml_bytes);
@@ -51,8 +47,8 @@ std::optional<config::Deployment> read_listed_machines(const std::string& verb,
     if (deployment && deployment->machines.empty()) {
         complain(verb + " needs a file that lists machines and their links, but " + file +
                  " has only \"*\": its machines find each other when they run. `jetway check` "
-                 "checks this file, `jetway graph` shows the running mesh, and the web page shows "
-                 "what a failure would cut off");
+                 "checks this file, and `jetway plan live` shows what a failure would cut off "
+                 "in the running mesh");
         exit_code = exit_usage;
         return std::nullopt;
     }
@@ -258,6 +254,10 @@ int check(const CheckOptions& options) {
         return check_routing(options, *text);
     }
     print_problems(checked.problems, options.file, "");
+    if (const auto shared = config::parse_mesh_file(*text);
+        !shared.file.access.empty() && shared.problems.empty()) {
+        complain("if this file is for all machines, check it with `jetway apply --dry-run`");
+    }
     return exit_invalid;
 }
 

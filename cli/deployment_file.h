@@ -8,6 +8,10 @@
 
 namespace jetway::cli {
 
+// Prints each problem to stderr, with `level` before its text.
+void print_problems(const std::vector<config::Problem>& problems, const std::string& file,
+                    const std::string& level);
+
 // If the file has problems, it prints all of them to stderr, sets `exit_code` to 3, and returns
 // nothing.
 std::optional<config::Deployment> read_deployment(const std::string& file, int& exit_code);

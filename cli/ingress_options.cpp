@@ -7,6 +7,7 @@
 #include "cli/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/daemon/certificates/certificates.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
@@ -44,7 +45,7 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.file = in_folder(ingress.routes);
     options.certificate = in_folder(ingress.certificate);
     options.plane = ingress.control_plane;
-    options.tracing = machine->router.tracing;
+    options.tracing = daemon::with_stored_mesh_file(*machine, folder).router.tracing;
     if (!machine->state.empty()) {
         const daemon::StateFolders state = daemon::state_folders(machine->state, folder);
         options.kept_rules = state.path(machine->name + ".ingress");

@@ -7,7 +7,10 @@
 #include "cli/machine_setup.h"
 #include "cli/systemd.h"
 #include "cli/verbs.h"
+#include "config/state_files.h"
+#include "envelope/digest.h"
 #include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 #include "runtime/io/tls_context.h"
@@ -140,9 +143,19 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
         return base::Error{"certificate",
                            "the issuer's answer has no certificate for this machine"};
     }
-    const std::vector<NewMachine::File> files{{machine.name + ".key", key},
-                                              {machine.name + ".pem", answer->certificate},
-                                              {"ca.pem", answer->ca}};
+    std::vector<NewMachine::File> files{{machine.name + ".key", key},
+                                        {machine.name + ".pem", answer->certificate},
+                                        {"ca.pem", answer->ca}};
+    if (!answer->mesh.empty()) {
+        const base::Result<envelope::MeshDocument> document = envelope::read_mesh_document(
+            envelope::from_base64(answer->mesh).value_or(base::Bytes()));
+        if (!document) {
+            return base::Error{"certificate", document.error().detail + ": upgrade this machine"};
+        }
+        // It comes first, so that no router has a certificate without the rules.
+        files.insert(files.begin(),
+                     {daemon::mesh_copy_of_folder, config::mesh_document_text(*document)});
+    }
     done = former ? write_certificates(folder, files) : machine.write(files);
     if (!done) {
         return done.error();
@@ -169,6 +182,7 @@ void add_join(CLI::App& verb, Context& context) {
         "revoked joins again with a new token, and keeps its deployment file.\n\n"
         "Examples:\n"
         "  sudo jetway join jetway1-kbZ0bHM6…\n"
+        "  sudo jetway join jetway1-kbZ0bHM6… --names\n"
         "  sudo https_proxy=http://proxy.example:3128 jetway join jetway1-kbZ0bHM6…\n"
         "  sudo jetway join --token-file token --machine edge-17\n"
         "  ssh hub sudo jetway invite laptop | sudo jetway join -");

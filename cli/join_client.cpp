@@ -80,8 +80,10 @@ private:
                                 ? base::Error{"certificate", "that router is not the issuer"}
                                 : message.error());
         } else if (has_sent_secret()) {
-            result_.emplace(enrollment::Message{
-                .machine = message->machine, .ca = ca_, .certificate = message->certificate});
+            result_.emplace(enrollment::Message{.machine = message->machine,
+                                                .ca = ca_,
+                                                .certificate = message->certificate,
+                                                .mesh = message->mesh});
         } else if (const base::Result<void> trusted = check_issuer(message->ca); !trusted) {
             result_.emplace(trusted.error());
         } else if (request_.request.empty()) {

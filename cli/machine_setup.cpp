@@ -10,7 +10,9 @@
 
 #include "base/ensure.h"
 #include "base/plain_text.h"
+#include "cli/deployment_file.h"
 #include "cli/find_router.h"
+#include "cli/names.h"
 #include "cli/output.h"
 #include "cli/systemd.h"
 #include "envelope/digest.h"
@@ -122,6 +124,59 @@ bool wait_for_link(client::Runtime& runtime, client::Client& router) {
     return false;
 }
 
+int restart_router(const SetupOptions& options, const std::string& machine, bool needs_link) {
+    if (options.no_start || !has_packaged_unit(options.file)) {
+        print("Start the router, or restart it: " + start_command(options.file) + "\n");
+        return exit_yes;
+    }
+    const std::string remedy =
+        ": `journalctl -u jetway` says why. Mend that, and run `systemctl restart jetway`. This "
+        "machine has its certificate, so don't repeat this command";
+    if (!run_systemctl({"restart", "jetway.service"})) {
+        complain("the router didn't start" + remedy);
+        return exit_no_router;
+    }
+    ::unsetenv("JETWAY_SOCKET");  // it can name another router than the packaged one
+    client::Runtime runtime;
+    int exit_code = exit_yes;
+    const auto router = reach_router(runtime, {}, exit_code);
+    if (router && router->machine_id() != machine) {
+        complain("the router runs as " + router->machine_id() +
+                 ": remove JETWAY_MACHINE from its unit, and run `systemctl restart jetway`");
+        return exit_negative;
+    }
+    if (router && needs_link && !wait_for_link(runtime, *router)) {
+        complain("the router runs, but has no link yet" + remedy);
+        return exit_timeout;
+    }
+    print(!router      ? ""
+          : needs_link ? "The router runs, and is connected.\n"
+                       : "The router runs.\n");
+    return exit_code;
+}
+
+// Gives the router a DNS listener, unless its file has one.
+base::Result<void> add_names_setting(const std::string& file, const std::string& machine) {
+    const base::Result<std::string> text = io::read_regular_file(file, config::max_yaml_bytes);
+    if (!text) {
+        return text.error();
+    }
+    const auto listens = [&machine](const std::string& content) {
+        const config::Checked checked = config::parse_deployment(content);
+        const auto own = checked.deployment ? checked.deployment->machine(machine) : std::nullopt;
+        return own && !own->names.listen.empty();
+    };
+    if (listens(*text)) {
+        return {};
+    }
+    const std::string longer = *text + (text->ends_with('\n') ? "" : "\n") + names_setting() + "\n";
+    if (!listens(longer)) {
+        return base::Error{"usage", "--names can't extend " + file + ": write `" + names_setting() +
+                                        "` into it, and run `jetway names " + file + " --apply`"};
+    }
+    return io::write_file(file, longer, 0644);
+}
+
 }  // namespace
 
 bool is_packaged(const std::string& file) {
@@ -165,6 +220,8 @@ void add_setup_options(CLI::App& verb, SetupOptions& options) {
         ->type_name("HOST:PORT");
     add_file_option(verb, options.file);
     verb.add_flag("--no-start", options.no_start, "don't restart the packaged router");
+    verb.add_flag("--names", options.names,
+                  "also set up this machine's DNS, so that `psql -h db` reaches the service db");
 }
 
 base::Result<std::vector<base::Address>> parse_issuer_addresses(
@@ -207,6 +264,23 @@ std::string ca_folder_of(const config::MachineConfig& machine, const std::string
     return machine.security.complete()
                ? io::folder_of(daemon::certificate_files(machine, io::folder_of(file)).ca)
                : std::string();
+}
+
+std::optional<CaPlace> find_ca(const std::string& certs, const std::string& file, int& exit_code) {
+    if (!certs.empty()) {
+        return CaPlace{certs, {}};
+    }
+    const std::optional<config::Deployment> deployment = read_deployment(file, exit_code);
+    if (!deployment) {
+        return std::nullopt;
+    }
+    const config::MachineConfig machine = own_machine_of(*deployment);
+    if (!machine.security.complete()) {
+        exit_code =
+            fail_setup({"usage", file + " has no certificates: name the CA's folder with --certs"});
+        return std::nullopt;
+    }
+    return CaPlace{ca_folder_of(machine, file), machine.security.issuer};
 }
 
 bool is_replaceable(const std::string& file) {
@@ -300,34 +374,13 @@ std::string start_command(const std::string& file) {
 }
 
 int start_router(const SetupOptions& options, const std::string& machine, bool needs_link) {
-    if (options.no_start || !has_packaged_unit(options.file)) {
-        print("Start the router, or restart it: " + start_command(options.file) + "\n");
-        return exit_yes;
+    const base::Result<void> named =
+        options.names ? add_names_setting(options.file, machine) : base::Result<void>();
+    const int exit_code = restart_router(options, machine, needs_link);
+    if (!named) {
+        return fail_setup(named.error());
     }
-    const std::string remedy =
-        ": `journalctl -u jetway` says why. Mend that, and run `systemctl restart jetway`. This "
-        "machine has its certificate, so don't repeat this command";
-    if (!run_systemctl({"restart", "jetway.service"})) {
-        complain("the router didn't start" + remedy);
-        return exit_no_router;
-    }
-    ::unsetenv("JETWAY_SOCKET");  // it can name another router than the packaged one
-    client::Runtime runtime;
-    int exit_code = exit_yes;
-    const auto router = reach_router(runtime, {}, exit_code);
-    if (router && router->machine_id() != machine) {
-        complain("the router runs as " + router->machine_id() +
-                 ": remove JETWAY_MACHINE from its unit, and run `systemctl restart jetway`");
-        return exit_negative;
-    }
-    if (router && needs_link && !wait_for_link(runtime, *router)) {
-        complain("the router runs, but has no link yet" + remedy);
-        return exit_timeout;
-    }
-    print(!router      ? ""
-          : needs_link ? "The router runs, and is connected.\n"
-                       : "The router runs.\n");
-    return exit_code;
+    return options.names && exit_code == exit_yes ? apply_names(options.file, machine) : exit_code;
 }
 
 int fail_setup(const base::Error& error) {

@@ -1,4 +1,4 @@
-// What `init`, `invite`, `join` and `revoke` share: a machine's files, their owner, and its router.
+// What `init`, `invite`, `join`, `revoke` and `apply` share: a machine's files, their owner, and its router.
 #pragma once
 
 #include <sys/types.h>
@@ -37,6 +37,7 @@ struct SetupOptions {
     std::string machine;
     std::string listen;
     bool no_start = false;
+    bool names = false;
 };
 void add_file_option(CLI::App& verb, std::string& file);
 void add_setup_options(CLI::App& verb, SetupOptions& options);
@@ -51,6 +52,14 @@ std::string own_machine_name(const config::Deployment& deployment);
 config::MachineConfig own_machine_of(const config::Deployment& deployment);
 // The folder of its `ca.pem`; empty if it has no certificates.
 std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file);
+
+struct CaPlace {
+    std::string folder;
+    std::string issuer;  // `security.issuer`; may be empty
+};
+// The folder `certs`, or else that of the deployment file. On failure it prints why, and sets
+// `exit_code`.
+std::optional<CaPlace> find_ca(const std::string& certs, const std::string& file, int& exit_code);
 
 // True if the file is missing, or is the one from the package.
 bool is_replaceable(const std::string& file);
@@ -84,7 +93,7 @@ base::Result<void> write_certificates(const std::string& folder,
 // The command that starts the router of this file, or restarts it.
 std::string start_command(const std::string& file);
 // Restarts the packaged router, or says how to start one. With `needs_link`, it waits until the
-// router has joined the others. Returns the exit code.
+// router has joined the others. With `options.names`, it also sets up DNS. Returns the exit code.
 int start_router(const SetupOptions& options, const std::string& machine, bool needs_link);
 
 // Prints the error, and returns its exit code.

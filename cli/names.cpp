@@ -1,4 +1,6 @@
 // `jetway names`: lets the programs of this machine ask the router for names of services.
+#include "cli/names.h"
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
@@ -13,6 +15,7 @@
 #include "cli/systemd.h"
 #include "cli/verbs.h"
 #include "protocols/names/resolv_conf.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/file.h"
 #include "runtime/io/interface_hosts.h"
@@ -93,17 +96,17 @@ constexpr const Asker& resolved_asker = askers[0];
 constexpr const Asker& resolved_with_servers_asker = askers[3];
 constexpr const Asker& programs_asker = askers[4];
 
-// Empty if the text has no `nameserver`.
-std::string first_name_server(const std::string& text) {
-    std::istringstream lines(text);
+std::vector<std::string> name_servers(const std::string& resolv_conf_text) {
+    std::vector<std::string> hosts;
+    std::istringstream lines(resolv_conf_text);
     for (std::string line; std::getline(lines, line);) {
         std::string keyword;
         std::string host;
         if (std::istringstream(line) >> keyword >> host && keyword == "nameserver") {
-            return host;
+            hosts.push_back(host);
         }
     }
-    return {};
+    return hosts;
 }
 
 bool is_running(const Asker& asker, const std::string& root) {
@@ -113,7 +116,8 @@ bool is_running(const Asker& asker, const std::string& root) {
 
 // A DNS server counts only if programs ask it. Its folder can be there without it.
 const Asker& asker_of(const std::string& root, const std::string& original_resolv_conf) {
-    const std::string server = first_name_server(original_resolv_conf);
+    const std::vector<std::string> servers = name_servers(original_resolv_conf);
+    const std::string server = servers.empty() ? "" : servers.front();
     const bool is_stub = server == "127.0.0.53" || server == "127.0.0.54";
     const bool is_local = base::is_loopback_host(server) ||
                           (root.empty() && std::ranges::count(io::interface_hosts(), server) > 0);
@@ -338,11 +342,12 @@ int set_up(const NamesOptions& options) {
     const std::string name = !options.machine.empty()           ? options.machine
                              : !deployment->own_machine.empty() ? deployment->own_machine
                                                                 : io::host_name();
-    const std::optional<config::MachineConfig> machine = deployment->machine(name);
+    std::optional<config::MachineConfig> machine = deployment->machine(name);
     if (!machine) {
         complain(options.file + " has no machine `" + name + "`: expected --machine NAME");
         return exit_usage;
     }
+    machine = daemon::with_stored_mesh_file(*machine, io::folder_of(options.file));
     const base::Result<std::string> original = original_resolv_conf(options.root);
     const Asker& found = asker_of(options.root, original ? *original : "");
     if (machine->names.listen.empty()) {
@@ -390,6 +395,31 @@ int set_up(const NamesOptions& options) {
 }
 
 }  // namespace
+
+std::string names_setting() {
+    const base::Result<std::string> original = original_resolv_conf("");
+    if (&asker_of("", original ? *original : "") != &programs_asker) {
+        return R"(names: {listen: ["127.0.0.1:8600"]})";
+    }
+    std::vector<std::string> hosts = name_servers(original ? *original : "");
+    std::erase_if(hosts, [](const std::string& host) {
+        return host.find_first_not_of("0123456789abcdefABCDEF.:") != std::string::npos;
+    });
+    if (hosts.empty()) {
+        hosts.emplace_back("127.0.0.1");  // resolv.conf(5) has this default
+    }
+    std::string upstream;
+    for (const std::string& host : hosts) {
+        upstream += (upstream.empty() ? "\"" : ", \"") +
+                    config::Address{.host = host, .port = 53}.place() + "\"";
+    }
+    // 127.0.0.1:53 may belong to a DNS server that this verb can't configure.
+    return R"(names: {listen: ["127.0.0.153:53"], upstream: [)" + upstream + "]}";
+}
+
+int apply_names(const std::string& file, const std::string& machine) {
+    return set_up({.file = file, .machine = machine, .root = {}, .apply = true});
+}
 
 void add_names(CLI::App& verb, Context& context) {
     verb.footer(

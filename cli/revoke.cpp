@@ -4,12 +4,13 @@
 #include <nlohmann/json.hpp>
 
 #include "base/spelling.h"
-#include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
+#include "cli/mesh_facts.h"
 #include "cli/verbs.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/certificates/ca_folder.h"
@@ -23,6 +24,7 @@ struct RevokeOptions {
     std::string file = packaged_deployment;
     std::string certs;
     bool force = false;
+    bool clear_decisions = false;
     RouterOptions router;
 };
 
@@ -128,28 +130,49 @@ bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
     return false;
 }
 
+// Lists the policies that the machine had set before it was revoked, and clears them if asked to.
+base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
+                                    const std::string& machine, const RevokeOptions& options) {
+    const base::Result<MeshFacts> now = read_mesh_facts(router, options.router.timeout);
+    if (!now) {
+        return now.error();
+    }
+    base::Result<void> done;
+    bool has_left_any = false;
+    for (const auto& [service, policy] : before.commanded) {
+        if (policy.set_at != machine) {
+            continue;
+        }
+        const auto present = now->commanded.find(service);
+        bool stays = present != now->commanded.end() && present->second.set_at == machine;
+        if (stays && options.clear_decisions) {
+            const auto cleared = clear_commanded_policy(router, service, options.router.timeout);
+            stays = !cleared;
+            done = done ? cleared : done;
+        }
+        print(console::printable("It had set the policy of " + service + " to `" + policy.text +
+                                 (stays ? "`, which stays in force." : "`, which is cleared.")) +
+              "\n");
+        has_left_any = has_left_any || stays;
+    }
+    print(has_left_any && !options.clear_decisions
+              ? "To clear its decisions, run this command again with --clear-decisions.\n"
+              : "");
+    return done;
+}
+
 int revoke_machine(const RevokeOptions& options) {
     if (const base::Result<void> valid = enrollment::check_machine_name(options.name); !valid) {
         return fail_setup(valid.error());
     }
     int exit_code = exit_yes;
-    std::string folder = options.certs;
-    bool has_issuer = false;
-    if (folder.empty()) {
-        const std::optional<config::Deployment> deployment =
-            read_deployment(options.file, exit_code);
-        if (!deployment) {
-            return exit_code;
-        }
-        const config::MachineConfig machine = own_machine_of(*deployment);
-        folder = ca_folder_of(machine, options.file);
-        has_issuer = !machine.security.issuer.empty();
+    const std::optional<CaPlace> ca = find_ca(options.certs, options.file, exit_code);
+    if (!ca) {
+        return exit_code;
     }
+    const std::string& folder = ca->folder;
     const base::Result<envelope::Revocation> revocation =
-        folder.empty()
-            ? base::Error{"usage",
-                          options.file + " has no certificates: name the CA's folder with --certs"}
-            : sign_revocation(options, folder, has_issuer);
+        sign_revocation(options, folder, !ca->issuer.empty());
     if (!revocation) {
         return fail_setup(revocation.error());
     }
@@ -158,6 +181,7 @@ int revoke_machine(const RevokeOptions& options) {
     if (!router) {
         return exit_code;
     }
+    const base::Result<MeshFacts> before = read_mesh_facts(*router, options.router.timeout);
     if (const auto published = publish_revocation(*router, *revocation, options.router.timeout);
         !published) {
         return fail_setup(published.error());
@@ -171,7 +195,9 @@ int revoke_machine(const RevokeOptions& options) {
         return exit_negative;
     }
     print(revocation->machine + " is revoked. `jetway members` shows who has heard of it.\n");
-    return noted ? exit_yes : fail_setup(noted.error());
+    const base::Result<void> settled =
+        before ? settle_decisions(*router, *before, revocation->machine, options) : before.error();
+    return !noted ? fail_setup(noted.error()) : settled ? exit_yes : fail_setup(settled.error());
 }
 
 }  // namespace
@@ -183,6 +209,7 @@ void add_revoke(CLI::App& verb, Context& context) {
         "certificate from `jetway invite` or `jetway certs`.\n\n"
         "Examples:\n"
         "  sudo jetway revoke laptop\n"
+        "  sudo jetway revoke laptop --clear-decisions\n"
         "  jetway revoke machine-c --certs certs");
     const auto options = std::make_shared<RevokeOptions>();
     verb.add_option("NAME", options->name, "the machine")->required();
@@ -190,6 +217,8 @@ void add_revoke(CLI::App& verb, Context& context) {
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");
     verb.add_flag("--force", options->force, "also if the folder has no certificate of that name");
+    verb.add_flag("--clear-decisions", options->clear_decisions,
+                  "also clear the policies that were set at that machine");
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = revoke_machine(*options); });
 }

@@ -17,6 +17,7 @@
     ROW(invite, "invite", deploy, "Print a token with which a machine can join")           \
     ROW(join, "join", deploy, "Join this machine to a mesh")                               \
     ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
+    ROW(apply, "apply", deploy, "Give all machines one configuration")                     \
     ROW(run, "run", deploy, "Run the router of this machine")                              \
     ROW(ingress, "ingress", deploy, "Run the HTTP ingress")                                \
     ROW(control_plane, "control-plane", deploy, "Serve the routing file to every ingress") \

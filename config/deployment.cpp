@@ -71,6 +71,7 @@ public:
             config.router.strict_services = config.strict_services ? lists : nullptr;
             config.router.neighbours = neighbours_of(config.name);
             config.router.deployed = deployed;
+            config.router.keeps_members = !config.security.issuer.empty();
             config.listed_domains = domains;
             if (config.refuse_unknown_neighbours) {
                 config.router.known_neighbours = config.router.neighbours;

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -209,6 +210,7 @@ struct MachineConfig {
     std::vector<std::string> no_proxy;
     // Each `domain` of the file with its service, of all machines. May be null.
     std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
+    std::set<std::string, std::less<>> written{};  // the paths of the settings that the file has
 };
 
 struct Deployment {

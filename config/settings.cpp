@@ -4,6 +4,7 @@
 #include <map>
 #include <type_traits>
 
+#include "base/ensure.h"
 #include "base/ipv4.h"
 #include "base/units.h"
 #include "config/access.h"
@@ -53,7 +54,8 @@ Setting setting(std::string path, Type type, Field field, std::string help) {
                     to = static_cast<std::decay_t<decltype(to)>>(std::move(*value));
                 }
             },
-            text};
+            text,
+            [field](const MachineConfig& from, MachineConfig& to) { field(to) = field(from); }};
 }
 
 std::vector<Setting> make_settings() {
@@ -285,6 +287,9 @@ void read_group(const Section& section, std::string_view group, MachineConfig& m
     for (const Setting& setting : settings()) {
         if (group_of(setting.key.name) == group) {
             setting.read(section, name_in_group(setting.key.name), machine);
+            if (section.find(name_in_group(setting.key.name)) != nullptr) {
+                machine.written.insert(setting.key.name);
+            }
         }
     }
 }
@@ -385,6 +390,13 @@ void check_together(const Section& section, const MachineConfig& machine) {
 const std::vector<Setting>& settings() {
     static const std::vector<Setting> all = make_settings();
     return all;
+}
+
+const Setting& find_setting(std::string_view path) {
+    const auto found = std::ranges::find_if(
+        settings(), [path](const Setting& setting) { return setting.key.name == path; });
+    ensure(found != settings().end(), "the setting exists");
+    return *found;
 }
 
 void check_settings_keys(const Section& section, std::string_view map) {

@@ -32,9 +32,11 @@ struct Setting {
     std::function<void(const Section&, std::string_view name, MachineConfig&)> read;
     // The value as the file writes it; empty: none.
     std::function<std::string(const MachineConfig&)> text;
+    std::function<void(const MachineConfig& from, MachineConfig& to)> copy;
 };
 
 const std::vector<Setting>& settings();
+const Setting& find_setting(std::string_view path);  // it must exist
 
 // Reads the settings in `section`, the top of the file or a machine, into `machine`. Settings that
 // the section doesn't have stay as they are.

@@ -2,6 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/address.h"
+#include "envelope/address.h"
 #include "envelope/digest.h"
 #include "envelope/json.h"
 
@@ -42,10 +44,12 @@ base::Result<services::Decisions> decisions_of(const Json& state) {
     services::Decisions all{.file_policies = state.at("filePolicies"),
                             .drains_all = state.at("drainsAll")};
     for (const Json& row : rows_at(state, "policies")) {
-        all.policies.push_back({.service = row.at("service"),
-                                .revision = row.at("revision").get_ref<const std::uint64_t&>(),
-                                .set_at = row.at("setAt"),
-                                .policy = row.at("policy")});
+        all.policies.push_back(
+            {.service = row.at("service"),
+             .revision = row.at("revision").get_ref<const std::uint64_t&>(),
+             .set_at = row.at("setAt"),
+             .policy = row.at("policy"),
+             .proof = envelope::from_base64(row.value("proof", "")).value_or(base::Bytes())});
         if (!all.policies.back().is_well_formed()) {
             return base::Error{"damaged", "a policy is malformed"};
         }
@@ -77,6 +81,39 @@ base::Result<std::vector<envelope::Revocation>> revocations_of(const Json& state
     return all;
 }
 
+// The signature can't tell damage from a CA that was replaced, so there is a checksum, too.
+base::Result<envelope::MeshDocument> mesh_document_of(const Json& state) {
+    const std::string record = state.at("record");
+    const std::optional<base::Bytes> packed = envelope::from_base64(record);
+    if (!packed || state.at("sha256") != envelope::sha256_hex(base::as_bytes(record))) {
+        return base::Error{"damaged", "its checksum is wrong"};
+    }
+    base::Result<envelope::MeshDocument> document = envelope::read_mesh_document(*packed);
+    return document ? document : base::Error{"damaged", document.error().detail};
+}
+
+base::Result<StoredMembers> members_of(const Json& state) {
+    const auto number = [](const Json& value) { return value.get_ref<const std::uint64_t&>(); };
+    StoredMembers stored;
+    for (const Json& row : rows_at(state, "members")) {
+        stored.members.push_back({.machine = row.at("machine"),
+                                  .incarnation = number(row.at("incarnation")),
+                                  .missing_seconds = number(row.at("missingSeconds")),
+                                  .services = row.at("services")});
+        if (!stored.members.back().is_well_formed()) {
+            return base::Error{"damaged", "a member is malformed"};
+        }
+    }
+    for (const Json& row : rows_at(state, "addresses")) {
+        const auto& [machine, address] =
+            stored.addresses.emplace_back(row.at("machine"), row.at("address"));
+        if (!envelope::valid_name(machine) || !base::parse_address(address)) {
+            return base::Error{"damaged", "an address is malformed"};
+        }
+    }
+    return stored;
+}
+
 }  // namespace
 
 std::string decisions_text(const services::Decisions& decisions) {
@@ -86,6 +123,9 @@ std::string decisions_text(const services::Decisions& decisions) {
                             {"revision", record.revision},
                             {"setAt", record.set_at},
                             {"policy", record.policy}});
+        if (!record.proof.empty()) {
+            policies.back()["proof"] = envelope::base64(record.proof);
+        }
     }
     Json instances = Json::array();
     for (const services::Decisions::Instance& instance : decisions.instances) {
@@ -121,6 +161,38 @@ std::string revocations_text(const std::vector<envelope::Revocation>& revocation
 
 base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text) {
     return parse_state<std::vector<envelope::Revocation>>(text, revocations_of);
+}
+
+std::string mesh_document_text(const envelope::MeshDocument& document) {
+    const std::string record = envelope::base64(envelope::pack_mesh_document(document));
+    return state_text({{"format", state_format},
+                       {"record", record},
+                       {"sha256", envelope::sha256_hex(base::as_bytes(record))}});
+}
+
+base::Result<envelope::MeshDocument> parse_mesh_document(std::string_view text) {
+    return parse_state<envelope::MeshDocument>(text, mesh_document_of);
+}
+
+std::string members_text(const StoredMembers& stored) {
+    Json members = Json::array();
+    for (const envelope::MemberRecord& member : stored.members) {
+        members.push_back({{"machine", member.machine},
+                           {"incarnation", member.incarnation},
+                           {"missingSeconds", member.missing_seconds},
+                           {"services", member.services}});
+    }
+    Json addresses = Json::array();
+    for (const auto& [machine, address] : stored.addresses) {
+        addresses.push_back({{"machine", machine}, {"address", address}});
+    }
+    return state_text({{"format", state_format},
+                       {"members", std::move(members)},
+                       {"addresses", std::move(addresses)}});
+}
+
+base::Result<StoredMembers> parse_members(std::string_view text) {
+    return parse_state<StoredMembers>(text, members_of);
 }
 
 }  // namespace jetway::config

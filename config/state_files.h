@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "envelope/mesh_document.h"
 #include "envelope/records.h"
 #include "router/services/decisions.h"
 
@@ -17,5 +18,19 @@ base::Result<services::Decisions> parse_decisions(std::string_view text);
 
 std::string revocations_text(const std::vector<envelope::Revocation>& revocations);
 base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text);
+
+std::string mesh_document_text(const envelope::MeshDocument& document);
+base::Result<envelope::MeshDocument> parse_mesh_document(std::string_view text);
+
+// The roster, and the addresses at which the router has reached other machines.
+struct StoredMembers {
+    std::vector<envelope::MemberRecord> members;
+    std::vector<std::pair<std::string, std::string>> addresses;  // machine and address
+
+    friend bool operator==(const StoredMembers&, const StoredMembers&) = default;
+};
+
+std::string members_text(const StoredMembers& stored);
+base::Result<StoredMembers> parse_members(std::string_view text);
 
 }  // namespace jetway::config

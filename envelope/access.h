@@ -2,6 +2,7 @@
 // A service with a rule is *protected*: its traffic travels only through tunnels.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,6 +15,7 @@ struct AccessRule {
     // Patterns of machines. Without a list, every machine may.
     std::optional<std::vector<std::string>> call{};
     std::optional<std::vector<std::string>> offer{};
+    bool is_shared = false;  // it is from `mesh.yml`, and not from the machine's own file
 
     // As the deployment file has it: `db: {call: [machine-a]}`.
     std::string text() const;
@@ -22,12 +24,17 @@ struct AccessRule {
 };
 
 struct AccessRules {
-    std::vector<AccessRule> rules{};  // in the order of the file
+    std::vector<AccessRule> rules{};  // in the order of their files
     bool protects_all = false;        // security.end_to_end
+    // Set while the rules of `mesh.yml` aren't known, and one rule refuses all calls in their place.
+    std::string why_locked{};
 
     bool empty() const { return rules.empty() && !protects_all; }
-    // The rule with exactly this name, or else the first pattern that matches. Routers' own
-    // addresses and capabilities have none.
+    // The rule of the shared file and that of the machine's own file. Both must allow, and each may
+    // be null. In a file, the rule with exactly this name counts, or else the first pattern that
+    // matches. Routers' own addresses and capabilities have none.
+    std::array<const AccessRule*, 2> find_both(std::string_view service) const;
+    // One of the two, and if possible one with an `offer` list.
     const AccessRule* find(std::string_view service) const;
     bool protects(std::string_view service) const {
         return protects_all || find(service) != nullptr;

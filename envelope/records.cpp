@@ -71,6 +71,35 @@ bool read_record(Cursor& cursor, PolicyRecord& record) {
     return record.is_well_formed();
 }
 
+bool read_record(Cursor& cursor, MemberRecord& record) {
+    std::uint32_t fields = 0;
+    std::uint32_t services = 0;
+    std::string_view name;
+    if (!cursor.read_array(fields) || fields != 4 || !cursor.read_text(name) ||
+        !cursor.read_unsigned(record.incarnation) ||
+        !cursor.read_unsigned(record.missing_seconds) || !cursor.read_array(services)) {
+        return false;
+    }
+    record.machine = name;
+    while (record.services.size() < services && cursor.read_text(name)) {
+        record.services.emplace_back(name);
+    }
+    return record.services.size() == services && record.is_well_formed();
+}
+
+bool read_record(Cursor& cursor, base::Bytes& bytes) {
+    base::ByteView view;
+    const bool is_whole = cursor.read_binary(view);
+    bytes.assign(view.begin(), view.end());
+    return is_whole;
+}
+
+bool read_record(Cursor& cursor, MeshVersion& version) {
+    std::uint32_t fields = 0;
+    return cursor.read_array(fields) && fields == 2 && cursor.read_unsigned(version.serial) &&
+           cursor.read_unsigned(version.digest);
+}
+
 template <typename Record>
 bool read_record_list(Cursor& cursor, std::vector<Record>& records) {
     std::uint32_t count = 0;
@@ -111,7 +140,8 @@ base::Result<Revocation> read_revocation(base::ByteView packed) {
 
 bool PolicyRecord::is_well_formed() const {
     return valid_name(service) && !reserved_name(service) && valid_name(set_at) && revision > 0 &&
-           revision <= max_policy_revision && as_printable(policy, max_policy) == policy;
+           revision <= max_policy_revision && as_printable(policy, max_policy) == policy &&
+           proof.size() <= proof_bytes_max;
 }
 
 bool PolicyRecord::supersedes(const PolicyRecord& other) const {
@@ -127,9 +157,35 @@ base::Bytes pack_policy_record(const PolicyRecord& record) {
     return bytes;
 }
 
+base::Bytes policy_statement(const PolicyRecord& record) {
+    base::Bytes bytes;
+    Packer(bytes).array(2).text("jetway.policy/1").raw(pack_policy_record(record));
+    return bytes;
+}
+
+bool MemberRecord::is_well_formed() const {
+    return valid_name(machine) && services.size() <= services_max &&
+           std::ranges::all_of(services, [](const std::string& one) { return valid_name(one); });
+}
+
+base::Bytes pack_member_record(const MemberRecord& record) {
+    base::Bytes bytes;
+    Packer packer(bytes);
+    packer.array(4).text(record.machine).number(record.incarnation).number(record.missing_seconds);
+    packer.array(record.services.size());
+    for (const std::string& service : record.services) {
+        packer.text(service);
+    }
+    return bytes;
+}
+
 void append_records(base::Bytes& to, const Records& records) {
+    const bool has_proofs = std::ranges::any_of(
+        records.policies, [](const PolicyRecord& record) { return !record.proof.empty(); });
     Packer packer(to);
-    packer.map(records.digest ? 3 : 2);
+    packer.map(2U + (records.digest ? 1U : 0U) + (has_proofs ? 1U : 0U) +
+               (records.mesh_version ? 1U : 0U) + (records.mesh.empty() ? 0U : 1U) +
+               (records.members.empty() ? 0U : 1U));
     if (records.digest) {
         packer.text("digest").number(*records.digest);
     }
@@ -141,11 +197,30 @@ void append_records(base::Bytes& to, const Records& records) {
     for (const PolicyRecord& record : records.policies) {
         packer.raw(pack_policy_record(record));
     }
+    if (has_proofs) {
+        packer.text("proofs").array(records.policies.size());
+        for (const PolicyRecord& record : records.policies) {
+            packer.binary(record.proof);
+        }
+    }
+    if (const std::optional<MeshVersion>& version = records.mesh_version) {
+        packer.text("meshVersion").array(2).number(version->serial).number(version->digest);
+    }
+    if (!records.mesh.empty()) {
+        packer.text("mesh").binary(records.mesh);
+    }
+    if (!records.members.empty()) {
+        packer.text("members").array(records.members.size());
+        for (const MemberRecord& record : records.members) {
+            packer.raw(pack_member_record(record));
+        }
+    }
 }
 
 base::Result<Records> read_records(base::ByteView body) {
     Cursor cursor(body);
     Records records;
+    std::vector<base::Bytes> proofs;
     std::uint32_t keys = 0;
     bool is_whole = cursor.read_map(keys);
     for (std::uint32_t i = 0; is_whole && i < keys; ++i) {
@@ -158,9 +233,22 @@ base::Result<Records> read_records(base::ByteView body) {
             is_whole = read_record_list(cursor, records.revocations);
         } else if (key == "policies") {
             is_whole = read_record_list(cursor, records.policies);
+        } else if (key == "proofs") {
+            is_whole = read_record_list(cursor, proofs);
+        } else if (key == "meshVersion") {
+            is_whole = read_record(cursor, records.mesh_version.emplace());
+        } else if (key == "mesh") {
+            is_whole = read_record(cursor, records.mesh);
+        } else if (key == "members") {
+            is_whole = read_record_list(cursor, records.members);
         } else {
             is_whole = cursor.skip();
         }
+    }
+    is_whole = is_whole && (proofs.empty() || proofs.size() == records.policies.size());
+    for (std::size_t i = 0; is_whole && i < proofs.size(); ++i) {
+        is_whole = proofs[i].size() <= PolicyRecord::proof_bytes_max;
+        records.policies[i].proof = std::move(proofs[i]);
     }
     if (!is_whole || !cursor.at_end()) {
         return base::Error{"bad-record", "RECORDS must be a map of well-formed records"};

@@ -1,5 +1,5 @@
-// RECORDS: what every router of a mesh keeps, whichever machine it came from: revocations, and
-// policies that were set by command (docs/protocol.md, "RECORDS").
+// RECORDS: what every router of a mesh keeps, whichever machine it came from: revocations, policies
+// that were set by command, the mesh configuration, and missing members (docs/protocol.md, "RECORDS").
 #pragma once
 
 #include <optional>
@@ -35,6 +35,9 @@ struct PolicyRecord {
     std::uint64_t revision = 0;
     std::string set_at{};  // a machine
     std::string policy{};  // empty if it was cleared
+    base::Bytes proof{};   // the signature of `set_at`, with its certificate; may be empty
+
+    static constexpr std::size_t proof_bytes_max = std::size_t{8} << 10U;
 
     bool is_well_formed() const;
     // A total order, so that all routers keep the same record.
@@ -43,12 +46,42 @@ struct PolicyRecord {
     friend bool operator==(const PolicyRecord&, const PolicyRecord&) = default;
 };
 
+// The record without its proof.
 base::Bytes pack_policy_record(const PolicyRecord& record);
+// The bytes that the author of a record signs.
+base::Bytes policy_statement(const PolicyRecord& record);
+
+// A member of the mesh that a router doesn't reach.
+struct MemberRecord {
+    static constexpr std::size_t services_max = 64;
+
+    std::string machine{};
+    std::uint64_t incarnation = 0;  // of its last known router
+    std::uint64_t missing_seconds = 0;
+    std::vector<std::string> services{};  // that it had last
+
+    bool is_well_formed() const;
+
+    friend bool operator==(const MemberRecord&, const MemberRecord&) = default;
+};
+
+base::Bytes pack_member_record(const MemberRecord& record);
+
+// Which mesh configuration a router has. Both numbers are 0 if it has none.
+struct MeshVersion {
+    std::uint64_t serial = 0;
+    std::uint64_t digest = 0;  // of the statement and its signature
+
+    friend bool operator==(const MeshVersion&, const MeshVersion&) = default;
+};
 
 struct Records {
     std::optional<std::uint64_t> digest{};  // of all records that the sender has
     std::vector<Revocation> revocations{};
     std::vector<PolicyRecord> policies{};
+    std::optional<MeshVersion> mesh_version{};
+    base::Bytes mesh{};  // for read_mesh_document(); empty if there is none
+    std::vector<MemberRecord> members{};
 };
 
 void append_records(base::Bytes& to, const Records& records);

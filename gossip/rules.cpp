@@ -23,11 +23,15 @@ bool Rules::may_announce(std::string_view neighbour, std::string_view machine) c
 
 bool Rules::may_list(std::string_view neighbour, std::string_view machine,
                      std::string_view service) const {
+    return may_relay(neighbour, machine, service) && access.may_offer(service, machine);
+}
+
+bool Rules::may_relay(std::string_view neighbour, std::string_view machine,
+                      std::string_view service) const {
     const AnnounceRules* rules = of(neighbour);
     return (rules == nullptr || !rules->services ||
             envelope::matches_any(*rules->services, service)) &&
-           (lists == nullptr || gives(*lists, machine, service)) &&
-           access.may_offer(service, machine);
+           (lists == nullptr || gives(*lists, machine, service));
 }
 
 std::uint32_t Rules::filter(std::string_view neighbour, envelope::Catalog& catalog,

@@ -49,6 +49,9 @@ struct Rules {
     // True if the neighbour may announce that service in the machine's catalog.
     bool may_list(std::string_view neighbour, std::string_view machine,
                   std::string_view service) const;
+    // The same without the access rules.
+    bool may_relay(std::string_view neighbour, std::string_view machine,
+                   std::string_view service) const;
     // Removes the services that aren't allowed. Returns their number, and the name of the first.
     std::uint32_t filter(std::string_view neighbour, envelope::Catalog& catalog,
                          std::string& first) const;

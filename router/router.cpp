@@ -51,7 +51,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       requests_({options_, gossip_, connections_, limits_, peering_.neighbours(), peering_.dials(),
                  services_.attachments(), services_.registrations(), services_.drains(), forwarder_,
                  history_, feed_.log(), traffic_, revocations(), *this, std::move(figures), now,
-                 &stream_ends_},
+                 &stream_ends_, &records_},
                 forwarder_) {
     forwarder_.set_tunnels(tunnels_);
     forwarder_.tracer().seed(random);
@@ -391,6 +391,7 @@ void Router::record(const Cause& cause) {
         if (watch_) {
             watch_(machine);
         }
+        records_.on_machine_changed(machine, now_);
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
         const MachineEntry* before = table_.machine(machine);
@@ -598,6 +599,8 @@ Router::Effects Router::take_effects() {
     effects.has_new_state = records_.take_changed();
     effects.has_new_state |= std::exchange(has_new_state_, false);
     effects.has_new_domains = std::exchange(has_new_domains_, false);
+    effects.has_new_members = records_.take_new_members();
+    effects.has_new_document = records_.take_new_document();
     effects.writes = connections_.take_writes();
     review_output(effects.writes);
     effects.pauses = forwarder_.take_pauses();

@@ -93,6 +93,9 @@ public:
         std::vector<base::Report> reports;
         bool has_new_state = false;    // services().decisions() or revocations() may have changed
         bool has_new_domains = false;  // a service has another `domain`
+        bool has_new_members = false;  // one of the roster has come or gone
+        // Store records().document(), and call reconfigure() with what it says.
+        bool has_new_document = false;
     };
     Effects take_effects();
 
@@ -273,6 +276,11 @@ public:
     void set_revocation_check(Revocations::Verify verify) {
         records_.set_revocation_check(std::move(verify));
     }
+    MeshRecords& records(base::Instant now) {
+        begin_call(now);
+        return records_;
+    }
+    const MeshRecords& records() const { return records_; }
     const Revocations& revocations() const { return records_.revocations(); }
     // Takes what the router before this one has stored. Call these before the first connection.
     void restore(const std::vector<envelope::Revocation>& revoked) { records_.restore(revoked); }
@@ -359,6 +367,7 @@ private:
     void services_commanded();
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
     base::Result<void> revoke(std::string_view encoded) override;
+    base::Result<void> upload_document(const ControlRequest& request) override;
     // router_tunnels.cpp
     void on_tunnel_down(Neighbour tunnel, const base::Error* failure);
     void review_tunnels();

@@ -45,11 +45,12 @@ void Router::deploy_services() {
     }
     deployment.machine = options_.machine;
     deployment.access = options_.access;
+    deployment.shared_policies = options_.shared_policies;
     services_.deploy(std::move(deployment), [this](std::string_view service) {
         const ServiceEntry* known = forwarder_.table().service(service);
         return known != nullptr ? known->policy_revision : 0;
     });
-    records_.spread_policies();
+    records_.reconfigure(now_);
     announce_services();
     has_new_state_ = true;
 }
@@ -278,9 +279,19 @@ base::Result<void> Router::revoke(std::string_view encoded) {
     return revoke(*revocation, now_);
 }
 
+base::Result<void> Router::upload_document(const ControlRequest& request) {
+    const std::optional<base::Bytes> part = envelope::from_base64(request.text("mesh"));
+    if (!part) {
+        return base::Error{"bad-envelope", "`mesh` must be Base64"};
+    }
+    return records_.upload_document(*part, request.number("offset").value_or(0),
+                                    request.number("size").value_or(part->size()));
+}
+
 void Router::restore(const services::Decisions& decisions, base::Instant now) {
     begin_call(now);
     services_.restore(decisions, now);
+    records_.review_policies();
     services_commanded();
 }
 

@@ -33,7 +33,7 @@ void World::at_router(HostId id, base::Instant when, const std::function<void()>
 
 void World::start_discovery(HostId id) {
     Host& host = *hosts_[id];
-    host.membership.emplace().set_options(
+    host.membership->set_options(
         {.seeds = {"mesh.example:9001"}, .neighbours = topology_.neighbours});
     host.router->set_addresses({topology_.machines[id].address}, now_);
     at_router(id, now_, [this, id] { tick_discovery(id); });

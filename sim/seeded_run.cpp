@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/applies.h"
+
 namespace jetway::sim {
 
 namespace {
@@ -11,6 +13,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr base::Duration heal_timeout = seconds(5);
+constexpr base::Duration heal_timeout_without_seeds = seconds(10);
 constexpr base::Duration rest_time = seconds(15);  // long enough for all spare links to be dropped
 constexpr base::Duration settle_timeout = seconds(30);
 constexpr base::Duration whole_check_interval = milliseconds(100);
@@ -52,11 +55,15 @@ public:
             services_.emplace_back(std::make_unique<Service>(host, names, ledger_))->attach(world_);
         }
         pass(seconds(2));
+        if (outcome_.seed % 16 == 0) {
+            outcome_.what += ", with mesh.yml";
+            applies_.emplace(world_, ~outcome_.seed).apply();
+        }
         if (recovers()) {
             random_.below(2) == 0 ? mix_faults() : long_outage();
             faults_.end_all();
-            if (recovers() && behind_nat() == 0 && random_.below(2) == 0) {
-                partition_without_seeds();
+            if (recovers() && random_.below(2) == 0) {
+                behind_nat() == 0 ? partition_without_seeds() : restarts_without_seeds();
             }
         }
         outcome_.note_totals(world_, checker_, faults_, begin);
@@ -68,6 +75,7 @@ private:
     static router::Options router_options() {
         router::Options options;
         options.history = 100;
+        options.keeps_members = true;
         return options;
     }
 
@@ -79,7 +87,13 @@ private:
 
     void pass(base::Duration time) { world_.run_until(world_.now() + time); }
     void pass_outage() {
-        pass(milliseconds(random_.below(random_.below(8) == 0 ? 90'000 : 12'000)));
+        pass_with_applies(milliseconds(random_.below(random_.below(8) == 0 ? 90'000 : 12'000)));
+    }
+    void pass_with_applies(base::Duration time) {
+        if (applies_) {
+            applies_->schedule(world_.now() + time);
+        }
+        pass(time);
     }
 
     void mix_faults() {
@@ -93,7 +107,7 @@ private:
             world_.at(world_.now() + milliseconds(random_.below(span)),
                       [this, fault, until] { faults_.inject(fault, until); });
         }
-        world_.run_until(until);
+        pass_with_applies(until - world_.now());
     }
 
     // The seeds restart, the sites lose the Internet, or the network falls into three parts.
@@ -137,9 +151,54 @@ private:
         }
     }
 
+    // If another machine is public, it must hold the sites together, also when all others restart.
+    void restarts_without_seeds() {
+        const Topology& topology = world_.topology();
+        if (topology.machines.size() - behind_nat() == topology.seeds.size()) {
+            return;
+        }
+        outcome_.what += ", loses its seeds";
+        heal_timeout_ = heal_timeout_without_seeds;
+        for (const MachineId seed : topology.seeds) {
+            world_.crash(seed, random_.below(2) == 0);
+        }
+        if (!recovers()) {
+            return;
+        }
+        const bool is_all = random_.below(2) == 0;
+        for (HostId host = 0; host < world_.hosts(); ++host) {
+            if (world_.runs(host) && (is_all || random_.below(3) == 0)) {
+                world_.crash(host, false);
+                world_.at(world_.now() + milliseconds(random_.below(2'000)), [this, host] {
+                    world_.start(host, world_.host(host).options.incarnation + 1);
+                });
+            }
+        }
+        pass(seconds(2));
+        recovers();
+    }
+
+    // Every router must know of each member, also of those that are off.
+    std::string wrong_with_members() const {
+        for (HostId at = 0; at < world_.hosts(); ++at) {
+            for (HostId id = 0; world_.runs(at) && id < world_.hosts(); ++id) {
+                const router::Roster& roster = world_.host(at).router->records().roster();
+                const std::string& name = world_.host(id).name;
+                if (id != at &&
+                    (!roster.has(name) ||
+                     roster.find_missing(name, world_.now()).has_value() == world_.runs(id))) {
+                    return "the roster of " + world_.host(at).name + " is wrong about " + name;
+                }
+            }
+        }
+        return {};
+    }
+
     bool recovers() {
         world_.story("all faults have ended");
-        const std::string wrong = wrong_with_recovery();
+        std::string wrong = wrong_with_recovery();
+        wrong = wrong.empty() ? wrong_with_members() : wrong;
+        wrong = wrong.empty() && applies_ ? applies_->wrong_at_rest() : wrong;
         outcome_.violation = checker_.violation().empty() ? wrong : checker_.violation();
         return outcome_.violation.empty();
     }
@@ -155,12 +214,12 @@ private:
                 whole_at = world_.now();
             } else if (world_.now() - whole_at > redial_time) {
                 outcome_.settled_after = std::max(outcome_.settled_after, time);
-                if (time >= heal_timeout) {
+                if (time >= heal_timeout_) {
                     return "the mesh is split " + std::to_string(time / milliseconds(1)) +
                            " ms after the last fault: " + split;
                 }
             }
-            if (time >= heal_timeout && time < rest_time - seconds(2)) {
+            if (time >= heal_timeout_ && time < rest_time - seconds(2)) {
                 send_request();
             }
             if (time >= settle_timeout) {
@@ -202,6 +261,8 @@ private:
     Ledger ledger_;
     std::vector<std::unique_ptr<Service>> services_;
     Faults faults_;
+    std::optional<Applies> applies_;
+    base::Duration heal_timeout_ = heal_timeout;
     Outcome outcome_;
 };
 
@@ -221,7 +282,7 @@ Topology draw_seeded_network(base::Random& random, const RunOptions& options) {
         Machine& machine = topology.machines[id];
         machine.name = prefix + std::to_string(id);
         machine.site = id < seeds ? 0 : random.below(site_sizes.size());
-        machine.address = (machine.site == 0 ? "public-" : "private-") +
+        machine.address = (machine.site == 0 ? "203.0.113." : "192.168.1.") +
                           std::to_string(++site_sizes[machine.site]) + ":9001";
         if (id < seeds) {
             topology.seeds.push_back(id);

@@ -2,7 +2,8 @@
 // behind NAT. The network fails in rounds, for up to a minute and a half.
 //
 // After each round the mesh must be whole within 5 s. From then on it must deliver every request,
-// and come to rest with few links.
+// and come to rest with few links. Without its seeds, a mesh with NAT has 10 s. Half of the runs
+// also have sim/applies.h.
 #pragma once
 
 #include "sim/run.h"

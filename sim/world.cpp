@@ -125,6 +125,11 @@ void World::start(HostId id, std::uint64_t incarnation) {
         return revocation.signature == ca_signature;
     });
     host.router->restore(host.revocations);
+    if (!topology_.seeds.empty()) {
+        host.membership.emplace();
+    }
+    host.records.on_start(*host.router, host.options, host.membership ? &*host.membership : nullptr,
+                          now_);
     if (host.decisions) {
         host.router->restore(*host.decisions, now_);
     }
@@ -171,6 +176,9 @@ void World::drop_connections(HostId id, bool notify_peers) {
 
 void World::end_router(HostId id) {
     Host& host = *hosts_[id];
+    if (host.router) {
+        host.records.on_end(*host.router, host.membership ? &*host.membership : nullptr, now_);
+    }
     if (host.has_state && host.router) {
         host.decisions = host.router->services().decisions();
         host.revocations.clear();
@@ -375,7 +383,8 @@ void World::turn(HostId id) {
         ensure(!is_quiet ||
                    (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
                     effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty() &&
-                    effects.streams.empty() && !effects.has_new_state),
+                    effects.streams.empty() && !effects.has_new_state &&
+                    !effects.has_new_document && !effects.has_new_members),
                "a router that has only forwarded has only writes, so the daemon misses nothing");
         for (const base::Report& report : effects.reports) {
             observer_->on_report(*this, id, report);
@@ -427,8 +436,11 @@ void World::turn(HostId id) {
             }
             host.router->on_closed(terminal, "closed", now_);
         }
-        again = !effects.closes.empty() || !effects.tunnels.empty() || host.tunnels->has_news() ||
-                host.router->stream_ends().has_news();
+        if (effects.has_new_document) {
+            host.records.on_new_document(*host.router, host.options, now_);
+        }
+        again = effects.has_new_document || !effects.closes.empty() || !effects.tunnels.empty() ||
+                host.tunnels->has_news() || host.router->stream_ends().has_news();
     }
     arm(id);
     observer_->on_turn(*this, id);

@@ -25,6 +25,7 @@
 #include "base/time.h"
 #include "router/discovery/membership.h"
 #include "router/router.h"
+#include "sim/host_records.h"
 #include "sim/topology.h"
 #include "sim/tunnel_sockets.h"
 
@@ -89,6 +90,7 @@ struct Host {
     std::vector<std::string> expected;                // what a router leaves for the next one
     std::string handover;                             // the same, after shut_down()
     router::PeerCertificate certificate;              // without a key, its links have no TLS
+    HostRecords records;
     bool has_state = false;                           // the next two outlive its router
     std::optional<services::Decisions> decisions;
     std::vector<envelope::Revocation> revocations;

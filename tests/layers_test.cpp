@@ -49,7 +49,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"faces/console", mesh},
     {"protocols/http", {"base", "envelope", "terminal"}},
     {"faces/http", mesh_and({"protocols/http"})},
-    {"sim", mesh_and({"router/discovery", "router/streams"})},
+    {"sim", mesh_and({"config", "router/discovery", "router/streams"})},
     {"runtime/io", {"base"}},
     {"runtime/transport", {"base", "envelope", "terminal", "protocols/http", "runtime/io"}},
     {"runtime/haproxy", {"base", "router/services", "faces/ingress", "runtime/io"}},

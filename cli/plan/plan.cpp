@@ -11,6 +11,7 @@
 #include "cli/ingress_questions.h"
 #include "cli/options.h"
 #include "cli/output.h"
+#include "cli/plan/live.h"
 #include "cli/plan/output.h"
 #include "cli/plan/reach.h"
 #include "cli/plan/rehearsal.h"
@@ -21,10 +22,8 @@ namespace jetway::cli {
 
 namespace {
 
-constexpr std::string_view running = "live";
-
 struct PlanOptions {
-    std::string file;
+    std::string file{live_mesh};
     std::string against;
     std::vector<std::string> fail;
     bool all = false;
@@ -71,7 +70,7 @@ int complain_unsettled(const std::string& file, const base::Error& error) {
 
 // The mesh to compare with. On failure it prints why, and sets `exit_code`.
 std::optional<Reach> reach_of_old(const PlanOptions& options, int& exit_code) {
-    if (options.against == running) {
+    if (options.against == live_mesh) {
         return read_live_reach(options.router, exit_code);
     }
     const auto deployment = read_listed_machines("plan", options.against, exit_code);
@@ -94,11 +93,11 @@ int run_plan(const PlanOptions& options, const Context& context) {
             complain("plan: a routing file takes no --json, --mermaid or --fail");
             return exit_usage;
         }
-        const bool is_live = options.against.empty() || options.against == running;
+        const bool is_live = options.against.empty() || options.against == live_mesh;
         return plan_routing(options.file, is_live ? default_ingress_folder() : options.against);
     }
     int exit_code = exit_yes;
-    const auto deployment = read_listed_machines("plan", options.file, exit_code);
+    const auto deployment = read_studied_mesh("plan", options.file, options.router, exit_code);
     if (!deployment) {
         return exit_code;
     }
@@ -121,7 +120,7 @@ int run_plan(const PlanOptions& options, const Context& context) {
     if (!study) {
         return complain_unsettled(options.file, study.error());
     }
-    if (old && options.against == running) {
+    if (old && options.against == live_mesh) {
         study_against_live(*study, std::move(*old));
     } else if (old) {
         study_against(*study, options.against, std::move(*old));
@@ -145,13 +144,16 @@ void add_plan(CLI::App& verb, Context& context) {
         "unreachable, 3 a file is invalid.\n\n"
         "Examples:\n"
         "  jetway plan deployment.yml\n"
+        "  jetway plan live --fail machine:hub   # the running mesh, with its present links\n"
         "  jetway plan deployment.yml --fail link:machine-a-machine-b --fail machine:machine-c\n"
         "  jetway plan new.yml --against deployment.yml\n"
         "  jetway plan new.yml --against live    # the mesh that runs now\n"
         "  jetway plan deployment.yml --mermaid\n"
         "  jetway plan routing.yml               # what it would change at the ingress");
     const auto options = std::make_shared<PlanOptions>();
-    verb.add_option("FILE", options->file, "a deployment file, or a routing file")->required();
+    verb.add_option("FILE", options->file,
+                    "a deployment file, a routing file, or `live`: the running mesh")
+        ->capture_default_str();
     verb.add_option("--against", options->against,
                     "compare with another file, or with the mesh that runs now (`live`)")
         ->type_name("FILE|live");

@@ -4,8 +4,8 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
-#include "cli/deployment_file.h"
 #include "cli/output.h"
+#include "cli/plan/live.h"
 #include "cli/plan/rehearsal.h"
 #include "cli/seeds.h"
 #include "cli/verbs.h"
@@ -17,12 +17,13 @@ namespace jetway::cli {
 namespace {
 
 struct ProveOptions {
-    std::string file;
+    std::string file{live_mesh};
     std::size_t failures = 2;
     std::size_t orders = 3;
     unsigned jobs = 0;
     std::uint64_t replay = 0;
     bool json = false;
+    RouterOptions router;
 };
 
 struct Found {
@@ -130,7 +131,7 @@ void show(const sim::Proof& proof, const Found& found, const ProveOptions& optio
 
 int prove(const ProveOptions& options, bool replaying, const Context& context) {
     int exit_code = exit_yes;
-    const auto deployment = read_listed_machines("prove", options.file, exit_code);
+    const auto deployment = read_studied_mesh("prove", options.file, options.router, exit_code);
     if (!deployment) {
         return exit_code;
     }
@@ -154,10 +155,12 @@ void add_prove(CLI::App& verb, Context& context) {
         "--replay shows the run.\n\n"
         "Examples:\n"
         "  jetway prove deployment.yml\n"
+        "  jetway prove live\n"
         "  jetway prove deployment.yml --failures 1 --seeds 50\n"
         "  jetway prove deployment.yml --replay 17");
     const auto options = std::make_shared<ProveOptions>();
-    verb.add_option("FILE", options->file, "the deployment file")->required();
+    verb.add_option("FILE", options->file, "the deployment file, or `live`: the running mesh")
+        ->capture_default_str();
     verb.add_option("--failures", options->failures, "how many may fail together")
         ->check(CLI::Range(1, 4))
         ->capture_default_str();
@@ -170,6 +173,7 @@ void add_prove(CLI::App& verb, Context& context) {
         verb.add_option("--replay", options->replay, "show this run, event by event")
             ->type_name("RUN");
     verb.add_flag("--json", options->json, "print JSON");
+    add_router_options(verb, options->router);
     verb.callback([options, replayed, &context] {
         context.exit_code = prove(*options, !replayed->empty(), context);
     });

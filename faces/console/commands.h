@@ -23,6 +23,7 @@ Made make_ledger(const Words& words);
 Made make_members(const Words& words);
 Made make_pools(const Words& words);
 Made make_decisions(const Words& words);
+Made make_config(const Words& words);
 Made make_doctor(const Words& words);
 
 // One ping or one trace with `--json`. They leave it to the router to refuse the destination.

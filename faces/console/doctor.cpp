@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "faces/console/doctor_mesh.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "faces/console/views.h"
@@ -59,6 +60,9 @@ public:
         for (const RouterAnswers& router : routers_) {
             unreachable(router);
         }
+        find_missing_members(routers_, found_);
+        find_mesh_config_faults(routers_, found_);
+        find_single_relays(routers_, found_);
         std::stable_sort(found_.begin(), found_.end(), [](const Finding& a, const Finding& b) {
             return a.severity < b.severity;
         });
@@ -79,7 +83,8 @@ private:
         const bool told = std::any_of(seen_.begin(), seen_.end(), [&](const auto& link) {
             return link.first == router.machine || link.second == router.machine;
         });
-        if (!router.reachable && (behind || !told || router.cut_off.is_null())) {
+        if (!router.reachable && router.member.is_null() &&
+            (behind || !told || router.cut_off.is_null())) {
             add(Severity::error, router.machine,
                 router.cut_off.is_null()
                     ? "can't be reached: no way leads there, or its router does not answer"
@@ -88,14 +93,21 @@ private:
         }
     }
 
+    // Such a machine has one finding, and its links and requests to its router have none.
+    bool is_missing_member(const std::string& machine) const {
+        const RouterAnswers* there = find(routers_, machine);
+        return there != nullptr && !there->reachable && !there->member.is_null();
+    }
+
     // Discovery also chooses machines that can't be dialled. That does no harm while the mesh
-    // reaches them.
+    // reaches them. Private addresses repeat, so another machine may answer there.
     bool is_behind_nat(const Json& link) const {
         const RouterAnswers* there = find(routers_, text_at(link, "machineId"));
         const Json& failure = object_at(link, "failure");
         const std::string code = text_at(failure, "code");
         const bool is_unreachable = code.empty() || code.starts_with('E') || code == "proxy" ||
-                                    text_at(failure, "why").starts_with("dialled to reach");
+                                    text_at(failure, "why").starts_with("dialled to reach") ||
+                                    text_at(failure, "why").starts_with("certificate is for");
         return flag_at(link, "discovered") && is_unreachable && there != nullptr &&
                there->reachable;
     }
@@ -105,6 +117,9 @@ private:
         for (const Json& row : list_at(router.neighbours, "neighbours")) {
             const std::string peer = text_at(row, "machineId");
             const std::string state = text_at(row, "state");
+            if (is_missing_member(peer) && (state != "down" || flag_at(row, "discovered"))) {
+                continue;
+            }
             if (state == "suspended") {
                 add(Severity::warning, router.machine,
                     "the connection to " + peer +
@@ -273,7 +288,10 @@ private:
 
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
-            if (number_at(row, "lastMs") > recent_ms) {
+            const std::string destination = text_at(row, "destination");
+            if (number_at(row, "lastMs") > recent_ms ||
+                (destination.starts_with("router@") &&
+                 is_missing_member(destination.substr(destination.find('@') + 1)))) {
                 continue;
             }
             const std::string code = text_at(row, "code");
@@ -287,7 +305,9 @@ private:
                                " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                                format_age(number_at(row, "lastMs")) + " ago)";
             if (by_rule) {
-                what += "; if that should be allowed, change the rule in the deployment file";
+                what += "; if that should be allowed, change the rule in ";
+                what += what.find("in mesh.yml") != std::string::npos ? "mesh.yml"
+                                                                      : "the deployment file";
             }
             add(by_rule || code == "overloaded" ? Severity::error : Severity::warning,
                 router.machine, std::move(what),
@@ -358,7 +378,8 @@ private:
                                                              "router starts drained",
                                                              "instance starts drained",
                                                              "can't keep the state",
-                                                             "next start differs"};
+                                                             "next start differs",
+                                                             "can't obey the mesh configuration"};
         std::map<std::string, std::pair<std::uint64_t, const Json*>> kinds;
         for (const Json& event : list_at(router.events, "events")) {
             const std::string name = text_at(event, "event");

@@ -21,6 +21,9 @@ struct RouterAnswers {
     envelope::Json terminals{};
     envelope::Json refusals{};
     envelope::Json events{};
+    envelope::Json config{};  // only of the router that `doctor` is connected to
+    // In a mesh that keeps a roster: its row in `missing` of the graph, or else that in `machines`.
+    envelope::Json member{};
 };
 
 struct Finding {
@@ -35,7 +38,7 @@ struct Finding {
 // Older refusals and events are not reported.
 inline constexpr std::uint64_t recent_ms = 300'000;
 
-// The worst first.
+// The worst first. It includes the findings of doctor_mesh.h.
 std::vector<Finding> examine(const std::vector<RouterAnswers>& routers);
 
 std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour);

@@ -20,13 +20,14 @@ using envelope::Json;
 
 constexpr std::size_t asked_at_once = 128;  // requests without an answer
 
-constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 6> questions = {
+constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 7> questions = {
     {{"status", &RouterAnswers::status},
      {"neighbours", &RouterAnswers::neighbours},
      {"services", &RouterAnswers::services},
      {"terminals", &RouterAnswers::terminals},
      {"refusals", &RouterAnswers::refusals},
-     {"events", &RouterAnswers::events}}};
+     {"events", &RouterAnswers::events},
+     {"config", &RouterAnswers::config}}};
 
 std::string severity_name(Finding::Severity severity) {
     constexpr std::array<const char*, 3> names = {"error", "warning", "note"};
@@ -99,26 +100,35 @@ private:
             RouterAnswers router;
             router.machine = machine;
             router.reachable = flag_at(row, "reachable");
+            router.member = flag_at(graph, "keepsMembers") ? row : Json();
+            const bool is_home = machine == text_at(graph, "machineId");
             for (std::size_t i = 0; router.reachable && i < questions.size(); ++i) {
-                waiting_.push_back({routers_.size(), i});
+                if (is_home || questions[i].second != &RouterAnswers::config) {
+                    waiting_.push_back({routers_.size(), i});
+                }
             }
             routers_.push_back(std::move(router));
         }
+        for (const Json& row : list_at(graph, "missing")) {
+            add_unreachable(text_at(row, "machineId"), &RouterAnswers::member, row);
+        }
         for (const Json& row : list_at(graph, "cutOff")) {
             for (const Json& name : list_at(row, "machines")) {
-                add_cut_off(name.is_string() ? name.get<std::string>() : std::string(), row);
+                add_unreachable(name.is_string() ? name.get<std::string>() : std::string(),
+                                &RouterAnswers::cut_off, row);
             }
         }
     }
 
-    void add_cut_off(const std::string& machine, const Json& row) {
+    void add_unreachable(const std::string& machine, Json RouterAnswers::*field, const Json& row) {
         const auto known =
             std::find_if(routers_.begin(), routers_.end(),
                          [&](const RouterAnswers& one) { return one.machine == machine; });
         if (known != routers_.end()) {
-            known->cut_off = row;
+            (*known).*field = row;
         } else if (only_.empty() || only_ == machine) {
-            routers_.push_back({.machine = machine, .reachable = false, .cut_off = row});
+            routers_.push_back({.machine = machine, .reachable = false});
+            routers_.back().*field = row;
         }
     }
 

@@ -46,7 +46,7 @@ private:
     struct Member {
         bool is_up = false;
         bool is_revoked = false;  // a certificate of it; it may have a newer one
-        bool is_issued = false;   // the issuer knows a certificate that isn't revoked
+        bool is_issued = false;   // it has a certificate that isn't revoked
         bool is_from_former_ca = false;
         std::string version;
         std::uint64_t expires_unix_ms = 0;
@@ -63,6 +63,9 @@ private:
             if (flag_at(row, "reachable")) {
                 questions_.push_back({"status", text_at(row, "machineId")});
             }
+        }
+        for (const envelope::Json& row : list_at(graph, "missing")) {
+            members_[text_at(row, "machineId")].is_issued = true;
         }
         for (const envelope::Json& row : list_at(graph, "cutOff")) {
             for (const envelope::Json& name : list_at(row, "machines")) {

@@ -12,14 +12,15 @@ namespace {
 
 using Field = std::pair<std::string_view, std::string Message::*>;
 
-constexpr std::array<Field, 8> message_fields{{{"request", &Message::request},
+constexpr std::array<Field, 9> message_fields{{{"request", &Message::request},
                                                {"secret", &Message::secret},
                                                {"machine", &Message::machine},
                                                {"host", &Message::host},
                                                {"csr", &Message::csr},
                                                {"ca", &Message::ca},
                                                {"certificate", &Message::certificate},
-                                               {"time", &Message::time}}};
+                                               {"time", &Message::time},
+                                               {"mesh", &Message::mesh}}};
 
 }  // namespace
 

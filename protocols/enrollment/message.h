@@ -17,6 +17,7 @@ struct Message {
     std::string ca{};           // the content of `ca.pem`
     std::string certificate{};  // PEM
     std::string time{};         // with `ca`: the issuer's clock, in seconds since 1970
+    std::string mesh{};         // with `certificate`: the signed mesh configuration, in Base64
 
     friend bool operator==(const Message&, const Message&) = default;
 };

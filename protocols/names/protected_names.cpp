@@ -69,12 +69,15 @@ void ProtectedNames::configure(Settings settings) {
 // True if every machine that may offer the service may offer those of the rule, too.
 bool ProtectedNames::trusts(const AccessRule& rule, std::string_view service) const {
     const AccessRule* other = settings_.access.find(service);
-    if (other == nullptr || !rule.offer) {
-        return other != nullptr;
-    }
-    return other->offer && std::ranges::all_of(*other->offer, [&rule](const std::string& machines) {
-               return envelope::matches_any(*rule.offer, machines);
-           });
+    const auto is_within = [other](const AccessRule* outer) {
+        return outer == nullptr || !outer->offer ||
+               (other->offer && std::ranges::all_of(*other->offer, [outer](const auto& machines) {
+                    return envelope::matches_any(*outer->offer, machines);
+                }));
+    };
+    // The machine's other file may narrow the rule.
+    const AccessRule* narrower = settings_.access.find_both(rule.service)[rule.is_shared ? 1 : 0];
+    return other != nullptr && is_within(&rule) && is_within(narrower);
 }
 
 bool ProtectedNames::has_offer_list(std::string_view service) const {

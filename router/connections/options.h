@@ -65,6 +65,8 @@ struct Options {
     std::shared_ptr<const DeployedMesh> deployed;
     ControlRights control;
     envelope::AccessRules access;
+    services::SharedPolicies shared_policies{};
+    bool keeps_members = false;  // see Roster
     gossip::Options gossip;
     services::Check check;
     // How long a request without an answer counts as in flight.

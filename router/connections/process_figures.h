@@ -42,6 +42,22 @@ struct ProcessFigures {
     };
     // At the issuer: the certificate of each machine. Empty elsewhere.
     std::function<std::map<std::string, Issued>()> issued{};
+    // The mesh configuration that is in force.
+    struct MeshConfig {
+        std::uint64_t serial = 0;  // 0 if there is none
+        std::string digest{};
+        std::string problem{};   // why it isn't obeyed as a whole, or isn't stored; empty if it is
+        bool is_locked = false;  // it refuses all calls
+
+        friend bool operator==(const MeshConfig&, const MeshConfig&) = default;
+    } mesh_config{};
+    // The values that `mesh.yml` can set, and the file that each comes from.
+    struct Setting {
+        std::string key;
+        std::string value;
+        std::string source;
+    };
+    std::function<std::vector<Setting>()> settings{};
     // Which HTTP rules have no effect here, and why; empty if all have.
     std::function<std::string()> http_rules_problem{};
     // Faults that last until somebody mends them, each as a sentence with its remedy.

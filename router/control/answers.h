@@ -22,6 +22,7 @@
 
 namespace jetway::router {
 
+class MeshRecords;
 class RequestQueue;
 class StreamEnds;
 class Traffic;
@@ -34,6 +35,8 @@ public:
     virtual base::Result<base::Bytes> respond(const ControlRequest& request) = 0;
     // Takes a signed revocation, in Base64.
     virtual base::Result<void> revoke(std::string_view encoded) = 0;
+    // Takes a part of a signed mesh configuration.
+    virtual base::Result<void> upload_document(const ControlRequest& request) = 0;
     // Updates the route table, if something has changed since it was built.
     virtual void refresh() = 0;
 };
@@ -58,6 +61,7 @@ struct RouterState {
     std::function<ProcessFigures()> figures;
     base::Instant started{};
     const StreamEnds* stream_ends = nullptr;
+    const MeshRecords* records = nullptr;
     base::Instant now{};
     const RequestQueue* requests = nullptr;  // set by Requests
 
@@ -83,6 +87,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request);
 Answer answer_refusals(const RouterState& router, const ControlRequest& request);
 Answer answer_events(const RouterState& router, const ControlRequest& request);
 Answer answer_certificates(const RouterState& router, const ControlRequest& request);
+Answer answer_config(const RouterState& router, const ControlRequest& request);
 Answer answer_lookup(const RouterState& router, const ControlRequest& request);
 // A number for what the answer to `lookup` says. It is another one when that changes.
 std::uint64_t lookup_revision(const RouterState& router, const ControlRequest& request);
@@ -90,12 +95,13 @@ std::uint64_t lookup_revision(const RouterState& router, const ControlRequest& r
 // Parts that several answers share.
 Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 // The machines of the deployment file that can't be reached: docs/protocol.md, `graph`. With a
-// `destination`, only those that it names, or that have its service.
+// `destination`, only those that it names, or that have its service, and such missing members.
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
 nlohmann::ordered_json requests_json(const RequestQueue& queue);
 nlohmann::ordered_json certificate_json(const ProcessFigures& figures);
+nlohmann::ordered_json mesh_config_json(const ProcessFigures& figures);
 nlohmann::ordered_json holds_json(const Forwarder& forwarder);
 nlohmann::ordered_json streams_json(const StreamCounters& counters);
 // In microseconds: smoothed, variation, least, last, samples. Null if none was measured yet.

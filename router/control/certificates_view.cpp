@@ -18,10 +18,15 @@ nlohmann::ordered_json certificate_json(const ProcessFigures& figures) {
 }
 
 Answer answer_certificates(const RouterState& router, const ControlRequest& request) {
-    if (request.changes_router()) {
-        if (const base::Result<void> done = router.services.revoke(request.text("revoke")); !done) {
-            return done.error();
-        }
+    base::Result<void> done;
+    if (request.texts.contains("revoke")) {
+        done = router.services.revoke(request.text("revoke"));
+    }
+    if (done && request.texts.contains("mesh")) {
+        done = router.services.upload_document(request);
+    }
+    if (!done) {
+        return done.error();
     }
     const ProcessFigures figures = router.figures();
     nlohmann::ordered_json answer = router.begin("jetway.certificates/1");

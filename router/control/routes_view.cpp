@@ -6,6 +6,7 @@
 
 #include "envelope/address.h"
 #include "router/control/answers.h"
+#include "router/links/mesh_records.h"
 #include "router/services/words.h"
 
 namespace jetway::router {
@@ -30,12 +31,15 @@ Rows service_rows(const envelope::Catalog* catalog) {
     struct Seen {
         envelope::Health health;
         std::uint32_t up;
+        bool is_only_policy = true;
     };
     std::map<std::string_view, Seen> services;
     if (catalog != nullptr) {
         for (const envelope::CatalogService& entry : catalog->services) {
             Seen& seen =
                 services.try_emplace(entry.service.name, Seen{entry.health, 0}).first->second;
+            seen.is_only_policy = seen.is_only_policy && !entry.policy.empty() &&
+                                  entry.health == envelope::Health::detached;
             if (entry.health == envelope::Health::up) {
                 seen.health = entry.health;
                 ++seen.up;
@@ -44,7 +48,8 @@ Rows service_rows(const envelope::Catalog* catalog) {
     }
     Rows rows;
     for (const auto& [name, seen] : services) {
-        rows.add("name", name, "health", envelope::health_name(seen.health), "up", seen.up);
+        rows.add("name", name, "health", envelope::health_name(seen.health), "up", seen.up,
+                 "onlyPolicy", seen.is_only_policy);
     }
     return rows;
 }
@@ -298,15 +303,25 @@ Answer answer_lookup(const RouterState& router, const ControlRequest& request) {
 
 Json cut_off_json(const RouterState& router, std::string_view destination) {
     Json rows = Json::array();
+    const envelope::Address to = envelope::split_address(destination);
+    const auto is_named = [&to](std::string_view machine,
+                                const std::vector<std::string>& services) {
+        return to.machine == machine ||
+               ((to.machine.empty() || to.everywhere()) &&
+                std::find(services.begin(), services.end(), to.service) != services.end());
+    };
+    for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
+        if (is_named(member.machine, member.services)) {
+            rows.push_back(
+                {{"machines", Json::array({member.machine})}, {"behind", Json::array()}});
+        }
+    }
     if (router.options.deployed == nullptr) {
         return rows;
     }
-    const envelope::Address to = envelope::split_address(destination);
     const auto meant = [&](std::string_view machine) {
-        const auto& services = router.options.deployed->find(machine)->second.services;
-        return destination.empty() || to.machine == machine ||
-               ((to.machine.empty() || to.everywhere()) &&
-                std::find(services.begin(), services.end(), to.service) != services.end());
+        return destination.empty() ||
+               is_named(machine, router.options.deployed->find(machine)->second.services);
     };
     const auto reachable = [&router](std::string_view machine) {
         return machine == router.options.machine || router.gossip.selected(machine) != nullptr;
@@ -354,7 +369,19 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     }
     Json answer = router.begin("jetway.graph/1");
     answer["cutOff"] = cut_off_json(router);
-    return packed(answer, {{"machines", &machines}, {"links", &links}, {"ways", &ways}});
+    answer["keepsMembers"] = router.records->keeps_members();
+    Rows missing;
+    for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
+        Rows services;
+        for (const std::string& service : member.services) {
+            services.add_value(service);
+        }
+        missing.add("machineId", member.machine, "missingMs", 1'000 * member.missing_seconds,
+                    "services", services);
+    }
+    return packed(
+        answer,
+        {{"machines", &machines}, {"links", &links}, {"ways", &ways}, {"missing", &missing}});
 }
 
 }  // namespace jetway::router

@@ -203,7 +203,8 @@ Result<void> clear_decisions(LocalServices& services, const ControlRequest& requ
     if (service.empty() != request.flag("all")) {
         return services::malformed("`clear` needs either `service` or `all`");
     }
-    return services.clear_decisions(service, now);
+    return request.flag("onlyPolicy") ? services.clear_policy(service)
+                                      : services.clear_decisions(service, now);
 }
 
 base::Bytes decisions(const std::string& service, const ServicesNow& here) {

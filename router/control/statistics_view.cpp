@@ -195,12 +195,15 @@ Json open_breakers_json(const RouterState& router) {
     return rows;
 }
 
-// Equal for routers with the same rules; empty if there are none.
+// Equal for routers with the same rules in their own files; empty if there are none. A rule that only
+// narrows one of `mesh.yml` may differ between machines.
 std::string access_digest(const envelope::AccessRules& access) {
     constexpr std::size_t digits = 12;
     std::string text = access.protects_all ? "all" : "";
     for (const envelope::AccessRule& rule : access.rules) {
-        text += "\n" + rule.text();
+        if (!rule.is_shared && access.find_both(rule.service).front() == nullptr) {
+            text += "\n" + rule.text();
+        }
     }
     return text.empty() ? text : envelope::sha256_hex(base::as_bytes(text)).substr(0, digits);
 }
@@ -294,6 +297,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
         answer["httpRulesProblem"] = problem;
     }
     answer["access"] = access_digest(router.options.access);
+    answer["meshConfig"] = mesh_config_json(figures);
     answer["certificate"] = certificate_json(figures);
     answer["uptimeMs"] = base::to_microseconds(router.now - router.started) / 1000;
     answer["terminals"] = {{"up", up}, {"all", router.connections.size()}};

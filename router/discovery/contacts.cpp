@@ -116,14 +116,18 @@ void Contacts::forget_old(const MeshView& mesh, base::Instant now) {
     std::erase_if(contacts_, [](const Contact& one) { return !one.is_seed && !one.linked_at; });
 }
 
+bool Contacts::has_rendezvous(const MeshView& mesh) const {
+    return !listed_.empty() ||
+           std::any_of(contacts_.begin(), contacts_.end(), [&](const auto& one) {
+               return one.is_seed && mesh.reachable.contains(one.machine.name);
+           });
+}
+
 // The time between two probes of a contact that the mesh doesn't reach.
 base::Duration Contacts::search_interval(const Contact& contact, const MeshView& mesh,
                                          base::Instant now) const {
-    const bool has_rendezvous =
-        !listed_.empty() || std::any_of(contacts_.begin(), contacts_.end(), [&](const auto& one) {
-            return one.is_seed && mesh.reachable.contains(one.machine.name);
-        });
-    if (contact.linked_at && (now - *contact.linked_at < fast_search_time || !has_rendezvous)) {
+    if (contact.linked_at &&
+        (now - *contact.linked_at < fast_search_time || !has_rendezvous(mesh))) {
         return probe_interval_min;
     }
     return contact.is_seed ? interval_by_rank(mesh, contact.machine.address) : probe_interval_max;

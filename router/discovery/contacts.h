@@ -30,7 +30,7 @@ public:
     void set_seeds(const std::vector<std::string>& seeds);
     // The machines that etcd lists.
     void set_listed(std::vector<KnownMachine> machines) { listed_ = std::move(machines); }
-    // Call it as long as our link to that machine is up.
+    // Call it as long as our link to that machine is up, or it is to be searched like such a one.
     void note_neighbour(const KnownMachine& machine, base::Instant now);
 
     // The seeds whose host names are to be looked up now. Answer each with on_resolved().
@@ -44,6 +44,8 @@ public:
 
     // The other seeds that have answered once and that the mesh reaches, sorted by name.
     std::vector<KnownMachine> reachable_seeds(const MeshView& mesh) const;
+    // True if a missing machine can come back through a seed that the mesh reaches, or through etcd.
+    bool has_rendezvous(const MeshView& mesh) const;
 
 private:
     struct Seed {

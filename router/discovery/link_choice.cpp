@@ -8,7 +8,6 @@ namespace jetway::discovery {
 namespace {
 
 constexpr base::Duration anchor_delay = std::chrono::seconds(1);
-constexpr std::size_t anchors_max = 2;
 constexpr base::Duration bridge_timeout = std::chrono::seconds(5);
 // In this time the other machines bring up their chosen links and anchors, too.
 constexpr base::Duration spare_hold_time = std::chrono::seconds(5);
@@ -68,7 +67,7 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
                         std::size_t neighbours, base::Instant now) {
     restore_dropped(mesh, now);
     bool is_complete = !mesh.chosen.empty();
-    bool needs_anchors = mesh.chosen.empty();
+    needs_anchors_ = mesh.chosen.empty();
     for (const KnownMachine& machine : mesh.chosen) {
         // A seed in a cloud may announce a private address. The one that has answered is better.
         const auto seed = std::find_if(seeds.begin(), seeds.end(),
@@ -76,14 +75,14 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
         Link& link = need(seed != seeds.end() ? *seed : machine, mesh, now);
         if (!mesh.neighbours.contains(machine.name)) {
             is_complete = false;
-            needs_anchors = needs_anchors || now - link.up_at >= anchor_delay;
+            needs_anchors_ = needs_anchors_ || now - link.up_at >= anchor_delay;
             link.is_paused = is_between_retries(now - link.up_at);
         }
     }
     if (!is_complete) {
         incomplete_at_ = now;
     }
-    for (std::size_t i = 0; needs_anchors && i < std::min(anchors_max, seeds.size()); ++i) {
+    for (std::size_t i = 0; needs_anchors_ && i < std::min(anchors_max, seeds.size()); ++i) {
         need(seeds[i], mesh, now);
     }
     for (auto link = links_.begin(); link != links_.end();) {

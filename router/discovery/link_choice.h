@@ -1,8 +1,8 @@
 // LinkChoice: the machines that this router dials, besides those of its deployment.
 //
 //     chosen    the ring says so (ring.h)
-//     anchor    a seed, as long as a chosen link doesn't come up. Behind NAT the ring has gaps, and
-//               the seeds hold its pieces together
+//     anchor    a seed or another member that answers (dialable.h), as long as a chosen link doesn't
+//               come up. Behind NAT the ring has gaps, and the anchors hold its pieces together
 //     bridge    a machine that has answered a probe, and that the mesh didn't reach
 //     spare     was one of these. It is dropped when all chosen links have been up for a while
 //
@@ -24,11 +24,14 @@ namespace jetway::discovery {
 
 class LinkChoice {
 public:
+    static constexpr std::size_t anchors_max = 2;
+
     // Returns false if that machine is being dialled already.
     bool add_bridge(const KnownMachine& machine, base::Instant now);
-    // `seeds` are in the same order at every router. `neighbours` is the setting of that name.
+    // `seeds` are those that can be anchors, in the same order at every router. `neighbours` is the setting of that name.
     void update(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
                 std::size_t neighbours, base::Instant now);
+    bool needs_anchors() const { return needs_anchors_; }
     // Sorted by name.
     std::vector<KnownMachine> links() const;
 
@@ -53,6 +56,7 @@ private:
     std::map<std::string, Link> links_;
     std::vector<Dropped> dropped_;
     std::deque<std::string> indispensable_;
+    bool needs_anchors_ = false;
     base::Instant incomplete_at_{};  // when a chosen link was last down
 };
 

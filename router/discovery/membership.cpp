@@ -30,6 +30,14 @@ void Membership::set_listed(std::vector<KnownMachine> machines) {
     contacts_.set_listed(std::move(machines));
 }
 
+void Membership::restore(const std::vector<KnownMachine>& reached, base::Instant now) {
+    dialable_.restore(reached, now);
+    reached_ = dialable_.stored();
+    for (const KnownMachine& machine : reached_) {
+        contacts_.note_neighbour(machine, now);
+    }
+}
+
 bool Membership::can_dial(const std::string& address) const {
     const auto read = base::parse_address(address);
     return read && !read->is_unix_socket() && (!options_.encrypted_only || read->is_encrypted());
@@ -43,6 +51,11 @@ bool Membership::on_probed(const Probe& probe, const std::string& machine, base:
     contacts_.on_probed(probe, machine);
     // Private addresses repeat, so another machine than the expected one may be of another mesh.
     const bool is_expected = probe.expected.empty() ? !machine.empty() : probe.expected == machine;
+    if (!is_expected) {
+        dialable_.on_failed({probe.expected, probe.address});
+    } else if (mesh_.reachable.contains(machine) && machine != mesh_.self) {
+        dialable_.on_reached({machine, probe.address}, now);
+    }
     if (!is_expected || mesh_.reachable.contains(machine)) {
         return false;
     }
@@ -97,15 +110,41 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
             mesh_.members.push_back({name, machine.address});
         }
     }
+    const auto own = machines_.find(mesh_.self);
+    dialable_.set_members(mesh_.members, own != machines_.end() ? own->second.address : "");
     std::vector<KnownMachine> candidates = mesh_.members;
     std::erase_if(candidates,
                   [this](const auto& one) { return leads_to(options_.fixed, one.name); });
     mesh_.chosen = chosen_neighbours(mesh_.self, std::move(candidates), options_.neighbours);
 }
 
+// Contacts searches for the anchors when they go missing, and without a seed for all that have answered.
+void Membership::follow_dialable(const router::Router& router,
+                                 const std::vector<KnownMachine>& anchors, base::Instant now) {
+    const router::MeshRecords& records = router.records();
+    const bool has_seed = contacts_.has_rendezvous(mesh_);
+    dialable_.forget_old(
+        mesh_, has_seed,
+        [&records](const std::string& machine) {
+            return records.keeps_members() && !records.roster().has(machine);
+        },
+        now);
+    for (std::size_t i = 0; i < std::min(anchors.size(), LinkChoice::anchors_max); ++i) {
+        contacts_.note_neighbour(anchors[i], now);
+    }
+    for (const KnownMachine& machine : reached_) {
+        if (!has_seed && !mesh_.reachable.contains(machine.name)) {
+            contacts_.note_neighbour(machine, now);
+        }
+    }
+}
+
 Membership::Effects Membership::update(const router::Router& router, base::Instant now) {
     read_mesh(router, now);
-    choice_.update(mesh_, contacts_.reachable_seeds(mesh_), options_.neighbours, now);
+    const std::vector<KnownMachine> seeds = contacts_.reachable_seeds(mesh_);
+    const std::vector<KnownMachine> anchors = dialable_.anchors(seeds);
+    choice_.update(mesh_, anchors, options_.neighbours, now);
+    follow_dialable(router, {anchors.begin() + std::ssize(seeds), anchors.end()}, now);
     std::vector<KnownMachine> links = choice_.links();
     std::erase_if(links, [this](const KnownMachine& one) {
         return leads_to(options_.fixed, one.name) || !can_dial(one.address);
@@ -115,10 +154,25 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
             contacts_.note_neighbour(machine, now);
         }
     }
+    router.neighbours().for_each([&](const router::Neighbour& neighbour) {
+        // A machine behind NAT may be a neighbour because it has dialled us.
+        const router::Connection* carrier = router.connections().find(neighbour.terminal);
+        const auto link = std::ranges::find(links, neighbour.machine, &KnownMachine::name);
+        if (link != links.end() && carrier != nullptr &&
+            carrier->arrival.by == router::Entry::dialled) {
+            dialable_.on_reached(*link, now);
+        }
+    });
     links_.swap(links);
-    return {.lookups = contacts_.take_lookups(mesh_, now),
-            .probes = contacts_.take_probes(mesh_, now),
-            .links_changed = links != links_};
+    Effects effects{.lookups = contacts_.take_lookups(mesh_, now),
+                    .probes = contacts_.take_probes(mesh_, now),
+                    .links_changed = links != links_};
+    for (Probe& probe : dialable_.take_probes(mesh_, seeds, choice_.needs_anchors(), now)) {
+        effects.probes.push_back(std::move(probe));
+    }
+    const std::vector<KnownMachine> before = std::exchange(reached_, dialable_.stored());
+    effects.reached_changed = before != reached_;
+    return effects;
 }
 
 std::vector<router::ConfiguredLink> Membership::all_links(

@@ -1,6 +1,7 @@
 // Membership: joins a router to the mesh, and keeps it there (docs/discovery.md).
 //
 //     seeds, etcd, recent neighbours ── Contacts ──► probe ──► a machine that we don't reach ──┐
+//     members that have answered (Dialable) ──► anchors, and more contacts                     │
 //     gossip: all machines and their addresses ──► ring ──► LinkChoice ◄───────────────────────┘
 //
 // Promise: the mesh is whole within 5 s after the network is, if all machines can dial a seed.
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "router/discovery/contacts.h"
+#include "router/discovery/dialable.h"
 #include "router/discovery/link_choice.h"
 #include "router/router.h"
 
@@ -36,6 +38,9 @@ public:
     void set_options(Options options);
     // The machines that etcd lists.
     void set_listed(std::vector<KnownMachine> machines);
+    // The addresses to keep for the next router, and those that the router before this one kept.
+    const std::vector<KnownMachine>& reached() const { return reached_; }
+    void restore(const std::vector<KnownMachine>& reached, base::Instant now);
 
     // See Contacts.
     void on_resolved(const std::string& seed, std::vector<std::string> addresses);
@@ -46,6 +51,7 @@ public:
         std::vector<std::string> lookups;
         std::vector<Probe> probes;
         bool links_changed = false;  // give all_links() to the router
+        bool reached_changed = false;
     };
     Effects update(const router::Router& router, base::Instant now);
 
@@ -64,6 +70,8 @@ private:
 
     void read_gossip(const gossip::Gossip& gossip, base::Instant now);
     void read_mesh(const router::Router& router, base::Instant now);
+    void follow_dialable(const router::Router& router, const std::vector<KnownMachine>& anchors,
+                         base::Instant now);
     bool can_dial(const std::string& address) const;
 
     Options options_;
@@ -71,7 +79,9 @@ private:
     MeshView mesh_;
     std::optional<std::uint64_t> mesh_version_;
     Contacts contacts_;
+    Dialable dialable_;
     LinkChoice choice_;
+    std::vector<KnownMachine> reached_;
     std::vector<KnownMachine> links_;
 };
 

@@ -17,6 +17,8 @@ public:
     void set_interfaces(std::vector<std::string> hosts);
     // A connection had this source address. A machine with links keeps the address that it has.
     void note_source(const std::string& host, bool is_alone);
+    // Another machine has dialled this one, perhaps while no seed answers.
+    void note_link() { has_connected_ = true; }
 
     // The addresses to announce for these listeners.
     std::vector<std::string> announced(const std::vector<base::Address>& listeners) const;

@@ -5,7 +5,7 @@ namespace jetway::router {
 namespace {
 
 // Each costs the check of a signature.
-constexpr std::size_t refused_revocations_per_second = 64;
+constexpr std::size_t refused_records_per_second = 64;
 
 }  // namespace
 
@@ -15,40 +15,256 @@ void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::In
         ++connection.terminal.counters().skipped;
         return;
     }
-    const std::string& neighbour = connection.terminal.peer_machine();
     for (const envelope::Revocation& revocation : records->revocations) {
-        if (connection.refused_records.is_used_up(refused_revocations_per_second, now)) {
+        if (connection.refused_records.is_used_up(refused_records_per_second, now)) {
             break;
         }
         if (const base::Result<void> added = revoke(revocation, now); !added) {
-            connection.refused_records.allow(refused_revocations_per_second, now);
-            of_.limits.note("records", neighbour, added.error().detail, now);
+            refuse(connection, added.error().detail, now);
         }
     }
     if (!connection.terminal.up()) {
         return;  // it was revoked itself
     }
+    if (!records->mesh.empty()) {
+        take_document(connection, records->mesh, now);
+    }
     for (const envelope::PolicyRecord& record : records->policies) {
-        // The limit grows with time. So whoever sets the highest revision can still be overruled.
-        if (record.revision <= gossip_.latest_incarnation(now) &&
-            gossip_.rules().may_list(neighbour, record.set_at, record.service)) {
-            services_.merge_policy(record);
-        } else {
-            ++connection.terminal.counters().refused;
-        }
+        take_policy(connection, record, now);
     }
     spread_policies();
+    for (const envelope::MemberRecord& record : records->members) {
+        if (gossip_.rules().may_announce(connection.terminal.peer_machine(), record.machine)) {
+            take_member(record, now);
+        }
+    }
     if (records->digest) {
         exchange_.on_digest(connection.neighbour, *records->digest);
+    }
+    if (records->mesh_version) {
+        exchange_.on_mesh_version(connection.neighbour, *records->mesh_version, now);
+    }
+}
+
+void MeshRecords::refuse(Connection& from, const std::string& why, base::Instant now) {
+    from.refused_records.allow(refused_records_per_second, now);
+    of_.limits.note("records", from.terminal.peer_machine(), why, now);
+}
+
+void MeshRecords::set_keys(RecordKeys keys) {
+    keys_ = std::move(keys);
+    document_.on_keys_changed();
+    // Our policy records get the present certificate, which outlasts a change of the CA.
+    for (const auto& [service, record] : services_.policies().records()) {
+        if (authors_.are_checked() && authors_.is_ours(record)) {
+            services_.set_policy_proof(service, {});
+        }
+    }
+    review_policies();
+    exchange_.compare_all();
+}
+
+void MeshRecords::reconfigure(base::Instant now) {
+    spread_policies();
+    if (std::exchange(policy_rules_version_, services_.policy_rules_version()) !=
+        services_.policy_rules_version()) {
+        review_policies();
+        exchange_.compare_all();
+    }
+    if (!keeps_members()) {
+        roster_.clear();
+        return;
+    }
+    for (const gossip::Gossip::MachineView& view : gossip_.machines()) {
+        on_machine_changed(std::string(view.machine), now);
+    }
+}
+
+// --- Policies
+
+void MeshRecords::take_policy(Connection& from, const envelope::PolicyRecord& record,
+                              base::Instant now) {
+    const std::string& neighbour = from.terminal.peer_machine();
+    // The limit grows with time. So whoever sets the highest revision can still be overruled.
+    if (record.revision > gossip_.latest_incarnation(now) ||
+        !gossip_.rules().may_relay(neighbour, record.set_at, record.service) ||
+        !authors_.may_set(record) || (authors_.are_checked() && record.proof.empty())) {
+        ++from.terminal.counters().refused;
+        return;
+    }
+    const envelope::PolicyRecord* known = services_.policies().record(record.service);
+    const bool is_known = known != nullptr && !record.supersedes(*known);
+    if (is_known && (known->supersedes(record) || known->proof == record.proof)) {
+        return;
+    }
+    bool has_better_proof = is_known && known->proof.empty();
+    if (authors_.are_checked()) {
+        if (from.refused_records.is_used_up(refused_records_per_second, now)) {
+            return;
+        }
+        const std::optional<PeerCertificate> author = authors_.author_of(record);
+        if (!author) {
+            from.refused_records.allow(refused_records_per_second, now);
+            ++from.terminal.counters().refused;
+            return;
+        }
+        const auto before = is_known ? authors_.author_of(*known) : std::nullopt;
+        has_better_proof = !before || author->not_before > before->not_before;
+    }
+    if (!is_known) {
+        services_.merge_policy(record);
+    } else if (has_better_proof) {
+        services_.set_policy_proof(record.service, record.proof);
+        exchange_.spread_policy(record.service);
+        has_changed_ = true;
     }
 }
 
 void MeshRecords::spread_policies() {
     for (const std::string& service : services_.take_changed_policies()) {
+        const envelope::PolicyRecord* record = services_.policies().record(service);
+        if (authors_.are_checked() && record != nullptr && record->proof.empty() &&
+            authors_.is_ours(*record)) {
+            services_.set_policy_proof(service, authors_.prove(*record));
+        }
         exchange_.spread_policy(service);
         has_changed_ = true;
     }
 }
+
+void MeshRecords::review_policies() {
+    review_policies_of({});
+}
+
+// An empty `author` stands for all.
+void MeshRecords::review_policies_of(std::string_view author) {
+    if (!authors_.are_checked()) {
+        return;
+    }
+    std::vector<std::string> dropped;
+    for (const auto& [service, record] : services_.policies().records()) {
+        if ((!author.empty() && record.set_at != author) || authors_.author_of(record)) {
+            continue;
+        }
+        has_changed_ = true;
+        if (authors_.is_ours(record) && author.empty()) {
+            services_.set_policy_proof(service, authors_.prove(record));
+            exchange_.spread_policy(service);
+        } else {
+            dropped.push_back(service);
+        }
+    }
+    for (const std::string& service : dropped) {
+        services_.forget_policy(service);
+    }
+    if (!dropped.empty()) {
+        exchange_.compare_all();  // a neighbour may have the record with a signature
+    }
+}
+
+// --- The mesh configuration
+
+void MeshRecords::take_document(Connection& from, base::ByteView packed, base::Instant now) {
+    if (from.refused_records.is_used_up(refused_records_per_second, now)) {
+        return;
+    }
+    const base::Result<envelope::MeshDocument> document = envelope::read_mesh_document(packed);
+    const base::Result<void> added = document ? add_document(*document) : document.error();
+    if (added) {
+        return;
+    }
+    if (added.error().code != "outdated") {
+        return refuse(from, added.error().detail, now);
+    }
+    // An honest neighbour does this, too, when two versions cross on the link.
+    from.refused_records.allow(refused_records_per_second, now);
+    ++from.terminal.counters().refused;
+    of_.reports.push_back(
+        {base::Report::Level::info,
+         "mesh configuration refused",
+         {{"neighbour", from.terminal.peer_machine()}, {"why", added.error().detail}}});
+}
+
+base::Result<void> MeshRecords::add_document(const envelope::MeshDocument& document) {
+    const std::uint64_t signed_before = document_.held() ? document_.held()->signed_unix_ms : 0;
+    const base::Result<bool> is_new = document_.add(document);
+    if (!is_new) {
+        return is_new.error();
+    }
+    if (!*is_new) {
+        return {};
+    }
+    if (document.signed_unix_ms < signed_before && document.issuer == of_.options.machine) {
+        of_.reports.push_back(
+            {base::Report::Level::warning,
+             "mesh configuration overruled",
+             {{"why", "the members have serial " + std::to_string(document.serial) +
+                          ", which was signed before the one that this machine had"},
+              {"do", "if this issuer was restored from a backup, run `jetway apply` again"}}});
+    }
+    exchange_.spread_document();
+    has_new_document_ = true;
+    return {};
+}
+
+base::Result<void> MeshRecords::upload_document(base::ByteView part, std::uint64_t offset,
+                                                std::uint64_t size) {
+    if (size > envelope::MeshDocument::packed_bytes_max) {
+        return envelope::too_large_mesh_document(size);
+    }
+    if (offset == 0) {
+        upload_.clear();
+    }
+    if (offset != upload_.size() || offset + part.size() > size) {
+        return base::Error{"bad-envelope", "the parts of a mesh configuration must come in order"};
+    }
+    upload_.insert(upload_.end(), part.begin(), part.end());
+    if (upload_.size() < size) {
+        return {};
+    }
+    const auto document = envelope::read_mesh_document(std::exchange(upload_, {}));
+    return document ? add_document(*document) : document.error();
+}
+
+void MeshRecords::restore(const std::vector<envelope::MeshDocument>& documents,
+                          bool is_one_damaged) {
+    for (const envelope::MeshDocument& document : documents) {
+        document_.restore(document);
+    }
+    if (is_one_damaged) {
+        document_.note_damage();
+    }
+    exchange_.spread_document();
+    exchange_.compare_all();
+}
+
+// --- The roster
+
+void MeshRecords::on_machine_changed(const std::string& machine, base::Instant now) {
+    if (!keeps_members() || machine == of_.options.machine) {
+        return;
+    }
+    const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+    has_new_members_ |= view && view->selected != nullptr
+                            ? roster_.on_reached(machine, view->catalog, now)
+                            : roster_.on_lost(machine, now);
+}
+
+void MeshRecords::take_member(const envelope::MemberRecord& record, base::Instant now) {
+    if (keeps_members() && record.machine != of_.options.machine &&
+        record.incarnation <= gossip_.latest_incarnation(now) && roster_.merge(record, now)) {
+        exchange_.spread_member(record.machine);
+        has_new_members_ = true;
+    }
+}
+
+void MeshRecords::restore(const std::vector<envelope::MemberRecord>& members, base::Instant now) {
+    for (const envelope::MemberRecord& record : members) {
+        take_member(record, now);
+    }
+}
+
+// --- Revocations
 
 base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, base::Instant now) {
     const base::Result<bool> is_new = revocations_.add(revocation);
@@ -61,6 +277,8 @@ base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, b
         exchange_.spread(revocation);
         peering_.expel_revoked(revocation, now);
         revoked_.push_back(revocation.machine);
+        review_policies_of(revocation.machine);
+        roster_.prune(now);
         has_changed_ = true;
     }
     return {};
@@ -69,7 +287,7 @@ base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, b
 void MeshRecords::set_revocation_check(Revocations::Verify verify) {
     revocations_.set_verify(std::move(verify));
     // Records that were refused before may be from a CA that is trusted now.
-    peering_.neighbours().for_each([this](const Neighbour& link) { exchange_.compare(link); });
+    exchange_.compare_all();
 }
 
 void MeshRecords::restore(const std::vector<envelope::Revocation>& revocations) {

@@ -1,6 +1,6 @@
-// MeshRecords: the revocations and policy records that every router of the mesh shares. It takes
-// them from neighbours, from commands and from the router before this one, decides which ones count,
-// and expels revoked machines. RecordExchange floods them.
+// MeshRecords: the records that every router of the mesh shares: revocations, policies, the mesh
+// configuration and the roster. It takes them from neighbours, from commands and from the router
+// before this one, decides which ones count, and expels revoked machines. RecordExchange floods them.
 #pragma once
 
 #include <utility>
@@ -8,6 +8,7 @@
 
 #include "gossip/gossip.h"
 #include "router/links/peering.h"
+#include "router/links/policy_authors.h"
 #include "router/links/record_exchange.h"
 #include "router/services/local_services.h"
 
@@ -22,7 +23,8 @@ public:
           peering_(peering),
           gossip_(gossip),
           services_(services),
-          exchange_(shared.connections, peering.neighbours(), revocations_, services.policies()) {}
+          exchange_(shared.connections, peering.neighbours(), revocations_, services.policies(),
+                    document_, roster_) {}
 
     // A RECORDS frame has come.
     void on_frame(Connection& connection, base::ByteView body, base::Instant now);
@@ -30,26 +32,63 @@ public:
     base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now);
     void restore(const std::vector<envelope::Revocation>& revocations);
     void set_revocation_check(Revocations::Verify verify);
-    // Call it when a command or the deployment may have changed a policy.
+    void set_keys(RecordKeys keys);
+    // Call it when the options have changed.
+    void reconfigure(base::Instant now);
+    // Call it when a command may have changed a policy.
     void spread_policies();
+    // Signs or drops the policy records that lack a valid signature, if they need one.
+    void review_policies();
+
+    // Errors: see NewestDocument::add.
+    base::Result<void> add_document(const envelope::MeshDocument& document);
+    // The same for a packed one of `size` bytes, whose parts come in order.
+    base::Result<void> upload_document(base::ByteView part, std::uint64_t offset,
+                                       std::uint64_t size);
+    void restore(const std::vector<envelope::MeshDocument>& documents, bool is_one_damaged);
+
+    // Call it when the route to a machine or its catalog may have changed.
+    void on_machine_changed(const std::string& machine, base::Instant now);
+    void restore(const std::vector<envelope::MemberRecord>& members, base::Instant now);
 
     // The machines that were revoked since the last call.
     std::vector<std::string> take_revoked() { return std::exchange(revoked_, {}); }
-    // True if a record has changed since the last call.
+    // True if a revocation or a policy record has changed since the last call.
     bool take_changed() { return std::exchange(has_changed_, false); }
+    bool take_new_document() { return std::exchange(has_new_document_, false); }
+    bool take_new_members() { return std::exchange(has_new_members_, false); }
 
+    const NewestDocument& document() const { return document_; }
+    const Roster& roster() const { return roster_; }
+    bool keeps_members() const {
+        return of_.options.keeps_members && of_.options.deployed == nullptr;
+    }
     const Revocations& revocations() const { return revocations_; }
     RecordExchange& exchange() { return exchange_; }
 
 private:
+    void take_document(Connection& from, base::ByteView packed, base::Instant now);
+    void take_policy(Connection& from, const envelope::PolicyRecord& record, base::Instant now);
+    void take_member(const envelope::MemberRecord& record, base::Instant now);
+    void refuse(Connection& from, const std::string& why, base::Instant now);
+    void review_policies_of(std::string_view author);
+
     Peering::Shared of_;
     Peering& peering_;
     const gossip::Gossip& gossip_;
     services::LocalServices& services_;
+    RecordKeys keys_;
     Revocations revocations_;
+    NewestDocument document_{keys_};
+    Roster roster_{revocations_};
+    PolicyAuthors authors_{of_.options, keys_, revocations_};
     RecordExchange exchange_;
     std::vector<std::string> revoked_;
+    base::Bytes upload_;
+    std::uint64_t policy_rules_version_ = 0;
     bool has_changed_ = false;
+    bool has_new_document_ = false;
+    bool has_new_members_ = false;
 };
 
 }  // namespace jetway::router

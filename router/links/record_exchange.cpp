@@ -8,7 +8,8 @@ namespace jetway::router {
 
 namespace {
 constexpr std::size_t records_frame_bytes = std::size_t{16} << 10U;
-constexpr std::size_t records_frame_overhead = 64;
+constexpr std::size_t records_frame_overhead = 128;
+constexpr std::size_t proof_header_bytes = 3;
 }  // namespace
 
 void RecordExchange::compare(const Neighbour& neighbour) {
@@ -25,9 +26,25 @@ void RecordExchange::on_digest(LinkId link, std::uint64_t theirs) {
     }
 }
 
+// Only routers that send a version know the mesh configuration and the roster.
+void RecordExchange::on_mesh_version(LinkId link, const envelope::MeshVersion& theirs,
+                                     base::Instant now) {
+    const envelope::MeshVersion ours = document_.offered();
+    if (ours != theirs && ours.serial >= theirs.serial) {
+        outboxes_[link].owes_document = true;
+    }
+    for (const envelope::MemberRecord& member : roster_.missing(now)) {
+        outboxes_[link].members.insert(member.machine);
+    }
+}
+
+void RecordExchange::compare_all() {
+    digest_.reset();
+    neighbours_.for_each([this](const Neighbour& neighbour) { compare(neighbour); });
+}
+
 template <typename Add>
 void RecordExchange::add_to_all(const Add& add) {
-    digest_.reset();
     neighbours_.for_each([&](const Neighbour& neighbour) {
         if (neighbour.takes_records) {
             add(outboxes_[neighbour.id]);
@@ -36,11 +53,21 @@ void RecordExchange::add_to_all(const Add& add) {
 }
 
 void RecordExchange::spread(const envelope::Revocation& revocation) {
+    digest_.reset();
     add_to_all([&](Outbox& outbox) { outbox.revocations.insert(revocation.statement); });
 }
 
 void RecordExchange::spread_policy(const std::string& service) {
+    digest_.reset();
     add_to_all([&](Outbox& outbox) { outbox.policies.insert(service); });
+}
+
+void RecordExchange::spread_document() {
+    add_to_all([](Outbox& outbox) { outbox.owes_document = true; });
+}
+
+void RecordExchange::spread_member(const std::string& machine) {
+    add_to_all([&](Outbox& outbox) { outbox.members.insert(machine); });
 }
 
 std::uint64_t RecordExchange::digest() {
@@ -88,25 +115,35 @@ bool RecordExchange::send_next(const Neighbour& to, Outbox& outbox, base::Instan
     }
     base::Bytes body;
     envelope::append_records(
-        body, take_records(outbox, to.max_frame != 0 ? to.max_frame : records_frame_bytes));
+        body, take_records(outbox, to.max_frame != 0 ? to.max_frame : records_frame_bytes, now));
     terminal.send_control(envelope::Kind::records, body, now);
     connections_.list_for_write(*carrier);
     outbox.sent_until = terminal.counters().bytes_out;
     return true;
 }
 
-// Revocations go first. A record that fits into no frame of this neighbour is left out.
-envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame_bytes_max) {
+// The mesh configuration goes first, in a frame of its own, and then the revocations. A record that
+// fits into no frame of this neighbour is left out.
+envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame_bytes_max,
+                                               base::Instant now) {
     envelope::Records records;
     if (std::exchange(outbox.owes_digest, false)) {
         records.digest = digest();
+        records.mesh_version = document_.offered();
+    }
+    if (std::exchange(outbox.owes_document, false) && document_.offered().serial > 0) {
+        base::Bytes packed = envelope::pack_mesh_document(*document_.held());
+        if (records_frame_overhead + packed.size() <= frame_bytes_max) {
+            records.mesh = std::move(packed);
+            return records;
+        }
     }
     const std::size_t limit = std::min(frame_bytes_max, records_frame_bytes);
     std::size_t used = records_frame_overhead;
-    const auto take = [&](auto& keys, const auto& all, auto& into, const auto& pack) {
+    const auto take = [&](auto& keys, auto& into, const auto& find, const auto& size_of) {
         for (; !keys.empty(); keys.erase(keys.begin())) {
-            const auto found = all.find(*keys.begin());
-            const std::size_t size = found != all.end() ? pack(found->second).size() : limit;
+            auto record = find(*keys.begin());
+            const std::size_t size = record ? size_of(*record) : limit;
             if (records_frame_overhead + size > limit) {
                 continue;
             }
@@ -114,11 +151,24 @@ envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame
                 return;
             }
             used += size;
-            into.push_back(found->second);
+            into.push_back(*record);
         }
     };
-    take(outbox.revocations, revocations_.all(), records.revocations, envelope::pack_revocation);
-    take(outbox.policies, policies_.records(), records.policies, envelope::pack_policy_record);
+    take(
+        outbox.revocations, records.revocations,
+        [this](const base::Bytes& statement) { return &revocations_.all().at(statement); },
+        [](const auto& record) { return envelope::pack_revocation(record).size(); });
+    take(
+        outbox.policies, records.policies,
+        [this](const std::string& service) { return policies_.record(service); },
+        [](const auto& record) {
+            return envelope::pack_policy_record(record).size() + proof_header_bytes +
+                   record.proof.size();
+        });
+    take(
+        outbox.members, records.members,
+        [&](const std::string& machine) { return roster_.find_missing(machine, now); },
+        [](const auto& record) { return envelope::pack_member_record(record).size(); });
     return records;
 }
 

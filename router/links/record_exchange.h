@@ -1,4 +1,4 @@
-// RecordExchange: floods revocations and policy records to all routers (docs/protocol.md, "RECORDS").
+// RecordExchange: floods records to all routers (docs/protocol.md, "RECORDS").
 //
 //   a link comes up or resumes ──► each end sends its digest ──► they differ: each sends all it has
 //   a record is news here ───────► it goes to all neighbours
@@ -14,7 +14,9 @@
 
 #include "router/connections/connection.h"
 #include "router/links/neighbour.h"
+#include "router/links/newest_document.h"
 #include "router/links/revocations.h"
+#include "router/links/roster.h"
 #include "router/services/policy_settings.h"
 
 namespace jetway::router {
@@ -23,20 +25,28 @@ class RecordExchange {
 public:
     // All of these must outlive this object.
     RecordExchange(ConnectionTable& connections, const NeighbourTable& neighbours,
-                   const Revocations& revocations, const services::PolicySettings& policies)
+                   const Revocations& revocations, const services::PolicySettings& policies,
+                   const NewestDocument& document, const Roster& roster)
         : connections_(connections),
           neighbours_(neighbours),
           revocations_(revocations),
-          policies_(policies) {}
+          policies_(policies),
+          document_(document),
+          roster_(roster) {}
 
     // Compares the records with a neighbour's. Call it for each new connection of a link.
     void compare(const Neighbour& neighbour);
     void on_link_down(LinkId link) { outboxes_.erase(link); }
     void on_digest(LinkId link, std::uint64_t theirs);
+    void on_mesh_version(LinkId link, const envelope::MeshVersion& theirs, base::Instant now);
 
     // Call these when a record was added or replaced here.
     void spread(const envelope::Revocation& revocation);
     void spread_policy(const std::string& service);
+    void spread_document();
+    void spread_member(const std::string& machine);
+    // Call it when a record was dropped here, or when records that were refused may count now.
+    void compare_all();
 
     void end_turn(base::Instant now) {
         if (!outboxes_.empty()) {
@@ -49,11 +59,15 @@ private:
     struct Outbox {
         bool owes_digest = false;
         bool owes_all = false;
+        bool owes_document = false;
         std::set<base::Bytes> revocations;  // their statements
         std::set<std::string> policies;     // their services
+        std::set<std::string> members;
         std::uint64_t sent_until = 0;       // the connection's `bytes_out` after the last frame
 
-        bool has_records() const { return !revocations.empty() || !policies.empty(); }
+        bool has_records() const {
+            return !revocations.empty() || !policies.empty() || !members.empty() || owes_document;
+        }
     };
 
     template <typename Add>
@@ -61,12 +75,14 @@ private:
     std::uint64_t digest();
     void send(base::Instant now);
     bool send_next(const Neighbour& to, Outbox& outbox, base::Instant now);
-    envelope::Records take_records(Outbox& outbox, std::size_t frame_bytes_max);
+    envelope::Records take_records(Outbox& outbox, std::size_t frame_bytes_max, base::Instant now);
 
     ConnectionTable& connections_;
     const NeighbourTable& neighbours_;
     const Revocations& revocations_;
     const services::PolicySettings& policies_;
+    const NewestDocument& document_;
+    const Roster& roster_;
     std::map<LinkId, Outbox> outboxes_;  // only of links with something to send
     std::optional<std::uint64_t> digest_;
 };

@@ -6,13 +6,16 @@
 
 namespace jetway::router {
 
+bool is_certificate_of(const PeerCertificate& certificate, const std::string& machine) {
+    return std::ranges::any_of(certificate.names, [&machine](const std::string& name) {
+        return ::strcasecmp(name.c_str(), machine.c_str()) == 0;
+    });
+}
+
 bool covers(const envelope::Revocation& revocation, const PeerCertificate& certificate) {
-    const auto is_machine = [&revocation](const std::string& name) {
-        return ::strcasecmp(name.c_str(), revocation.machine.c_str()) == 0;
-    };
     return std::ranges::find(revocation.keys, certificate.key) != revocation.keys.end() ||
            (certificate.not_before <= revocation.issued_until &&
-            std::ranges::any_of(certificate.names, is_machine));
+            is_certificate_of(certificate, revocation.machine));
 }
 
 base::Result<bool> Revocations::add(const envelope::Revocation& revocation) {

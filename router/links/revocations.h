@@ -12,6 +12,8 @@
 
 namespace jetway::router {
 
+// True if the certificate is for that machine. Letter case doesn't matter.
+bool is_certificate_of(const PeerCertificate& certificate, const std::string& machine);
 // True if the revocation covers that certificate.
 bool covers(const envelope::Revocation& revocation, const PeerCertificate& certificate);
 

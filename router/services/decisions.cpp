@@ -34,7 +34,7 @@ void LocalServices::restore(const Decisions& decisions, base::Instant now) {
     for (const envelope::PolicyRecord& record : decisions.policies) {
         merge_policy(record);
     }
-    policies_.compare_deployed(decisions.file_policies);
+    policies_.compare_deployed(decisions.file_policies, may_clear_policy());
     for (const ConfiguredService& service : deployment_.services) {
         entries_changed(service.name);
     }
@@ -89,6 +89,19 @@ bool LocalServices::merge_policy(const envelope::PolicyRecord& record) {
     return is_new;
 }
 
+base::Result<void> LocalServices::clear_policy(std::string_view service) {
+    const envelope::PolicyRecord* record = policies_.record(service);
+    if (record == nullptr || record->policy.empty()) {
+        return {};
+    }
+    if (const std::optional<base::Error> why = why_not_set_policy(service)) {
+        return *why;
+    }
+    policies_.command(service, {}, record->revision);
+    entries_changed(service);
+    return {};
+}
+
 base::Result<void> LocalServices::clear_decisions(std::string_view service, base::Instant now) {
     const auto concerns = [service](std::string_view name) {
         return service.empty() || name == service;
@@ -103,8 +116,7 @@ base::Result<void> LocalServices::clear_decisions(std::string_view service, base
         }
     }
     for (const envelope::PolicyRecord& record : present.policies) {
-        policies_.command(record.service, {}, record.revision);
-        entries_changed(record.service);
+        static_cast<void>(clear_policy(record.service));
     }
     for (const Decisions::Instance& instance : present.instances) {
         if (concerns(instance.service) && instance.is_registered) {

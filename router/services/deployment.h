@@ -11,6 +11,7 @@
 #include "envelope/instance_address.h"
 #include "router/services/check.h"
 #include "router/services/policy.h"
+#include "router/services/shared_policies.h"
 
 namespace jetway::services {
 
@@ -39,6 +40,11 @@ struct Deployment {
     std::optional<std::set<std::string, std::less<>>> allowed{};
     std::string machine{};
     envelope::AccessRules access{};
+    SharedPolicies shared_policies{};
+
+    bool may_set_policy(std::string_view service, std::string_view author) const {
+        return shared_policies.may_set(access, service, author);
+    }
 };
 
 }  // namespace jetway::services

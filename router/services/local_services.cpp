@@ -270,8 +270,11 @@ void LocalServices::deploy(
     }
     update_requested_checks();
     policies_.set_machine(deployment_.machine);
-    policies_.deploy(deployment_.services, revision_of);
-    if (before.access != deployment_.access) {
+    policies_.deploy(deployment_.services, revision_of, may_clear_policy());
+    if (before.access != deployment_.access ||
+        before.shared_policies != deployment_.shared_policies) {
+        ++policy_rules_version_;
+        ++version_;
         for (const std::string& name : names()) {
             entries_changed(name);
         }
@@ -367,8 +370,14 @@ void LocalServices::end_probe(ClientId client, ProbeOutcome outcome, base::Insta
 
 const envelope::PolicyRecord* LocalServices::permitted_policy(std::string_view service) const {
     const envelope::PolicyRecord* record = policies_.record(service);
-    return record != nullptr && deployment_.access.may_offer(service, record->set_at) ? record
-                                                                                      : nullptr;
+    return record != nullptr && deployment_.may_set_policy(service, record->set_at) ? record
+                                                                                    : nullptr;
+}
+
+PolicySettings::MayClear LocalServices::may_clear_policy() const {
+    return [this](std::string_view service) {
+        return deployment_.may_set_policy(service, deployment_.machine);
+    };
 }
 
 std::optional<Error> LocalServices::why_not_set_policy(std::string_view service) const {
@@ -378,8 +387,9 @@ std::optional<Error> LocalServices::why_not_set_policy(std::string_view service)
                          " can't be set at this machine (strict_services): set it at a machine "
                          "that has the service (--at)"};
     }
-    if (const auto why = deployment_.access.why_not_offer(service, deployment_.machine)) {
-        return Error{"forbidden", *why + ", so set its policy at a machine that may"};
+    if (!deployment_.may_set_policy(service, deployment_.machine)) {
+        return Error{"forbidden", deployment_.shared_policies.why_not_set(
+                                      deployment_.access, service, deployment_.machine)};
     }
     return std::nullopt;
 }
@@ -390,7 +400,8 @@ Result<void> LocalServices::set_policy(std::string_view service, std::string_vie
         return *why;
     }
     const PolicySettings::Setting* ours = policies_.find(service);
-    if (ours != nullptr && (!known || ours->revision > known->revision)) {
+    if (ours != nullptr && !deployment_.shared_policies.by_service.contains(service) &&
+        (!known || ours->revision > known->revision)) {
         known = *ours;  // the mesh hasn't heard of ours yet
     }
     const Result<Policy> wanted = parse_policy(text, known ? known->policy : Policy());

@@ -98,8 +98,15 @@ public:
                                   std::optional<PolicySettings::Setting> known);
     // Takes a record from another router. Returns true if it is news.
     bool merge_policy(const envelope::PolicyRecord& record);
-    // The record of a service; null if there is none, or if it is from a machine that may not offer
-    // the service. Such a record can be older than the access rule.
+    void set_policy_proof(const std::string& service, base::Bytes proof) {
+        policies_.set_proof(service, std::move(proof));
+    }
+    void forget_policy(const std::string& service) {
+        policies_.forget(service);
+        entries_changed(service);
+    }
+    // The record of a service; null if there is none, or if it is from a machine that may not set
+    // the policy. Such a record can be older than the access rule.
     const envelope::PolicyRecord* permitted_policy(std::string_view service) const;
     const PolicySettings& policies() const { return policies_; }
     std::vector<std::string> take_changed_policies() { return policies_.take_changed(); }
@@ -107,6 +114,8 @@ public:
     // decisions.cpp. Call restore() once, after the first deploy().
     Decisions decisions() const;
     void restore(const Decisions& decisions, base::Instant now);
+    // Clears the policy of a service, if a command has set it.
+    base::Result<void> clear_policy(std::string_view service);
     // Undoes the decisions about a service, or all of them if `service` is empty.
     base::Result<void> clear_decisions(std::string_view service, base::Instant now);
 
@@ -166,6 +175,9 @@ public:
     const ConfiguredService* configured(std::string_view service) const;  // null if it isn't
     // An instance gets the file's version, weight and capabilities where it names none itself.
     envelope::ServiceEntry with_listed_values(envelope::ServiceEntry instance) const;
+    const Deployment& deployment() const { return deployment_; }
+    // Grows when the shared policies change, or the rules about who may set one.
+    std::uint64_t policy_rules_version() const { return policy_rules_version_; }
     const Attachments& attachments() const { return attachments_; }
     const Registrations& registrations() const { return registrations_; }
     const Drains& drains() const { return drains_; }
@@ -185,6 +197,7 @@ private:
                         bool is_for_others) const;
     std::optional<ServiceState> state_of(std::string_view service) const;
     std::optional<base::Error> why_not_set_policy(std::string_view service) const;
+    PolicySettings::MayClear may_clear_policy() const;
     const ConfiguredService* listed_without_address(std::string_view service) const;
     base::Result<Check> check_of(std::string_view service, std::string_view requested) const;
     void update_requested_checks();
@@ -225,6 +238,7 @@ private:
     base::Instant next_drain_check_ = base::never;
     std::uint64_t next_number_ = 1;  // of an instance
     std::uint64_t version_ = 1;
+    std::uint64_t policy_rules_version_ = 0;
     std::uint64_t taken_version_ = 0;
     std::set<std::string> changed_entries_;
     ServiceChanges changes_;

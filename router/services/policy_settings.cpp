@@ -51,7 +51,8 @@ bool PolicySettings::command(std::string_view service, std::string policy, std::
 
 void PolicySettings::deploy(
     const std::vector<ConfiguredService>& services,
-    const std::function<std::uint64_t(std::string_view service)>& revision_of) {
+    const std::function<std::uint64_t(std::string_view service)>& revision_of,
+    const MayClear& may_clear) {
     Settings now;
     for (const ConfiguredService& service : services) {
         if (!service.policy) {
@@ -64,7 +65,7 @@ void PolicySettings::deploy(
         }
         const std::uint64_t known = revision_of(service.name);
         now.emplace(service.name, Setting{*service.policy, next_revision(service.name, known)});
-        if (has_deployed_) {
+        if (has_deployed_ && (!may_clear || may_clear(service.name))) {
             command(service.name, {}, known);
         }
     }
@@ -80,12 +81,15 @@ std::map<std::string, std::string> PolicySettings::deployed_texts() const {
     return texts;
 }
 
-void PolicySettings::compare_deployed(const std::map<std::string, std::string>& before) {
+void PolicySettings::compare_deployed(const std::map<std::string, std::string>& before,
+                                      const MayClear& may_clear) {
     for (auto& [service, setting] : deployed_) {
         const auto old = before.find(service);
         if (old == before.end() || old->second != setting.policy.text()) {
             setting.revision = next_revision(service, 0);
-            command(service, {}, 0);
+            if (!may_clear || may_clear(service)) {
+                command(service, {}, 0);
+            }
         }
     }
 }

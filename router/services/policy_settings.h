@@ -44,6 +44,16 @@ public:
     // A command at this machine. An empty `policy` clears. `revision` is the highest one that the
     // caller knows. Returns false if there is no room.
     bool command(std::string_view service, std::string policy, std::uint64_t revision);
+    // These two leave it to the caller to tell other routers.
+    void set_proof(const std::string& service, base::Bytes proof) {
+        records_.at(service).proof = std::move(proof);
+    }
+    void forget(const std::string& service) {
+        records_.erase(service);
+        requested_.erase(service);
+    }
+    // Says for which services this machine's file may clear a record.
+    using MayClear = std::function<bool(std::string_view service)>;
     const Records& records() const { return records_; }
     const envelope::PolicyRecord* record(std::string_view service) const;
     // The services whose record has changed since the last call.
@@ -54,11 +64,13 @@ public:
     // Applies the policies of the deployment. A new or changed policy gets a revision above
     // revision_of(service), which is the highest one in the mesh.
     void deploy(const std::vector<ConfiguredService>& services,
-                const std::function<std::uint64_t(std::string_view service)>& revision_of);
+                const std::function<std::uint64_t(std::string_view service)>& revision_of,
+                const MayClear& may_clear = {});
     // The policies of the file, as text.
     std::map<std::string, std::string> deployed_texts() const;
     // After a restart: policies that differ from those of the router before count as changed.
-    void compare_deployed(const std::map<std::string, std::string>& before);
+    void compare_deployed(const std::map<std::string, std::string>& before,
+                          const MayClear& may_clear = {});
 
     // The policy that this router announces for the service, or nullptr.
     const Setting* find(std::string_view service) const;

@@ -187,6 +187,13 @@ std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip
     for (const std::string& machine : std::exchange(changed_, {})) {
         set_machine(machine, gossip.find(machine));
     }
+    deployment_ = &services.deployment();
+    if (std::exchange(policy_rules_version_, services.policy_rules_version()) !=
+        services.policy_rules_version()) {
+        for (const auto& [name, service] : services_) {
+            pending(name);
+        }
+    }
     const auto& attached = services.attachments().instances();
     for (const std::string& service : services.take_changed_entries()) {
         set_commanded(service, services.permitted_policy(service));
@@ -333,9 +340,6 @@ void RouteTable::compute(ServiceEntry& service) {
     service.listed_here = service.ninep = service.streams = service.envelopes = false;
     service.mixed = service.http = false;
     const Offer* first = nullptr;  // that is an instance
-    service.policy = usual_policy(services::Policy::Kind::nearest);
-    service.policy_revision = 0;
-    service.policy_machine.clear();
     for (const Offer& offer : service.offers) {
         const MachineEntry& at = machines_[offer.machine];
         service.listed_here = service.listed_here || at.self;
@@ -349,9 +353,6 @@ void RouteTable::compute(ServiceEntry& service) {
             first = first != nullptr ? first : &offer;
             service.mixed = service.mixed || !same_capabilities(*first, offer);
         }
-        if (offer.policy != nullptr) {
-            adopt_policy(service, offer);
-        }
         if (offer.up() && offer.takes == Takes::envelopes) {
             (at.reachable() ? service.nearest : service.awaited).push_back(offer.machine);
         }
@@ -359,18 +360,45 @@ void RouteTable::compute(ServiceEntry& service) {
             service.here.push_back(offer.here);
         }
     }
-    if (const auto commanded = commanded_.find(service.name);
-        commanded != commanded_.end() && commanded->second.revision >= service.policy_revision) {
-        service.policy = commanded->second.policy;
-        service.policy_revision = commanded->second.revision;
-        service.policy_machine = commanded->second.set_at;
-    }
+    choose_policy(service);
     service.has_sound = std::any_of(
         service.offers.begin(), service.offers.end(),
         [this](const Offer& offer) { return offer.up() && machines_[offer.machine].is_sound(); });
     sort_candidates(service);
     settle_policy(service);
     add_instances(service);
+}
+
+// A command overrides `mesh.yml`, and that overrides what machines announce from their own files.
+// Without `mesh.yml`, the revisions decide.
+void RouteTable::choose_policy(ServiceEntry& service) {
+    static const services::SharedPolicies none;
+    const services::SharedPolicies& shared =
+        deployment_ != nullptr ? deployment_->shared_policies : none;
+    service.policy = usual_policy(services::Policy::Kind::nearest);
+    service.policy_revision = 0;
+    service.policy_machine.clear();
+    for (const Offer& offer : service.offers) {
+        if (offer.policy != nullptr &&
+            (!shared.are_restricted ||
+             deployment_->may_set_policy(service.name, machines_[offer.machine].name))) {
+            adopt_policy(service, offer);
+        }
+    }
+    const auto of_mesh = shared.by_service.find(service.name);
+    const bool is_shared = of_mesh != shared.by_service.end();
+    if (is_shared) {
+        service.policy = std::make_shared<const services::Policy>(of_mesh->second);
+        service.policy_revision = std::max<std::uint64_t>(service.policy_revision, 1);
+        service.policy_machine = shared.issuer;
+    }
+    if (const auto commanded = commanded_.find(service.name);
+        commanded != commanded_.end() && (is_shared || shared.are_restricted ||
+                                          commanded->second.revision >= service.policy_revision)) {
+        service.policy = commanded->second.policy;
+        service.policy_revision = commanded->second.revision;
+        service.policy_machine = commanded->second.set_at;
+    }
 }
 
 // Uses the announced policy if it is newer than the present one. Machines may announce different

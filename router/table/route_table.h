@@ -255,6 +255,7 @@ private:
     void set_capabilities(ServiceEntry& service);
     void adopt_policy(ServiceEntry& service, const Offer& offer);
     void sort_candidates(ServiceEntry& service);
+    void choose_policy(ServiceEntry& service);
     void settle_policy(ServiceEntry& service);
     void add_instances(ServiceEntry& service);
 
@@ -269,6 +270,8 @@ private:
         std::string set_at;
     };
     Map<Commanded> commanded_;
+    const services::Deployment* deployment_ = nullptr;  // for its shared policies
+    std::uint64_t policy_rules_version_ = 0;
     std::vector<Pending> pending_;
     std::array<std::size_t, 256> forgotten_{};  // hashes of names, in a ring
     std::size_t forgotten_count_ = 0;

@@ -2,8 +2,10 @@
 // router@machine").
 #pragma once
 
+#include <map>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <vector>
 
 #include "envelope/json.h"
 #include "runtime/client/client.h"
@@ -23,5 +25,10 @@ base::Bytes control_data(const ControlRequest& request);
 // and `bad-data` for any other answer. Blocking.
 base::Result<envelope::Json> control(Client& client, const ControlRequest& request,
                                      base::Duration timeout);
+
+// Asks the routers of these machines, several at a time. `timeout` is for each answer. Blocking.
+using Answers = std::map<std::string, base::Result<envelope::Json>>;
+Answers control_all(Client& client, const std::string& request,
+                    const std::vector<std::string>& machines, base::Duration timeout);
 
 }  // namespace jetway::client

@@ -99,6 +99,7 @@ void fit_into_files(config::MachineConfig& machine) {
 Server::Server(io::Loop& loop, Options options)
     : loop_(loop),
       options_(std::move(options)),
+      own_config_(options_.machine),
       started_unix_ms_(io::wall_clock_ms()),
       configuration_{.loaded = 1, .last_loaded_unix_ms = started_unix_ms_},
       router_(with_incarnation(router_options(options_.machine)), seeded(), loop.now(),
@@ -111,13 +112,14 @@ Server::Server(io::Loop& loop, Options options)
       debug_(carriers_, options_.machine.debug_sessions),
       admin_(carriers_),
       containers_(carriers_),
-      discovery_(carriers_),
+      discovery_(carriers_, [this] { state_.on_members_change(); }),
       issuing_(carriers_),
       end_to_end_(
           carriers_, streams_,
           [this](std::unique_ptr<io::Stream> client) { issuing_.accept(std::move(client)); }),
       renewal_(carriers_, end_to_end_, issuing_, [this] { return reload_certificates(); }),
-      state_(carriers_,
+      mesh_config_(carriers_, [this] { follow_mesh_config(); }),
+      state_(carriers_, discovery_,
              [this](const services::InstanceKey& instance) { return containers_.has(instance); }),
       spans_(loop, {router_.tracer().queue(), "router", options_.machine.router.machine,
                     [this] { router_.tracer().end_unanswered(loop_.now()); },
@@ -169,6 +171,12 @@ void Server::carry_out(const router::Router::Effects& effects) {
     if (effects.has_new_state) {
         state_.on_change();
     }
+    if (effects.has_new_members) {
+        state_.on_members_change();
+    }
+    if (effects.has_new_document) {
+        mesh_config_.on_new_document();
+    }
     if (effects.has_new_domains) {
         names_.on_domains_changed();
     }
@@ -200,6 +208,9 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
     }
     server->use_certificates(std::move(*tls));
     server->configure_issuer();
+    if (const auto shared = server->mesh_config_.state(); shared.serial > 0 || shared.is_locked) {
+        server->reconfigure(server->mesh_config_.in_force().combine(machine));
+    }
     if (const base::Result<void> open = server->listen_as(machine, ListenPhase::start); !open) {
         return open.error();
     }
@@ -285,6 +296,8 @@ router::ProcessFigures Server::figures() {
             .is_renewal_overdue = renewal_.is_overdue()};
         figures.issued = [this] { return issuing_.issued(); };
     }
+    figures.mesh_config = mesh_config_.state();
+    figures.settings = [this] { return mesh_config_.in_force().sources(own_config_); };
     const transport::Admission::Counters& handshakes = admission_.counters();
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
     figures.clients = {
@@ -406,18 +419,43 @@ void Server::reload_refused() {
     configuration_.last_failed_unix_ms = io::wall_clock_ms();
 }
 
-base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& accounts) {
+// Gives the router and its parts a configuration that needs no other listeners or certificates.
+void Server::reconfigure(config::MachineConfig fresh) {
+    const bool has_new_access = fresh.router.access != options_.machine.router.access;
+    options_.machine = std::move(fresh);
+    spans_.set_endpoint(options_.machine.router.tracing.endpoint);
+    router::Options options = router_options(options_.machine);
+    options.links = discovery_.all_links(std::move(options.links));
+    router_.reconfigure(std::move(options), loop_.now());
+    if (has_new_access) {
+        ninep_.apply_access_rules();
+    }
+    discovery_.set_tls(config::uses_tls(options_.machine) ? tls_ : nullptr);
+}
+
+// Unlike a reload, this can't fail. Otherwise the router could stay without a rule.
+void Server::follow_mesh_config() {
+    reconfigure(mesh_config_.in_force().combine(own_config_));
+    if (!on_shut_down_) {
+        static_cast<void>(names_.update(options_.machine, options_.folder, ListenPhase::rollback));
+        discovery_.update(options_.machine);
+    }
+    carriers_.turn();
+}
+
+base::Result<void> Server::apply(config::MachineConfig own, const Accounts& accounts) {
     if (on_shut_down_) {
         return base::Error{"reload", "the router is shutting down"};
     }
-    fit_into_files(fresh);
-    const config::Reload changes = config::compare(options_.machine, fresh);
+    fit_into_files(own);
+    const config::Reload changes = config::compare(own_config_, own);
     if (!changes.problems.empty()) {
         return base::Error{"reload", changes.problems.front()};
     }
-    if (const base::Result<void> known = look_up_rights(fresh, accounts); !known) {
+    if (const base::Result<void> known = look_up_rights(own, accounts); !known) {
         return known.error();
     }
+    config::MachineConfig fresh = mesh_config_.in_force().combine(own);
     if (const base::Result<void> allowed = check_listeners(fresh); !allowed) {
         return allowed.error();
     }
@@ -440,16 +478,6 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
     debug_.set_client_limit(fresh.debug_sessions);
     set_targets(fresh);
     containers_.follow(fresh.containers);
-    spans_.set_endpoint(fresh.router.tracing.endpoint);
-    router::Options options = router_options(fresh);
-    options.links = discovery_.all_links(std::move(options.links));
-    router_.reconfigure(std::move(options), loop_.now());
-    for (const auto& link : changes.links.changed) {
-        if (link.before.address != link.after.address ||
-            link.before.has_address != link.after.has_address) {
-            router_.redial(link.after.peer, loop_.now());
-        }
-    }
     if (fresh.listen.empty() && !options_.machine.listen.empty() && !fresh.seeds.empty()) {
         report(
             {base::Report::Level::warning,
@@ -457,14 +485,21 @@ base::Result<void> Server::apply(config::MachineConfig fresh, const Accounts& ac
              {{"why", "machines that dial this one can't reconnect, for example after a restart"},
               {"do", "give " + fresh.name + " a `listen` again, unless that is intended"}}});
     }
-    const bool has_new_access = fresh.router.access != options_.machine.router.access;
-    options_.machine = std::move(fresh);
-    use_certificates(std::move(*tls));
-    configure_issuer();
-    state_.configure(options_.machine, options_.folder);
-    if (has_new_access) {
-        ninep_.apply_access_rules();
+    own_config_ = std::move(own);
+    reconfigure(std::move(fresh));
+    for (const auto& link : changes.links.changed) {
+        if (link.before.address != link.after.address ||
+            link.before.has_address != link.after.has_address) {
+            router_.redial(link.after.peer, loop_.now());
+        }
     }
+    use_certificates(std::move(*tls));
+    const router::ProcessFigures::MeshConfig shared = mesh_config_.in_force().state();
+    configure_issuer();
+    if (shared != mesh_config_.in_force().state()) {
+        follow_mesh_config();  // another folder had a copy
+    }
+    state_.configure(options_.machine, options_.folder);
     carriers_.set_link_rules(accepts_plain_links());
     discovery_.update(options_.machine);
     for (const std::string& line : config::describe(changes)) {

@@ -20,6 +20,7 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/certificates/end_to_end.h"
 #include "runtime/daemon/certificates/issuing.h"
+#include "runtime/daemon/certificates/mesh_config_keeper.h"
 #include "runtime/daemon/certificates/renewal.h"
 #include "runtime/daemon/discovery/containers.h"
 #include "runtime/daemon/discovery/discovery.h"
@@ -95,10 +96,12 @@ private:
     transport::InnerTls inner_tls() const;
     bool accepts_plain_links() const;
     void set_targets(const config::MachineConfig& machine);
-    base::Result<void> apply(config::MachineConfig fresh, const Accounts& accounts);
+    base::Result<void> apply(config::MachineConfig own, const Accounts& accounts);
     router::ProcessFigures figures();
     void use_certificates(std::shared_ptr<const io::TlsContext> tls);
     void configure_issuer();
+    void reconfigure(config::MachineConfig fresh);
+    void follow_mesh_config();
     base::Result<void> reload_certificates();
     void carry_out(const router::Router::Effects& effects);
     void report_validity();
@@ -110,7 +113,8 @@ private:
     void accept(const WantedListener& at, std::unique_ptr<io::Stream> stream);
 
     io::Loop& loop_;
-    Options options_;
+    Options options_;  // its machine includes what `mesh.yml` says
+    config::MachineConfig own_config_;
     std::uint64_t started_unix_ms_;
     router::ProcessFigures::Configuration configuration_;
     router::Router router_;
@@ -126,6 +130,7 @@ private:
     Issuing issuing_;
     EndToEnd end_to_end_;
     Renewal renewal_;
+    MeshConfigKeeper mesh_config_;
     StoredState state_;
     SpanExporter spans_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if there is no TLS

@@ -1,8 +1,33 @@
 // The part of Server that gives the certificates to all who need them.
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/server.h"
+#include "runtime/io/proof.h"
 
 namespace jetway::daemon {
+
+namespace {
+
+router::RecordKeys record_keys(const std::shared_ptr<const io::TlsContext>& tls) {
+    if (!tls) {
+        return {};
+    }
+    return {.ca_number =
+                [tls](base::ByteView statement, base::ByteView signature) {
+                    return tls->signing_ca(statement, signature);
+                },
+            .prove = [tls](base::ByteView statement) { return io::make_proof(*tls, statement); },
+            .author = [tls](base::ByteView statement,
+                            base::ByteView proof) -> std::optional<router::PeerCertificate> {
+                const std::optional<io::Certificate> signer =
+                    io::check_proof(*tls, statement, proof);
+                if (!signer) {
+                    return std::nullopt;
+                }
+                return router::PeerCertificate{signer->names, signer->key, signer->not_before};
+            }};
+}
+
+}  // namespace
 
 void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
     const config::MachineConfig& machine = options_.machine;
@@ -15,6 +40,7 @@ void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
     router_.set_revocation_check([tls = tls_](const envelope::Revocation& revocation) {
         return tls && tls->is_signed_by_ca(revocation.statement, revocation.signature);
     });
+    router_.records(loop_.now()).set_keys(record_keys(tls_));
     report_validity();
 }
 
@@ -33,6 +59,7 @@ void Server::configure_issuer() {
     if (machine.security.issuer == machine.name) {
         folder.emplace(io::folder_of(certificate_files(machine, options_.folder).ca));
     }
+    mesh_config_.configure(own_config_, options_.folder, folder);
     issuing_.configure(std::move(folder), machine.security.lifetime);
 }
 

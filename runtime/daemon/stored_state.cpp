@@ -18,8 +18,9 @@ constexpr int pause_per_save_time = 20;
 
 }  // namespace
 
-StoredState::StoredState(Carriers& carriers, IsTransient is_transient)
+StoredState::StoredState(Carriers& carriers, Discovery& discovery, IsTransient is_transient)
     : carriers_(carriers),
+      discovery_(discovery),
       is_transient_(std::move(is_transient)),
       timer_(carriers.loop(), [this] { save(); }) {}
 
@@ -76,6 +77,14 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         }
         revocations_saved_ = 0;
     }
+    const std::string members = machine.name + ".members.json";
+    const StateFolders& of_members = machine.state.empty() ? certificates : state;
+    if (move(members_, of_members.path(members))) {
+        if (const std::vector<std::string> paths = of_members.existing(members); !paths.empty()) {
+            restore_members(paths.front());
+        }
+        has_new_members_ = true;
+    }
     const std::string decisions = machine.name + ".decisions.json";
     const std::vector<std::string> earlier = state.existing(decisions);
     if (move(decisions_, state.path(decisions)) && !earlier.empty()) {
@@ -88,6 +97,36 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
     }
     check_folders(machine, state, certificates);
     has_started_ = true;
+    on_change();
+}
+
+void StoredState::restore_members(const std::string& path) {
+    std::optional<config::StoredMembers> stored = load(members_, path, config::parse_members);
+    if (!stored) {
+        return;
+    }
+    // Nobody knows what happened while this router was off, so that time doesn't count as missing.
+    const base::Instant now = carriers_.loop().now();
+    carriers_.router().records(now).restore(stored->members, now);
+    std::vector<KnownMachine> reached;
+    for (const auto& [machine, address] : stored->addresses) {
+        reached.push_back({machine, address});
+    }
+    discovery_.restore(reached);
+}
+
+void StoredState::save_members() {
+    config::StoredMembers stored{
+        .members = carriers_.router().records().roster().all(carriers_.loop().now()),
+        .addresses = {}};
+    for (const auto& [machine, address] : discovery_.reached()) {
+        stored.addresses.emplace_back(machine, address);
+    }
+    save(members_, config::members_text(stored), stored == config::StoredMembers{});
+}
+
+void StoredState::on_members_change() {
+    has_new_members_ = true;
     on_change();
 }
 
@@ -128,6 +167,7 @@ void StoredState::on_change() {
 }
 
 void StoredState::freeze_decisions() {
+    has_new_members_ = true;  // their services may have changed
     save();
     is_frozen_ = true;
 }
@@ -150,6 +190,9 @@ void StoredState::save() {
             all.push_back(revocation);
         }
         save(revocations_, config::revocations_text(all), false);
+    }
+    if (!members_.path.empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
+        save_members();
     }
     next_save_ = began + pause_per_save_time * (carriers_.loop().fresh_now() - began);
 }

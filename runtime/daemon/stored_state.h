@@ -1,7 +1,8 @@
-// StoredState: keeps a router's decisions and revocations in files, and gives them to the next one.
+// StoredState: keeps a router's decisions, revocations and members in files, and gives them to the next one.
 //
 //   STATE/MACHINE.decisions.json      only with `state`
 //   STATE/MACHINE.revocations.json    without `state`, it is beside the machine's certificate
+//   STATE/MACHINE.members.json        in the same folder; the roster, and addresses that answered
 //
 // If that folder can't be written, a spare one takes its place (state_folders.h). Revocations are
 // read from all of these folders, so none is lost when `state` is added.
@@ -17,6 +18,7 @@
 
 #include "config/deployment.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/discovery/discovery.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/io/state_file.h"
 
@@ -27,14 +29,16 @@ public:
     // True for instances that come back by themselves, such as containers.
     using IsTransient = std::function<bool(const services::InstanceKey&)>;
 
-    // `carriers` is borrowed.
-    StoredState(Carriers& carriers, IsTransient is_transient);
+    // `carriers` and `discovery` are borrowed.
+    StoredState(Carriers& carriers, Discovery& discovery, IsTransient is_transient);
 
     // Follows the deployment. The first call restores the decisions.
     void configure(const config::MachineConfig& machine, const std::string& folder);
     // Call it when either may have changed.
     void on_change();
-    // Saves, and from then on keeps the decisions as they are: a shutdown drains everything.
+    void on_members_change();
+    // Saves, and from then on keeps the decisions and members as they are: a shutdown drains and
+    // disconnects everything.
     void freeze_decisions();
     // Says what this router can't keep where the deployment wants it, and what to do.
     const std::vector<std::string>& warnings() const { return warnings_; }
@@ -51,14 +55,19 @@ private:
                           base::Result<T> (*parse)(std::string_view));
     void check_folders(const config::MachineConfig& machine, const StateFolders& state,
                        const StateFolders& certificates);
+    void restore_members(const std::string& path);
+    void save_members();
     void save();
     void save(File& file, std::string text, bool is_empty);
 
     Carriers& carriers_;
+    Discovery& discovery_;
     IsTransient is_transient_;
     std::vector<std::string> warnings_;
     File decisions_;
     File revocations_;
+    File members_;
+    bool has_new_members_ = false;
     std::size_t revocations_saved_ = 0;
     bool has_started_ = false;
     bool is_frozen_ = false;

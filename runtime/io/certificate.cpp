@@ -1,6 +1,7 @@
 #include "runtime/io/certificate.h"
 
 #include <arpa/inet.h>
+#include <openssl/err.h>
 
 #include <algorithm>
 #include <array>
@@ -69,6 +70,29 @@ std::string key_hash(const X509_PUBKEY* key) {
     SHA256(der, static_cast<std::size_t>(std::max(size, 0)), hash.data());
     OPENSSL_free(der);
     return base::to_hex(hash);
+}
+
+std::optional<base::Bytes> sign_message(EVP_PKEY& key, base::ByteView message) {
+    const OwnedDigest digest(EVP_MD_CTX_new());
+    base::Bytes signature(static_cast<std::size_t>(EVP_PKEY_get_size(&key)));
+    std::size_t size = signature.size();
+    if (EVP_DigestSignInit(digest.get(), nullptr, nullptr, nullptr, &key) != 1 ||
+        EVP_DigestSign(digest.get(), signature.data(), &size, message.data(), message.size()) !=
+            1) {
+        return std::nullopt;
+    }
+    signature.resize(size);
+    return signature;
+}
+
+bool has_signed_message(EVP_PKEY* key, base::ByteView message, base::ByteView signature) {
+    const OwnedDigest digest(EVP_MD_CTX_new());
+    const bool is_signed =
+        key != nullptr && EVP_DigestVerifyInit(digest.get(), nullptr, nullptr, nullptr, key) == 1 &&
+        EVP_DigestVerify(digest.get(), signature.data(), signature.size(), message.data(),
+                         message.size()) == 1;
+    ERR_clear_error();
+    return is_signed;
 }
 
 int no_password(char*, int, int, void*) {

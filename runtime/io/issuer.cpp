@@ -214,16 +214,15 @@ base::Result<std::string> Issuer::certify(const Request& request, const std::str
 }
 
 base::Result<base::Bytes> Issuer::sign(base::ByteView message) const {
-    const OwnedDigest digest(EVP_MD_CTX_new());
-    base::Bytes signature(static_cast<std::size_t>(EVP_PKEY_get_size(native_->key.get())));
-    std::size_t size = signature.size();
-    if (EVP_DigestSignInit(digest.get(), nullptr, nullptr, nullptr, native_->key.get()) != 1 ||
-        EVP_DigestSign(digest.get(), signature.data(), &size, message.data(), message.size()) !=
-            1) {
+    std::optional<base::Bytes> signature = sign_message(*native_->key, message);
+    if (!signature) {
         return failed("OpenSSL can't sign");
     }
-    signature.resize(size);
-    return signature;
+    return std::move(*signature);
+}
+
+bool Issuer::has_signed(base::ByteView message, base::ByteView signature) const {
+    return has_signed_message(native_->key.get(), message, signature);
 }
 
 base::Result<std::string> Issuer::certify(const Request& request, EVP_PKEY& key) const {

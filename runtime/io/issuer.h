@@ -57,6 +57,7 @@ public:
 
     // True if this CA has signed the certificate, which is PEM.
     bool has_signed(const std::string& certificate) const;
+    bool has_signed(base::ByteView message, base::ByteView signature) const;
 
 private:
     struct Native;

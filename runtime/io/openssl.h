@@ -8,7 +8,10 @@
 #include <openssl/x509v3.h>
 
 #include <memory>
+#include <optional>
 #include <string>
+
+#include "base/bytes.h"
 
 namespace jetway::io {
 
@@ -32,6 +35,10 @@ OwnedBio bio_of(const std::string& text);
 
 // See Certificate::key.
 std::string key_hash(const X509_PUBKEY* key);
+
+// Both use the default digest of that kind of key. `key` of the second one may be null.
+std::optional<base::Bytes> sign_message(EVP_PKEY& key, base::ByteView message);
+bool has_signed_message(EVP_PKEY* key, base::ByteView message, base::ByteView signature);
 
 // A password callback for OpenSSL that gives none. So an encrypted key is an error, instead of a
 // question on the terminal.

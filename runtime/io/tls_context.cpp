@@ -105,16 +105,13 @@ std::shared_ptr<const TlsContext> TlsContext::trusting_system_folder() {
     return made;
 }
 
-bool TlsContext::is_signed_by_ca(base::ByteView message, base::ByteView signature) const {
-    const bool is_signed = std::any_of(cas_.begin(), cas_.end(), [&](X509* ca) {
-        const OwnedDigest digest(EVP_MD_CTX_new());
-        return EVP_DigestVerifyInit(digest.get(), nullptr, nullptr, nullptr,
-                                    X509_get0_pubkey(ca)) == 1 &&
-               EVP_DigestVerify(digest.get(), signature.data(), signature.size(), message.data(),
-                                message.size()) == 1;
-    });
-    ERR_clear_error();
-    return is_signed;
+std::size_t TlsContext::signing_ca(base::ByteView message, base::ByteView signature) const {
+    std::size_t number = cas_.size();
+    while (number > 0 &&
+           !has_signed_message(X509_get0_pubkey(cas_[number - 1]), message, signature)) {
+        --number;
+    }
+    return number;
 }
 
 bool TlsContext::has_issuer_of(const std::string& certificate) const {

@@ -46,7 +46,11 @@ public:
     const std::optional<Certificate>& own() const { return own_; }
 
     // True if one of the trusted CAs has signed the message, as Issuer::sign() does.
-    bool is_signed_by_ca(base::ByteView message, base::ByteView signature) const;
+    bool is_signed_by_ca(base::ByteView message, base::ByteView signature) const {
+        return signing_ca(message, signature) > 0;
+    }
+    // Which one has, counted from 1 in the order of their file; 0 if none has.
+    std::size_t signing_ca(base::ByteView message, base::ByteView signature) const;
     // True if one of them has signed the certificate, which is PEM.
     bool has_issuer_of(const std::string& certificate) const;
     // True if the last one has.

@@ -62,7 +62,7 @@ export class Poller {
     if (Date.now() >= this.#servicesDue) {
       const { services, pauseMs } = await ask("services");
       this.#servicesDue = Date.now() + Math.max(1000, pauseMs);
-      this.mesh.instances = services.filter((instance) => !instance.onlyPolicy);
+      this.mesh.setInstances(services.filter((instance) => !instance.onlyPolicy));
     }
     await this.events.read(home, true);
     await this.pools.read(home, this.mesh.home, 3000);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "envelope/digest.h"
 #include "protocols/enrollment/validity.h"
 
 namespace jetway::daemon {
@@ -105,6 +106,13 @@ base::Result<enrollment::Message> Issuing::join(const enrollment::Message& messa
     if (const auto free = folder_->check_name_is_free(*name, revocations()); !free) {
         return free.error();
     }
+    const router::NewestDocument& mesh = carriers_.router().records().document();
+    if (mesh.is_in_doubt()) {
+        return base::Error{
+            "forbidden",
+            "the issuer's copy of the mesh configuration is damaged, so this machine "
+            "would have no rules: run `jetway apply` at the issuer"};
+    }
     const base::Result<std::string> certificate =
         certify({.name = *name, .names = {*name}, .addresses = {}}, message.csr);
     if (!certificate) {
@@ -116,7 +124,10 @@ base::Result<enrollment::Message> Issuing::join(const enrollment::Message& messa
     if (!stored) {
         return stored.error();
     }
-    return enrollment::Message{.machine = *name, .certificate = *certificate};
+    return enrollment::Message{
+        .machine = *name,
+        .certificate = *certificate,
+        .mesh = mesh.held() ? envelope::base64(envelope::pack_mesh_document(*mesh.held())) : ""};
 }
 
 base::Result<std::string> Issuing::renew(const io::Certificate& present, const std::string& csr) {

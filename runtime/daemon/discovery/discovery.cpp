@@ -13,8 +13,10 @@ constexpr base::Duration interface_check_interval = std::chrono::seconds(2);
 constexpr base::Duration seed_lookup_timeout = std::chrono::seconds(3);
 }  // namespace
 
-Discovery::Discovery(Carriers& carriers)
-    : carriers_(carriers), timer_(carriers.loop(), [this] { on_time(); }) {}
+Discovery::Discovery(Carriers& carriers, std::function<void()> on_reached)
+    : carriers_(carriers),
+      on_reached_(std::move(on_reached)),
+      timer_(carriers.loop(), [this] { on_time(); }) {}
 
 Discovery::~Discovery() = default;
 
@@ -103,6 +105,9 @@ void Discovery::on_time() {
             membership_.set_listed(listed_);
         }
     }
+    if (!membership_.is_alone()) {
+        own_address_.note_link();
+    }
     if (own_address_.announced(listen_) != announced_) {
         announce();
     }
@@ -112,6 +117,9 @@ void Discovery::on_time() {
     }
     for (const discovery::Probe& one : effects.probes) {
         probe(one);
+    }
+    if (effects.reached_changed) {
+        on_reached_();
     }
     if (effects.links_changed) {
         apply_links();

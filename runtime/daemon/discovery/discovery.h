@@ -2,6 +2,7 @@
 // and tells the mesh this machine's address (docs/discovery.md).
 #pragma once
 
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -22,7 +23,9 @@ using discovery::chosen_neighbours;
 
 class Discovery {
 public:
-    explicit Discovery(Carriers& carriers);
+    // `on_reached` is called when reached() has changed.
+    explicit Discovery(
+        Carriers& carriers, std::function<void()> on_reached = [] {});
     ~Discovery();
     Discovery(const Discovery&) = delete;
     Discovery& operator=(const Discovery&) = delete;
@@ -32,6 +35,11 @@ public:
     // These links, and those that were chosen here.
     std::vector<router::ConfiguredLink> all_links(std::vector<router::ConfiguredLink> fixed) const;
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+    // See discovery::Membership.
+    const std::vector<KnownMachine>& reached() const { return membership_.reached(); }
+    void restore(const std::vector<KnownMachine>& reached) {
+        membership_.restore(reached, carriers_.loop().now());
+    }
 
 private:
     void follow_etcd(const config::MachineConfig& machine);
@@ -46,6 +54,7 @@ private:
     void report_failure(const std::string& address, const base::Error& why, bool is_seed);
 
     Carriers& carriers_;
+    std::function<void()> on_reached_;
     std::shared_ptr<const io::TlsContext> tls_;
     discovery::Membership membership_;
     discovery::OwnAddress own_address_;

@@ -1,0 +1,293 @@
+// `jetway apply`: signs `mesh.yml` with the CA's key, and gives it to a router of the mesh.
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <iostream>
+
+#include "cli/apply/delivery.h"
+#include "cli/apply/preview.h"
+#include "cli/deployment_file.h"
+#include "cli/find_router.h"
+#include "cli/machine_setup.h"
+#include "cli/verbs.h"
+#include "envelope/digest.h"
+#include "faces/console/fields.h"
+#include "faces/console/text.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
+#include "runtime/io/file.h"
+
+namespace jetway::cli {
+
+namespace {
+
+using envelope::MeshDocument;
+
+struct ApplyOptions {
+    std::string mesh_file;
+    std::string file = packaged_deployment;
+    std::string certs;
+    bool rollback = false;
+    bool dry_run = false;
+    bool yes = false;
+    RouterOptions router;
+};
+
+// The CA's folder, with each text that was ever in force under its SHA-256.
+class MeshSigner {
+public:
+    static base::Result<MeshSigner> open(const std::string& path) {
+        const AsOwnerOf owner(path);
+        base::Result<io::Issuer> ca = daemon::CaFolder(path).issuer();
+        if (!ca) {
+            return base::Error{ca.error().code,
+                               ca.error().detail + (ca.error().code == "ENOENT"
+                                                        ? ": apply at the machine that has the CA, "
+                                                          "or name its folder with --certs"
+                                                        : "")};
+        }
+        return MeshSigner(path, std::move(*ca));
+    }
+
+    bool has_signed(const MeshDocument& document) const {
+        return ca_.has_signed(document.statement, document.signature);
+    }
+
+    std::optional<MeshDocument> last_signed() const {
+        const AsOwnerOf owner(path_);
+        const auto document = daemon::read_mesh_copy(path_ + "/" + daemon::mesh_copy_of_folder);
+        return document ? std::optional(*document) : std::nullopt;
+    }
+
+    base::Result<std::string> text_before(const MeshDocument& present) const {
+        const AsOwnerOf owner(path_);
+        const std::string path = text_path(present.previous);
+        base::Result<std::string> text = io::read_regular_file(path, MeshDocument::text_bytes_max);
+        if (text && envelope::sha256_hex(base::as_bytes(*text)) == present.previous) {
+            return text;
+        }
+        return base::Error{"no-route",
+                           "the version before serial " + std::to_string(present.serial) +
+                               " should be in " + path +
+                               ", which is missing or was changed: apply your own copy"};
+    }
+
+    base::Result<MeshDocument> sign(const MeshDocument& present, const std::string& text,
+                                    const std::string& issuer) const {
+        const AsOwnerOf owner(path_);
+        MeshDocument next{.serial = present.serial + 1,
+                          .signed_unix_ms = io::wall_clock_ms(),
+                          .issuer = issuer,
+                          .previous = envelope::sha256_hex(base::as_bytes(present.text)),
+                          .text = text};
+        next.statement = envelope::mesh_statement(next);
+        const base::Result<base::Bytes> signature = ca_.sign(next.statement);
+        base::Result<void> done =
+            signature ? io::make_folders(io::folder_of(text_path(""))) : signature.error();
+        done = done ? io::write_file(text_path(next.previous), present.text, 0644) : done;
+        if (!done) {
+            return done.error();
+        }
+        next.signature = *signature;
+        return next;
+    }
+
+    base::Result<void> keep(const MeshDocument& document) const {
+        const AsOwnerOf owner(path_);
+        return daemon::write_mesh_copy(path_ + "/" + daemon::mesh_copy_of_folder, document);
+    }
+
+private:
+    MeshSigner(std::string path, io::Issuer ca) : path_(std::move(path)), ca_(std::move(ca)) {}
+
+    std::string text_path(const std::string& sha256) const {
+        return path_ + "/mesh-versions/" + sha256 + ".yml";
+    }
+
+    std::string path_;
+    io::Issuer ca_;
+};
+
+// The newest document of the router, the CA's folder and the other machines. A member's word counts
+// only with the CA's signature. The serial is 0 if there is none.
+MeshDocument newest_document(client::Client& router, const std::optional<MeshDocument>& of_router,
+                             const MeshSigner& signer, const client::Answers& statuses,
+                             base::Duration timeout) {
+    MeshDocument newest = of_router.value_or(MeshDocument());
+    const auto consider = [&](const std::optional<MeshDocument>& other) {
+        if (other && other->supersedes(newest) && signer.has_signed(*other)) {
+            newest = *other;
+        }
+    };
+    consider(signer.last_signed());
+    for (const auto& [machine, status] : statuses) {
+        if (status && console::number_at(console::object_at(*status, "meshConfig"), "serial") >
+                          newest.serial) {
+            const auto theirs = read_document_at(router, machine, timeout);
+            consider(theirs ? *theirs : std::nullopt);
+        }
+    }
+    return newest;
+}
+
+void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t serial) {
+    const auto print_list = [](const std::string& heading, const std::vector<std::string>& lines) {
+        print(lines.empty() ? "" : heading + "\n");
+        for (const std::string& line : lines) {
+            print("  " + console::printable(line) + "\n");
+        }
+    };
+    print_list(serial == 0 ? "Changes:" : "Changes from serial " + std::to_string(serial) + ":",
+               preview.difference);
+    print(preview.difference.empty() ? "No setting changes.\n" : "");
+    print_list("Access:", preview.access);
+    for (const std::string& service : preview.replaced_commands) {
+        print(console::printable("The file replaces the policy of " + service +
+                                 " that was set at " + mesh.commanded.at(service).set_at + ".") +
+              "\n");
+    }
+    for (const std::string& warning : preview.warnings) {
+        complain("warning: " + warning);
+    }
+}
+
+bool is_confirmed(const ApplyOptions& options) {
+    if (options.yes || ::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
+        return true;
+    }
+    print("Apply this? [y/N] ");
+    std::string answer;
+    std::getline(std::cin, answer);
+    return answer == "y" || answer == "Y" || answer == "yes";
+}
+
+// Returns the exit code.
+int publish_document(client::Client& router, const MeshSigner& signer, const MeshDocument& document,
+                     const MeshFacts& mesh, const Preview& preview, base::Duration timeout) {
+    if (const base::Result<void> sent = upload_document(router, document, timeout); !sent) {
+        return fail_setup(sent.error());
+    }
+    base::Result<void> done = signer.keep(document);
+    const Delivery delivery = await_delivery(router, document, mesh, timeout);
+    print(delivery.text(document.serial));
+    for (const std::string& service : preview.replaced_commands) {
+        done = done ? clear_commanded_policy(router, service, timeout) : done;
+    }
+    if (!done) {
+        return fail_setup(done.error());
+    }
+    return delivery.is_complete() ? exit_yes : exit_some_missing;
+}
+
+// `text` is that of the new file, unless this is a rollback.
+int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::string issuer,
+               base::Result<std::string> text) {
+    const base::Duration timeout = options.router.timeout;
+    int exit_code = exit_yes;
+    client::Runtime runtime;
+    const auto router = reach_router(runtime, options.router, exit_code);
+    if (!router) {
+        return exit_code;
+    }
+    issuer = issuer.empty() ? router->machine_id() : issuer;
+    const auto of_router = read_document_at(*router, {}, timeout);
+    if (!of_router && of_router.error().code == "bad-envelope") {
+        complain("the router of " + router->machine_id() + " is too old: upgrade and restart it");
+        return exit_negative;
+    }
+    const base::Result<MeshFacts> mesh =
+        of_router ? read_mesh_facts(*router, timeout) : of_router.error();
+    if (!mesh) {
+        return fail_setup(mesh.error());
+    }
+    const client::Answers statuses =
+        client::control_all(*router, "status", mesh->reachable, timeout);
+    const MeshDocument present = newest_document(*router, *of_router, signer, statuses, timeout);
+    if (options.rollback) {
+        text = present.serial > 0 ? signer.text_before(present)
+                                  : base::Error{"no-route", "nothing was applied to this mesh yet"};
+    }
+    if (!text) {
+        return fail_setup(text.error());
+    }
+    Preview preview = preview_changes(config::parse_mesh_file(present.text).file,
+                                      config::parse_mesh_file(*text).file, *mesh, issuer);
+    if (const std::vector<std::string> old = too_old_among(statuses); !old.empty()) {
+        preview.warnings.push_back(
+            "these routers are too old to obey, so their services stay as open as they are, and "
+            "they can't call protected ones: " +
+            name_list(old));
+    }
+    if (mesh->reachable.size() == 1 && !mesh->offline.empty()) {
+        preview.warnings.emplace_back(
+            "no other machine is reachable. If this one was restored from a backup, they may have "
+            "a higher serial, which would replace this one");
+    }
+    print_preview(preview, *mesh, present.serial);
+    if (options.dry_run) {
+        return exit_yes;
+    }
+    if (*text == present.text && present.issuer == issuer && signer.has_signed(present)) {
+        return publish_document(*router, signer, present, *mesh, preview, timeout);
+    }
+    if (!is_confirmed(options)) {
+        complain("nothing was applied");
+        return exit_negative;
+    }
+    const base::Result<MeshDocument> next = signer.sign(present, *text, issuer);
+    return next ? publish_document(*router, signer, *next, *mesh, preview, timeout)
+                : fail_setup(next.error());
+}
+
+int apply_mesh_file(const ApplyOptions& options) {
+    if (options.rollback != options.mesh_file.empty()) {
+        complain("apply: expected a FILE such as mesh.yml, or --rollback");
+        return exit_usage;
+    }
+    const base::Result<std::string> text =
+        options.rollback ? std::string() : io::read_file(options.mesh_file, config::max_yaml_bytes);
+    if (!text) {
+        complain("can't read the file: " + text.error().detail);
+        return exit_invalid;
+    }
+    if (const auto checked = config::parse_mesh_file(*text); !checked.problems.empty()) {
+        print_problems(checked.problems, options.mesh_file, "");
+        return exit_invalid;
+    }
+    int exit_code = exit_yes;
+    const std::optional<CaPlace> place = find_ca(options.certs, options.file, exit_code);
+    if (!place) {
+        return exit_code;
+    }
+    const base::Result<MeshSigner> signer = MeshSigner::open(place->folder);
+    return signer ? apply_text(options, *signer, place->issuer, text) : fail_setup(signer.error());
+}
+
+}  // namespace
+
+void add_apply(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Run it where the CA's key is. It shows what would change, signs the file, and reports\n"
+        "which machines obey it. The file can have `access`, `seeds`, `names.domain`, `tracing`,\n"
+        "`services` with policies, and `policy_authors`. `jetway config` shows what is in force.\n"
+        "Exit codes: 0 all reachable machines obey it, 3 the file is invalid, 7 some don't "
+        "obey.\n\n"
+        "Examples:\n"
+        "  sudo jetway apply mesh.yml --dry-run\n"
+        "  sudo jetway apply mesh.yml\n"
+        "  sudo jetway apply --rollback\n"
+        "  jetway apply mesh.yml --certs certs");
+    const auto options = std::make_shared<ApplyOptions>();
+    verb.add_option("FILE", options->mesh_file, "the configuration for all machines");
+    verb.add_flag("--dry-run", options->dry_run, "only show what would change");
+    verb.add_flag("--rollback", options->rollback,
+                  "go back to the previous version, under a new serial");
+    verb.add_flag("-y,--yes", options->yes, "don't ask, even on a terminal");
+    add_file_option(verb, options->file);
+    verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
+        ->type_name("DIR");
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = apply_mesh_file(*options); });
+}
+
+}  // namespace jetway::cli

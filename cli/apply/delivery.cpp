@@ -1,0 +1,97 @@
+#include "cli/apply/delivery.h"
+
+#include <algorithm>
+
+#include "envelope/digest.h"
+#include "faces/console/fields.h"
+#include "faces/console/text.h"
+
+namespace jetway::cli {
+
+base::Result<void> upload_document(client::Client& router, const envelope::MeshDocument& document,
+                                   base::Duration timeout) {
+    constexpr std::size_t part_bytes = 3'000;  // as Base64, it fits into an argument of a request
+    const base::Bytes packed = envelope::pack_mesh_document(document);
+    for (std::size_t offset = 0; offset < packed.size(); offset += part_bytes) {
+        const base::ByteView part =
+            base::ByteView(packed).subspan(offset, std::min(part_bytes, packed.size() - offset));
+        const envelope::Json arguments = {
+            {"mesh", envelope::base64(part)}, {"offset", offset}, {"size", packed.size()}};
+        if (const auto answer = client::control(router, {"certificates", arguments, {}}, timeout);
+            !answer) {
+            return answer.error();
+        }
+    }
+    return {};
+}
+
+std::vector<std::string> too_old_among(const client::Answers& statuses) {
+    std::vector<std::string> machines;
+    for (const auto& [machine, status] : statuses) {
+        if (status && console::object_at(*status, "meshConfig").empty()) {
+            machines.push_back(machine);
+        }
+    }
+    return machines;
+}
+
+std::string Delivery::text(std::uint64_t serial) const {
+    const std::size_t all = applied.size() + too_old.size() + offline.size() + failed.size();
+    std::string text = "Serial " + std::to_string(serial) + " is in force at " +
+                       std::to_string(applied.size()) + " of " +
+                       console::format_plural(all, "machine") +
+                       (applied.empty() ? "" : ": " + name_list(applied)) + "\n";
+    if (!offline.empty()) {
+        text += "Offline, and will get it on their return: " + name_list(offline) + "\n";
+    }
+    if (!too_old.empty()) {
+        text += "Too old, and will get it after an upgrade: " + name_list(too_old) + "\n";
+    }
+    for (const auto& [machine, why] : failed) {
+        text += console::printable("Not applied at " + machine + ": " + why) + "\n";
+    }
+    return text;
+}
+
+Delivery await_delivery(client::Client& router, const envelope::MeshDocument& document,
+                        const MeshFacts& mesh, base::Duration timeout) {
+    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
+    client::Runtime& runtime = router.runtime();
+    const base::Instant until = runtime.now() + timeout;
+    Delivery delivery{.applied = {},
+                      .too_old = {},
+                      .offline = {mesh.offline.begin(), mesh.offline.end()},
+                      .failed = {}};
+    for (std::vector<std::string> pending = mesh.reachable; !pending.empty();) {
+        const client::Answers statuses =
+            client::control_all(router, "status", std::exchange(pending, {}), timeout);
+        const bool is_last_round = runtime.now() >= until;
+        for (const auto& [machine, status] : statuses) {
+            const envelope::Json state =
+                status ? console::object_at(*status, "meshConfig") : envelope::Json();
+            const std::string problem = console::text_at(state, "problem");
+            const bool has_it = console::text_at(state, "digest") == document.short_digest();
+            if (status && state.empty()) {
+                delivery.too_old.push_back(machine);
+            } else if (has_it && problem.empty()) {
+                delivery.applied.push_back(machine);
+            } else if (!has_it && !is_last_round) {
+                pending.push_back(machine);
+            } else if (!status) {
+                delivery.offline.push_back(machine);
+            } else if (!problem.empty()) {
+                delivery.failed[machine] = problem;
+            } else {
+                delivery.failed[machine] =
+                    "it has serial " + std::to_string(console::number_at(state, "serial")) +
+                    ". It doesn't trust this CA, or the routers that lead to it are too old";
+            }
+        }
+        runtime.wait_until([&pending] { return pending.empty(); }, runtime.now() + poll_interval);
+    }
+    std::ranges::sort(delivery.applied);
+    std::ranges::sort(delivery.offline);
+    return delivery;
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,100 @@
+#include "cli/mesh_facts.h"
+
+#include "envelope/digest.h"
+#include "faces/console/fields.h"
+
+namespace jetway::cli {
+
+namespace {
+
+void add_graph_facts(MeshFacts& facts, const envelope::Json& graph) {
+    for (const char* list : {"machines", "missing"}) {
+        for (const envelope::Json& row : console::list_at(graph, list)) {
+            const std::string machine = console::text_at(row, "machineId");
+            if (console::flag_at(row, "reachable")) {
+                facts.reachable.push_back(machine);
+            } else {
+                facts.offline.insert(machine);
+            }
+            for (const envelope::Json& service : console::list_at(row, "services")) {
+                if (service.is_string()) {
+                    facts.instances[service.get<std::string>()].insert(machine);
+                } else if (!console::flag_at(service, "onlyPolicy")) {
+                    facts.instances[console::text_at(service, "name")].insert(machine);
+                }
+            }
+        }
+    }
+    for (const envelope::Json& row : console::list_at(graph, "cutOff")) {
+        for (const envelope::Json& machine : console::list_at(row, "machines")) {
+            facts.offline.insert(machine.is_string() ? machine.get<std::string>() : "");
+        }
+    }
+}
+
+}  // namespace
+
+base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration timeout) {
+    std::map<std::string, envelope::Json> answers;
+    for (const char* request : {"graph", "certificates", "policy", "decisions"}) {
+        base::Result<envelope::Json> answer =
+            client::control(router, {request, nullptr, {}}, timeout);
+        if (!answer) {
+            return answer.error();
+        }
+        answers[request] = std::move(*answer);
+    }
+    MeshFacts facts;
+    add_graph_facts(facts, answers["graph"]);
+    for (const envelope::Json& row : console::list_at(answers["certificates"], "issued")) {
+        facts.offline.insert(console::text_at(row, "machineId"));
+    }
+    for (const std::string& machine : facts.reachable) {
+        facts.offline.erase(machine);
+    }
+    for (const envelope::Json& row : console::list_at(answers["policy"], "services")) {
+        if (console::number_at(row, "revision") > 0) {
+            facts.policies[console::text_at(row, "name")] = {console::text_at(row, "policy"),
+                                                             console::text_at(row, "setAt")};
+        }
+    }
+    for (const envelope::Json& row : console::list_at(answers["decisions"], "decisions")) {
+        if (console::text_at(row, "kind") == "policy") {
+            facts.commanded[console::text_at(row, "service")] = {console::text_at(row, "value"),
+                                                                 console::text_at(row, "setAt")};
+        }
+    }
+    return facts;
+}
+
+base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Client& router,
+                                                                     const std::string& machine,
+                                                                     base::Duration timeout) {
+    const auto answer = client::control(router, {"config", {{"file", true}}, machine}, timeout);
+    if (!answer) {
+        return answer.error();
+    }
+    const base::Result<envelope::MeshDocument> document = envelope::read_mesh_document(
+        envelope::from_base64(console::text_at(*answer, "document")).value_or(base::Bytes()));
+    return document ? std::optional(*document) : std::nullopt;
+}
+
+base::Result<void> clear_commanded_policy(client::Client& router, const std::string& service,
+                                          base::Duration timeout) {
+    const envelope::Json arguments = {{"service", service}, {"clear", true}, {"onlyPolicy", true}};
+    const auto answer = client::control(router, {"decisions", arguments, {}}, timeout);
+    return answer ? base::Result<void>() : answer.error();
+}
+
+std::string name_list(const std::vector<std::string>& names) {
+    constexpr std::size_t shown_max = 20;
+    std::string text;
+    for (std::size_t i = 0; i < std::min(names.size(), shown_max); ++i) {
+        text += (i > 0 ? ", " : "") + names[i];
+    }
+    return names.size() <= shown_max
+               ? text
+               : text + " and " + std::to_string(names.size() - shown_max) + " more";
+}
+
+}  // namespace jetway::cli

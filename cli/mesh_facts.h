@@ -1,0 +1,41 @@
+// MeshFacts: what a running mesh consists of, as one of its routers knows it.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "envelope/mesh_document.h"
+#include "runtime/client/control.h"
+
+namespace jetway::cli {
+
+struct MeshFacts {
+    struct Policy {
+        std::string text;
+        std::string set_at;
+    };
+
+    std::vector<std::string> reachable;
+    std::set<std::string> offline;                           // members that aren't reachable
+    std::map<std::string, std::set<std::string>> instances;  // the machines of each service
+    std::map<std::string, Policy> policies;                  // by service, without the defaults
+    std::map<std::string, Policy> commanded;                 // those that a command has set
+};
+
+base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration timeout);
+
+// The mesh configuration that the router of a machine has. An empty name stands for our own router.
+base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Client& router,
+                                                                     const std::string& machine,
+                                                                     base::Duration timeout);
+
+// Clears the policy that a command has set, in the whole mesh.
+base::Result<void> clear_commanded_policy(client::Client& router, const std::string& service,
+                                          base::Duration timeout);
+
+// "a, b, c", and beyond 20 names "a, b, … and 5 more".
+std::string name_list(const std::vector<std::string>& names);
+
+}  // namespace jetway::cli

@@ -1,0 +1,161 @@
+#include "config/mesh_file.h"
+
+#include <algorithm>
+
+#include "config/access.h"
+#include "config/machine.h"
+#include "config/settings.h"
+#include "config/yaml_text.h"
+#include "envelope/mesh_document.h"
+
+namespace jetway::config {
+
+namespace {
+
+// `local` are the keys that only a deployment file can have. They get a message of their own.
+void check_shared_keys(const Section& section, const std::vector<std::string_view>& shared,
+                       std::vector<std::string_view> local) {
+    for (const YamlNode& key : section.node().keys) {
+        if (std::ranges::count(shared, key.text) == 0 && std::ranges::count(local, key.text) > 0) {
+            section.problems().add(key.place, in_quotes(key.text) +
+                                                  " can't be shared: write it into the deployment "
+                                                  "file of each machine. Here, expected " +
+                                                  any_of(shared));
+        }
+    }
+    local.insert(local.begin(), shared.begin(), shared.end());
+    section.check_keys(local);
+}
+
+// The keys that a deployment file has in a group of settings, or at its top.
+std::vector<std::string_view> deployment_keys(const std::string& group) {
+    std::vector<std::string_view> keys;
+    for (const Setting& setting : settings()) {
+        std::string_view path = setting.key.name;
+        if (path.starts_with(group)) {
+            path.remove_prefix(group.size());
+            keys.push_back(path.substr(0, path.find('.')));
+        }
+    }
+    for (const std::string_view map : {"file", "machine"}) {
+        if (group.empty()) {
+            std::ranges::copy(names_of(keys_of(map)), std::back_inserter(keys));
+        }
+    }
+    return keys;
+}
+
+void read_shared_settings(const Section& top, const std::string& group, MachineConfig& settings) {
+    const YamlNode* node = top.find(group);
+    if (node == nullptr) {
+        return;
+    }
+    const Section section(*node, "a map of " + group + " settings", top.problems());
+    std::vector<std::string_view> keys;
+    for (const std::string_view path : shared_settings) {
+        if (!path.starts_with(group + ".")) {
+            continue;
+        }
+        keys.push_back(path.substr(group.size() + 1));
+        if (section.find(keys.back()) != nullptr) {
+            find_setting(path).read(section, keys.back(), settings);
+            settings.written.emplace(path);
+        }
+    }
+    check_shared_keys(section, keys, deployment_keys(group + "."));
+}
+
+std::vector<Address> read_shared_seeds(const YamlNode& list, Problems& problems) {
+    std::vector<Address> seeds;
+    for (const YamlNode& item : one_or_list_of(list, "a list of addresses", problems)) {
+        std::optional<Address> seed = address_of(item, problems, Address::Scheme::tls);
+        if (seed && (!seed->is_encrypted() || is_wildcard_host(seed->host))) {
+            problems.add(item.place,
+                         "seeds: expected `host:port`, `tls://host:port` or `wss://…`, where the "
+                         "other machines reach a member");
+        } else if (seed) {
+            seeds.push_back(std::move(*seed));
+        }
+    }
+    return seeds;
+}
+
+void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& problems) {
+    const std::vector<std::string_view> keys = {"name",    "policy", "split",   "rules",
+                                                "breaker", "retry",  "timeout", "domain"};
+    YamlNode policies = list;  // without the keys that are refused
+    for (YamlNode& item : policies.items) {
+        check_shared_keys(Section(item, "a map with `name` and `policy`", problems), keys,
+                          names_of(keys_of("service")));
+        for (std::size_t i = item.keys.size(); i-- > 0;) {
+            if (std::ranges::count(keys, item.keys[i].text) == 0) {
+                item.keys.erase(item.keys.begin() + static_cast<std::ptrdiff_t>(i));
+                item.items.erase(item.items.begin() + static_cast<std::ptrdiff_t>(i));
+            }
+        }
+    }
+    for (const router::ConfiguredService& service : read_services(policies, {}, problems)) {
+        if (service.policy) {
+            file.policies.emplace(service.name, *service.policy);
+        }
+    }
+}
+
+}  // namespace
+
+std::vector<std::pair<std::string, std::string>> MeshFile::values() const {
+    std::vector<std::pair<std::string, std::string>> all;
+    for (const envelope::AccessRule& rule : access) {
+        all.emplace_back("access", rule.text());
+    }
+    for (const Address& seed : seeds) {
+        all.emplace_back("seeds", seed.text());
+    }
+    for (const std::string& path : settings.written) {
+        all.emplace_back(path, find_setting(path).text(settings));
+    }
+    for (const auto& [service, policy] : policies) {
+        all.emplace_back("policy", service + ": " + policy.text());
+    }
+    if (restricts_policies) {
+        all.emplace_back("policy_authors", "owners");
+    }
+    return all;
+}
+
+CheckedMeshFile parse_mesh_file(std::string_view text) {
+    CheckedMeshFile checked;
+    Problems problems;
+    if (text.size() > envelope::MeshDocument::text_bytes_max) {
+        problems.add({}, envelope::too_large_mesh_document(text.size()).detail +
+                             ": patterns such as `web-*` make rules shorter");
+    }
+    if (std::optional<YamlNode> root =
+            problems.empty() ? parse_yaml(text, problems) : std::nullopt) {
+        remove_extension_keys(*root);
+        MeshFile& file = checked.file;
+        const Section top(*root, "a map with keys such as `access`", problems);
+        check_shared_keys(top,
+                          {"access", "seeds", "names", "tracing", "services", "policy_authors"},
+                          deployment_keys(""));
+        file.access = AccessType::read(top, "access").value_or(file.access);
+        for (envelope::AccessRule& rule : file.access) {
+            rule.is_shared = true;
+        }
+        file.restricts_policies = top.read_choice("policy_authors", {"anyone", "owners"}) == 1;
+        checked.are_rules_understood = problems.empty();
+        if (const YamlNode* seeds = top.find("seeds")) {
+            file.seeds = read_shared_seeds(*seeds, problems);
+        }
+        if (const YamlNode* services = top.find("services")) {
+            read_shared_policies(*services, file, problems);
+        }
+        read_shared_settings(top, "names", file.settings);
+        read_shared_settings(top, "tracing", file.settings);
+        report_lookalikes(text, problems);
+    }
+    checked.problems = problems.take();
+    return checked;
+}
+
+}  // namespace jetway::config

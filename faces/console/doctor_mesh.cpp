@@ -1,0 +1,230 @@
+#include "faces/console/doctor_mesh.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "base/near_miss.h"
+#include "envelope/pattern.h"
+#include "faces/console/fields.h"
+#include "faces/console/text.h"
+
+namespace jetway::console {
+
+namespace {
+
+using NameSet = std::set<std::string>;
+
+NameSet services_of_member(const RouterAnswers& router) {
+    NameSet names;
+    for (const envelope::Json& service : list_at(router.member, "services")) {
+        if (service.is_string()) {
+            names.insert(service.get<std::string>());
+        } else if (text_at(service, "health") != "detached") {
+            names.insert(text_at(service, "name"));
+        }
+    }
+    return names;
+}
+
+// "a, b, c", and beyond eight names "a, b, … and 5 more".
+template <typename List>
+std::string some_names(const List& names, const std::string& separator = ", ") {
+    constexpr std::size_t shown_max = 8;
+    std::string text;
+    std::size_t count = 0;
+    for (const std::string& name : names) {
+        if (count++ < shown_max) {
+            text += (text.empty() ? "" : separator) + name;
+        }
+    }
+    return count <= shown_max ? text : text + " and " + std::to_string(count - shown_max) + " more";
+}
+
+using Neighbours = std::vector<std::vector<std::size_t>>;  // by the index of each router
+
+Neighbours links_between(const std::vector<RouterAnswers>& routers) {
+    std::map<std::string, std::size_t> index;
+    for (std::size_t i = 0; i < routers.size(); ++i) {
+        if (routers[i].reachable) {
+            index.emplace(routers[i].machine, i);
+        }
+    }
+    Neighbours neighbours(routers.size());
+    for (const auto& [machine, i] : index) {
+        for (const envelope::Json& link : list_at(routers[i].neighbours, "neighbours")) {
+            const auto peer = index.find(text_at(link, "machineId"));
+            if (peer != index.end() && text_at(link, "state") != "down") {
+                neighbours[i].push_back(peer->second);
+                neighbours[peer->second].push_back(i);
+            }
+        }
+    }
+    return neighbours;
+}
+
+// The groups into which the neighbours of `relay` fall without it.
+std::vector<std::vector<std::size_t>> groups_without(const Neighbours& neighbours,
+                                                     std::size_t relay) {
+    std::vector<std::vector<std::size_t>> groups;
+    std::vector<bool> is_seen(neighbours.size(), false);
+    is_seen[relay] = true;
+    for (const std::size_t first : neighbours[relay]) {
+        if (is_seen[first]) {
+            continue;
+        }
+        is_seen[first] = true;
+        std::vector<std::size_t>& group = groups.emplace_back(1, first);
+        for (std::size_t i = 0; i < group.size(); ++i) {
+            for (const std::size_t next : neighbours[group[i]]) {
+                if (!is_seen[next]) {
+                    is_seen[next] = true;
+                    group.push_back(next);
+                }
+            }
+        }
+    }
+    return groups;
+}
+
+// A rule whose service nobody has is harmless, unless it was meant for one with a similar name.
+void find_idle_rules(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
+    const auto home = std::ranges::find_if(
+        routers, [](const RouterAnswers& router) { return router.config.is_object(); });
+    if (home == routers.end() || flag_at(object_at(home->config, "meshConfig"), "locked")) {
+        return;
+    }
+    std::vector<std::string> rules;
+    for (const envelope::Json& row : list_at(home->config, "settings")) {
+        if (const std::string rule = text_at(row, "value"); text_at(row, "key") == "access") {
+            rules.push_back(rule.substr(0, rule.find(':')));
+        }
+    }
+    NameSet services;
+    std::vector<std::string_view> open;
+    for (const RouterAnswers& router : routers) {
+        services.merge(services_of_member(router));
+        for (const envelope::Json& row : list_at(router.services, "services")) {
+            services.insert(text_at(row, "name"));
+        }
+    }
+    std::ranges::copy_if(services, std::back_inserter(open), [&rules](const std::string& service) {
+        return !envelope::matches_any(rules, service);
+    });
+    for (const std::string& rule : NameSet(rules.begin(), rules.end())) {
+        const auto is_matched = [&rule](const auto& name) { return envelope::matches(rule, name); };
+        if (std::ranges::any_of(services, is_matched)) {
+            continue;
+        }
+        const std::optional<std::string> meant = base::near_miss(rule, open);
+        const bool is_shared = number_at(object_at(home->config, "meshConfig"), "serial") > 0;
+        if (meant || is_shared) {
+            found.push_back(
+                {meant ? Finding::Severity::warning : Finding::Severity::note, home->machine,
+                 "the access rule for " + rule + " matches no service" +
+                     (meant ? ", and " + *meant + " is open: is the name misspelled?" : ""),
+                 "jetway config --at " + home->machine});
+        }
+    }
+}
+
+}  // namespace
+
+void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
+    NameSet running;
+    NameSet issuers;
+    for (const RouterAnswers& router : routers) {
+        if (router.reachable) {
+            running.merge(services_of_member(router));
+            issuers.insert(text_at(object_at(router.status, "certificate"), "issuer"));
+        }
+    }
+    for (const RouterAnswers& router : routers) {
+        if (router.reachable || router.member.is_null()) {
+            continue;
+        }
+        NameSet lost;
+        NameSet elsewhere;
+        for (const std::string& service : services_of_member(router)) {
+            (running.contains(service) ? elsewhere : lost).insert(service);
+        }
+        Finding finding{Finding::Severity::note, router.machine,
+                        router.member.contains("missingMs")
+                            ? "this member can't be reached, and was last seen " +
+                                  format_age(number_at(router.member, "missingMs")) + " ago"
+                            : "this member doesn't answer",
+                        "jetway members"};
+        if (issuers.contains(router.machine)) {
+            finding.severity = Finding::Severity::warning;
+            finding.what += ". It is the issuer, so no certificate is renewed";
+        }
+        if (!lost.empty()) {
+            finding.severity = Finding::Severity::error;
+            finding.what += ". These services went with it: " + some_names(lost);
+        }
+        if (!elsewhere.empty()) {
+            finding.what += ". These services still run elsewhere: " + some_names(elsewhere);
+        }
+        finding.what += lost.empty() && elsewhere.empty() ? ". It had no services" : "";
+        found.push_back(std::move(finding));
+    }
+}
+
+void find_single_relays(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
+    constexpr std::uint64_t link_choice_ms = 3'000;  // a router that has just started has one link
+    const Neighbours neighbours = links_between(routers);
+    for (std::size_t relay = 0; relay < routers.size(); ++relay) {
+        if (routers[relay].member.is_null()) {
+            continue;
+        }
+        std::vector<std::string> sites;
+        for (const std::vector<std::size_t>& group : groups_without(neighbours, relay)) {
+            NameSet machines;
+            for (const std::size_t i : group) {
+                machines.insert(routers[i].machine);
+            }
+            if (std::ranges::any_of(group, [&](std::size_t i) {
+                    return number_at(routers[i].status, "uptimeMs") >= link_choice_ms;
+                })) {
+                sites.push_back("(" + some_names(machines) + ")");
+            }
+        }
+        if (sites.size() > 1) {
+            std::ranges::sort(sites);
+            found.push_back({Finding::Severity::note, routers[relay].machine,
+                             "these sites reach each other only through this machine: " +
+                                 some_names(sites, " ") +
+                                 ". Add a second member that all of them can dial",
+                             "jetway plan live"});
+        }
+    }
+}
+
+void find_mesh_config_faults(const std::vector<RouterAnswers>& routers,
+                             std::vector<Finding>& found) {
+    std::uint64_t newest = 0;
+    for (const RouterAnswers& router : routers) {
+        newest = std::max(newest, number_at(object_at(router.status, "meshConfig"), "serial"));
+    }
+    for (const RouterAnswers& router : routers) {
+        const envelope::Json& state = object_at(router.status, "meshConfig");
+        std::string what = text_at(state, "problem");
+        if (what.empty() && router.status.is_object() && number_at(state, "serial") < newest) {
+            what = "it doesn't have mesh.yml with serial " + std::to_string(newest) +
+                   ", so those rules don't protect its services: " +
+                   (state.empty() ? "its router is too old"
+                                  : "it doesn't trust the CA, or the routers that lead to it are "
+                                    "too old");
+        }
+        if (!what.empty()) {
+            found.push_back(
+                {Finding::Severity::error, router.machine, std::move(what),
+                 state.empty() ? "jetway members" : "jetway config --at " + router.machine});
+        }
+    }
+    if (routers.size() > 1) {  // the services of other machines are known
+        find_idle_rules(routers, found);
+    }
+}
+
+}  // namespace jetway::console

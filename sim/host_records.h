@@ -1,0 +1,39 @@
+// What the daemon does with a router's records, for a simulated machine: it gives the router keys,
+// keeps the mesh configuration and the members for the next router, and applies that configuration.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "router/discovery/membership.h"
+#include "router/router.h"
+
+namespace jetway::sim {
+
+class HostRecords {
+public:
+    // The signature of the simulated CA.
+    static base::Bytes ca_signature_of(base::ByteView statement);
+
+    // `own` are the options of the machine's own file. `membership` is null without seeds.
+    void on_start(router::Router& router, const router::Options& own,
+                  discovery::Membership* membership, base::Instant now);
+    void on_new_document(router::Router& router, const router::Options& own, base::Instant now);
+    void on_end(const router::Router& router, const discovery::Membership* membership,
+                base::Instant now);
+
+    // These two take effect at the next start.
+    void damage_document();
+    void replace_document(const envelope::MeshDocument& backup);
+
+    // The documents that were in force here, since the stored one was last damaged or replaced.
+    const std::vector<envelope::MeshDocument>& obeyed() const { return obeyed_; }
+
+private:
+    std::vector<envelope::MeshDocument> obeyed_;
+    bool is_damaged_ = false;
+    std::vector<envelope::MemberRecord> members_;
+    std::vector<discovery::KnownMachine> reached_;
+};
+
+}  // namespace jetway::sim
