@@ -16,7 +16,13 @@ namespace {
 void check_shared_keys(const Section& section, const std::vector<std::string_view>& shared,
                        std::vector<std::string_view> local) {
     for (const YamlNode& key : section.node().keys) {
-        if (std::ranges::count(shared, key.text) == 0 && std::ranges::count(local, key.text) > 0) {
+        if (std::ranges::count(shared_settings, key.text) > 0) {
+            const std::size_t dot = key.text.find('.');
+            section.problems().add(key.place, "write it as `" + key.text.substr(0, dot) + ": {" +
+                                                  key.text.substr(dot + 1) + ": …}`");
+            local.emplace_back(key.text);
+        } else if (std::ranges::count(shared, key.text) == 0 &&
+                   std::ranges::count(local, key.text) > 0) {
             section.problems().add(key.place, in_quotes(key.text) +
                                                   " can't be shared: write it into the deployment "
                                                   "file of each machine. Here, expected " +

@@ -121,16 +121,23 @@ void Gossip::set_rules(Rules rules, base::Instant now) {
     settle_touched(now);
 }
 
-// A service stays if at least one neighbour that announces this catalog may announce it.
+// A service stays if at least one neighbour that announces this catalog may announce it. While
+// no neighbour announces it, only the rules for all neighbours count.
 void Gossip::filter_again(Record& record) {
     Machine& machine = record.second;
+    std::vector<std::string_view> neighbours;
+    for (const Exchange& exchange : machine.exchanges) {
+        if (exchange.heard_catalog == machine.catalog_id) {
+            neighbours.push_back(links_.at(exchange.link).neighbour);
+        }
+    }
+    if (neighbours.empty()) {
+        neighbours.emplace_back();
+    }
     const auto gone = [&](const envelope::CatalogService& entry) {
-        return std::none_of(machine.exchanges.begin(), machine.exchanges.end(),
-                            [&](const Exchange& exchange) {
-                                return exchange.heard_catalog == machine.catalog_id &&
-                                       rules_.may_list(links_.at(exchange.link).neighbour,
-                                                       record.first, entry.service.name);
-                            });
+        return std::none_of(neighbours.begin(), neighbours.end(), [&](std::string_view neighbour) {
+            return rules_.may_list(neighbour, record.first, entry.service.name);
+        });
     };
     auto next = std::make_shared<envelope::Catalog>(*machine.catalog);
     if (std::erase_if(next->services, gone) > 0) {

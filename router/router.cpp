@@ -33,7 +33,10 @@ Router::Router(Options options, base::Random random, base::Instant now,
           [this](Connection& connection, std::string_view code, std::string_view why) {
               close(connection, code, why);
           },
-          std::bind_front(&Router::on_tunnel_down, this)),
+          std::bind_front(&Router::on_tunnel_down, this),
+          [this](const std::string& machine) {
+              return forwarder_.returning().after_restart(machine) > now_;
+          }),
       records_({options_, connections_, limits_, traffic_, feed_.reports()}, peering_, gossip_,
                services_),
       table_(options_.machine),

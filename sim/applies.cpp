@@ -38,12 +38,13 @@ void Applies::apply() {
         callers += random_.below(2) == 0 ? "\"" + world_.host(host).name + "\", " : "";
     }
     const std::optional<envelope::MeshDocument>& present = records.document().held();
-    signed_.push_back(signed_by_ca(
-        {.serial = present ? present->serial + 1 : 1,
-         .signed_unix_ms = signed_.size(),
-         .issuer = world_.host(issuer_host).name,
-         .previous = envelope::sha256_hex({}),
-         .text = "access: {" + std::string(guarded_service) + ": {call: [" + callers + "]}}\n"}));
+    signed_.push_back(
+        signed_by_ca({.serial = present ? present->serial + 1 : 1,
+                      .signed_unix_ms = signed_.size(),
+                      .issuer = world_.host(issuer_host).name,
+                      .previous = envelope::sha256_hex({}),
+                      .text = "access: {" + std::string(guarded_service) + ": {call: [" + callers +
+                              (random_.below(4) == 0 ? "], offer: []}}\n" : "]}}\n")}));
     world_.story("the operator applies serial " + std::to_string(signed_.back().serial));
     if (const base::Result<void> added = records.add_document(signed_.back()); !added) {
         violation_ = "the issuer refuses a new document: " + added.error().detail;
@@ -128,8 +129,9 @@ std::string Applies::wrong_with_calls() {
     for (auto entry = ledger_.entries().upper_bound(first); entry != ledger_.entries().end();
          ++entry) {
         const std::string& caller = world_.host(entry->second.from).name;
-        const bool is_allowed = text.find("\"" + caller + "\"") != std::string::npos;
-        if (is_allowed ? entry->second.delivered == 0 : entry->second.refusal.code != "forbidden") {
+        const bool is_allowed = text.find("\"" + caller + "\"") != std::string::npos &&
+                                text.find("offer") == std::string::npos;
+        if (is_allowed ? entry->second.delivered == 0 : entry->second.refused == 0) {
             return caller + (is_allowed
                                  ? " may call, and was not served: " + entry->second.refusal.detail
                                  : " may not call, and was not refused");

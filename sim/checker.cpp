@@ -422,7 +422,8 @@ std::string Checker::unsettled(const World& world) {
             }
             std::vector<envelope::CatalogService> allowed = origin->catalog->services;
             std::erase_if(allowed, [&](const envelope::CatalogService& one) {
-                return !world.host(id).options.access.may_offer(one.service.name, machine.machine);
+                return !world.host(id).router->options().access.may_offer(one.service.name,
+                                                                          machine.machine);
             });
             if (options_.loops && machine.catalog->services != allowed) {
                 return name + " believes in a false catalog of " + std::string(machine.machine);

@@ -44,6 +44,10 @@ public:
         outcome_.what = "seeded mesh of " + std::to_string(world_.hosts()) + ", " +
                         std::to_string(behind_nat()) + " behind NAT";
         world_.observe(&checker_);
+        for (const Machine& machine : world_.topology().machines) {
+            world_.story(machine.name + " is at " + machine.address + " in site " +
+                         std::to_string(machine.site));
+        }
     }
 
     Outcome run() {
@@ -90,7 +94,7 @@ private:
         pass_with_applies(milliseconds(random_.below(random_.below(8) == 0 ? 90'000 : 12'000)));
     }
     void pass_with_applies(base::Duration time) {
-        if (applies_) {
+        if (applies_ && has_issuer_) {
             applies_->schedule(world_.now() + time);
         }
         pass(time);
@@ -140,6 +144,7 @@ private:
     }
 
     void partition_without_seeds() {
+        has_issuer_ = false;
         stop_seeds();
         if (recovers()) {
             partition(false);
@@ -262,6 +267,7 @@ private:
     std::vector<std::unique_ptr<Service>> services_;
     Faults faults_;
     std::optional<Applies> applies_;
+    bool has_issuer_ = true;
     base::Duration heal_timeout_ = heal_timeout;
     Outcome outcome_;
 };

@@ -38,7 +38,9 @@ public:
     void add(const std::string& service, std::vector<std::string>& lines) const {
         if (before_.protects(service) != after_.protects(service)) {
             lines.push_back(service +
-                            (after_.protects(service) ? " becomes protected" : " becomes open"));
+                            (after_.protects(service)
+                                 ? " becomes protected, which ends its open connections once"
+                                 : " becomes open"));
         }
         add(service, "call", &envelope::AccessRules::may_call, lines);
         add(service, "offer", &envelope::AccessRules::may_offer, lines);
@@ -89,6 +91,13 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
                    const std::vector<std::string>& machines, std::vector<std::string>& warnings) {
     for (const envelope::AccessRule& rule : file.access) {
         warn_unless_matched(rule.service, "service", services, warnings);
+        const auto first = std::ranges::find_if(file.access, [&rule](const auto& earlier) {
+            return envelope::matches(earlier.service, rule.service);
+        });
+        if (&*first != &rule && rule.service.find('*') != std::string::npos) {
+            warnings.push_back("the rule for `" + rule.service + "` has no effect, because `" +
+                               first->service + "` comes first: change their order");
+        }
         for (const auto& list : {rule.call, rule.offer}) {
             for (const std::string& pattern : list.value_or(std::vector<std::string>())) {
                 warn_unless_matched(pattern, "machine", machines, warnings);
@@ -114,7 +123,8 @@ void warn_of_losses(const config::MeshFile& file, const MeshFacts& mesh, const s
     const services::SharedPolicies authors{.issuer = issuer,
                                            .are_restricted = file.restricts_policies};
     for (const auto& [service, policy] : mesh.policies) {
-        if (!authors.may_set(access, service, policy.set_at) && !file.policies.contains(service)) {
+        if (!authors.may_set(access, service, policy.set_at) &&
+            (mesh.commanded.contains(service) || !file.policies.contains(service))) {
             warnings.push_back("the policy of " + service + " (" + policy.text + ") is from " +
                                policy.set_at +
                                ", and will have no effect. To keep it, write it under `services`");
@@ -158,11 +168,19 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
     for (const std::string& service : concerned) {
         changes.add(service, preview.access);
     }
-    for (const auto& [service, policy] : after.policies) {
+    const envelope::AccessRules access{.rules = after.access};
+    const services::SharedPolicies authors{.issuer = issuer,
+                                           .are_restricted = after.restricts_policies};
+    for (const auto& [service, command] : mesh.commanded) {
         const auto old = before.policies.find(service);
-        if (mesh.commanded.contains(service) &&
-            (old == before.policies.end() || old->second != policy)) {
+        const auto fresh = after.policies.find(service);
+        const bool was_shared = old != before.policies.end();
+        if (fresh != after.policies.end() && (!was_shared || old->second != fresh->second)) {
             preview.replaced_commands.push_back(service);
+        } else if (was_shared && authors.may_set(access, service, command.set_at)) {
+            preview.warnings.push_back("a command at " + command.set_at +
+                                       " overrides the policy of " + service +
+                                       " until you run `jetway decisions " + service + " --clear`");
         }
     }
     return preview;

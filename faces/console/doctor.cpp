@@ -93,7 +93,7 @@ private:
         }
     }
 
-    // Such a machine has one finding, and its links and requests to its router have none.
+    // Such a machine has one finding, and its links have none.
     bool is_missing_member(const std::string& machine) const {
         const RouterAnswers* there = find(routers_, machine);
         return there != nullptr && !there->reachable && !there->member.is_null();
@@ -288,10 +288,8 @@ private:
 
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
-            const std::string destination = text_at(row, "destination");
             if (number_at(row, "lastMs") > recent_ms ||
-                (destination.starts_with("router@") &&
-                 is_missing_member(destination.substr(destination.find('@') + 1)))) {
+                NormalTrouble::is_lost_question(router, row)) {
                 continue;
             }
             const std::string code = text_at(row, "code");
@@ -305,9 +303,10 @@ private:
                                " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                                format_age(number_at(row, "lastMs")) + " ago)";
             if (by_rule) {
-                what += "; if that should be allowed, change the rule in ";
-                what += what.find("in mesh.yml") != std::string::npos ? "mesh.yml"
-                                                                      : "the deployment file";
+                const bool is_shared =
+                    number_at(object_at(router.status, "meshConfig"), "serial") > 0;
+                what += "; if that should be allowed, change the rule in the deployment file";
+                what += is_shared ? " or in mesh.yml" : "";
             }
             add(by_rule || code == "overloaded" ? Severity::error : Severity::warning,
                 router.machine, std::move(what),
@@ -390,6 +389,7 @@ private:
                 name == "connection refused" &&
                 (code == "version" || code == "forbidden" || code == "bad-hello");
             if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
+                normal_.is_misdial(router, event) ||
                 (level != "warning" && level != "error" && !refused_peer)) {
                 continue;
             }
@@ -535,6 +535,7 @@ private:
     }
 
     const std::vector<RouterAnswers>& routers_;
+    NormalTrouble normal_{routers_};
     std::vector<Finding> found_;
     std::set<std::pair<std::string, std::string>> seen_;  // links, by their ends
     std::set<std::string> warnings_;                      // of `status`

@@ -130,6 +130,44 @@ void find_idle_rules(const std::vector<RouterAnswers>& routers, std::vector<Find
 
 }  // namespace
 
+NormalTrouble::NormalTrouble(const std::vector<RouterAnswers>& routers) {
+    for (const RouterAnswers& router : routers) {
+        if (!router.member.is_null()) {
+            members_.insert(router.machine);
+        }
+    }
+    for (const RouterAnswers& router : routers) {
+        for (const envelope::Json& event : list_at(router.events, "events")) {
+            misdialled_.insert(misdialled_by(event));
+        }
+    }
+}
+
+// The member that has answered in place of another member; empty for all other events.
+std::string NormalTrouble::misdialled_by(const envelope::Json& event) const {
+    constexpr std::string_view start = "certificate is for ";
+    const envelope::Json& fields = object_at(event, "fields");
+    const std::string why = text_at(fields, "why");
+    if (!why.starts_with(start) || !members_.contains(text_at(fields, "peer"))) {
+        return {};
+    }
+    const std::string machine = why.substr(start.size(), why.find(',') - start.size());
+    return members_.contains(machine) ? machine : std::string();
+}
+
+bool NormalTrouble::is_misdial(const RouterAnswers& at, const envelope::Json& event) const {
+    return !misdialled_by(event).empty() ||
+           (misdialled_.contains(at.machine) && text_at(event, "event") == "handshake refused" &&
+            text_at(object_at(event, "fields"), "why").starts_with("our certificate was refused"));
+}
+
+bool NormalTrouble::is_lost_question(const RouterAnswers& at, const envelope::Json& refusal) {
+    const std::string code = text_at(refusal, "code");
+    return !at.member.is_null() && (code == "no-route" || code == "link-lost") &&
+           (text_at(refusal, "destination").starts_with("router@") ||
+            text_at(refusal, "source").starts_with("router@"));
+}
+
 void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
     NameSet running;
     NameSet issuers;

@@ -1,11 +1,30 @@
 // The findings of `doctor` about a joined mesh as a whole: its members, and its one configuration.
 #pragma once
 
+#include <set>
+#include <string>
 #include <vector>
 
 #include "faces/console/doctor.h"
 
 namespace jetway::console {
+
+// Tells which events and refusals are normal in a mesh whose machines choose their links.
+class NormalTrouble {
+public:
+    explicit NormalTrouble(const std::vector<RouterAnswers>& routers);
+
+    // Two sites use the same private address, so a dial has led to another member.
+    bool is_misdial(const RouterAnswers& at, const envelope::Json& event) const;
+    // A question to a router, such as one of `doctor` itself, has met a member that was going off.
+    static bool is_lost_question(const RouterAnswers& at, const envelope::Json& refusal);
+
+private:
+    std::string misdialled_by(const envelope::Json& event) const;
+
+    std::set<std::string> members_;
+    std::set<std::string> misdialled_;
+};
 
 // A member that is off is an error only if a service went with it.
 void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found);

@@ -130,7 +130,7 @@ std::vector<Probe> Dialable::take_probes(const MeshView& mesh,
                                          const std::vector<KnownMachine>& seeds, bool needs_anchors,
                                          base::Instant now) {
     std::vector<Probe> probes;
-    std::size_t found = seeds.size();
+    std::size_t found = std::min<std::size_t>(seeds.size(), 1);  // all seeds may fail together
     for (const auto& [machine, scope] : candidates_) {
         if (now < next_probes_at_ || found >= LinkChoice::anchors_max ||
             probes.size() >= probes_per_round || (scope != Scope::everywhere && !needs_anchors)) {

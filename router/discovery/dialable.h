@@ -3,7 +3,7 @@
 //
 // Sites meet only if they choose the same members. So all routers sort the members alike: public
 // addresses first, then private ones of other networks, then those of the router's own network, and
-// each group by name. A router probes them in that order until it has two anchors, seeds included.
+// each group by name. A router probes them in that order until two answer, or one besides the seeds.
 #pragma once
 
 #include <functional>

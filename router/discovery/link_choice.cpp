@@ -8,6 +8,7 @@ namespace jetway::discovery {
 namespace {
 
 constexpr base::Duration anchor_delay = std::chrono::seconds(1);
+constexpr std::size_t anchors_tried_max = 6;
 constexpr base::Duration bridge_timeout = std::chrono::seconds(5);
 // In this time the other machines bring up their chosen links and anchors, too.
 constexpr base::Duration spare_hold_time = std::chrono::seconds(5);
@@ -77,17 +78,37 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
             is_complete = false;
             needs_anchors_ = needs_anchors_ || now - link.up_at >= anchor_delay;
             link.is_paused = is_between_retries(now - link.up_at);
+        } else if (mesh.suspects.contains(machine.name)) {
+            is_complete = false;
+            needs_anchors_ = needs_anchors_ || now - link.sound_at >= anchor_delay;
+        } else {
+            link.sound_at = now;
         }
     }
     if (!is_complete) {
         incomplete_at_ = now;
     }
-    for (std::size_t i = 0; needs_anchors_ && i < std::min(anchors_max, seeds.size()); ++i) {
-        need(seeds[i], mesh, now);
+    if (needs_anchors_) {
+        need_anchors(seeds, mesh, now);
     }
     for (auto link = links_.begin(); link != links_.end();) {
         link = stays(link->first, link->second, mesh, neighbours, now) ? std::next(link)
                                                                        : links_.erase(link);
+    }
+}
+
+// A machine that has lost its power keeps its routes for `dead_after`. So an anchor counts only if
+// its link works, or has just been dialled.
+void LinkChoice::need_anchors(const std::vector<KnownMachine>& seeds, const MeshView& mesh,
+                              base::Instant now) {
+    std::size_t counted = 0;
+    for (std::size_t i = 0; counted < anchors_max && i < std::min(anchors_tried_max, seeds.size());
+         ++i) {
+        const Link& link = need(seeds[i], mesh, now);
+        const bool counts = mesh.neighbours.contains(seeds[i].name)
+                                ? !mesh.suspects.contains(seeds[i].name)
+                                : now - link.up_at < anchor_delay;
+        counted += counts ? 1 : 0;
     }
 }
 

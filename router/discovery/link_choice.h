@@ -2,7 +2,7 @@
 //
 //     chosen    the ring says so (ring.h)
 //     anchor    a seed or another member that answers (dialable.h), as long as a chosen link doesn't
-//               come up. Behind NAT the ring has gaps, and the anchors hold its pieces together
+//               come up or is suspect. Behind NAT the ring has gaps, and the anchors hold its pieces together
 //     bridge    a machine that has answered a probe, and that the mesh didn't reach
 //     spare     was one of these. It is dropped when all chosen links have been up for a while
 //
@@ -39,6 +39,7 @@ private:
     struct Link {
         std::string address{};
         base::Instant up_at{};      // when it was last up, or was added
+        base::Instant sound_at{};   // when it was last up and not suspect, if it is chosen
         base::Instant needed_at{};  // when it was last more than spare
         bool is_new_bridge = false;
         bool is_paused = false;
@@ -49,6 +50,8 @@ private:
     };
 
     Link& need(const KnownMachine& machine, const MeshView& mesh, base::Instant now);
+    void need_anchors(const std::vector<KnownMachine>& seeds, const MeshView& mesh,
+                      base::Instant now);
     void restore_dropped(const MeshView& mesh, base::Instant now);
     bool stays(const std::string& machine, Link& link, const MeshView& mesh, std::size_t neighbours,
                base::Instant now);

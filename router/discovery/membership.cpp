@@ -84,8 +84,12 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     // Suspect links keep their routes for `dead_after`. If all are, the seeds are probed before that.
     bool is_cut_off = router.neighbours().size() > 0;
     mesh_.neighbours.clear();
+    mesh_.suspects.clear();
     router.neighbours().for_each([&](const router::Neighbour& one) {
         mesh_.neighbours.insert(one.machine);
+        if (one.is_suspect) {
+            mesh_.suspects.insert(one.machine);
+        }
         is_cut_off = is_cut_off && one.is_suspect;
     });
     const std::uint64_t version = router.gossip().table_version();
@@ -143,8 +147,8 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
     read_mesh(router, now);
     const std::vector<KnownMachine> seeds = contacts_.reachable_seeds(mesh_);
     const std::vector<KnownMachine> anchors = dialable_.anchors(seeds);
-    choice_.update(mesh_, anchors, options_.neighbours, now);
     follow_dialable(router, {anchors.begin() + std::ssize(seeds), anchors.end()}, now);
+    choice_.update(mesh_, anchors, options_.neighbours, now);
     std::vector<KnownMachine> links = choice_.links();
     std::erase_if(links, [this](const KnownMachine& one) {
         return leads_to(options_.fixed, one.name) || !can_dial(one.address);

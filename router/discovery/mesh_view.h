@@ -15,6 +15,7 @@ struct MeshView {
     std::set<std::string> neighbours{};   // their links are up, whoever has dialled
     std::vector<KnownMachine> members{};  // the other reachable machines that have an address
     std::vector<KnownMachine> chosen{};   // the members that the ring tells us to dial
+    std::set<std::string> suspects{};     // the neighbours that have fallen silent
 };
 
 }  // namespace jetway::discovery

@@ -130,10 +130,18 @@ void Tunnels::note_failure(const std::string& machine, const base::Error& why, b
 }
 
 void Tunnels::on_open_failed(LinkId id, const base::Error& why, base::Instant now) {
-    if (const Neighbour* tunnel = neighbours_.find(id); tunnel != nullptr && tunnel->is_opening) {
-        note_failure(tunnel->machine, why, now);
-        remove(*tunnel, &failures_.at(tunnel->machine).why);
+    const Neighbour* tunnel = neighbours_.find(id);
+    if (tunnel == nullptr || !tunnel->is_opening) {
+        return;
     }
+    // A new router doesn't know the handshake that the one before it had begun, so try once more.
+    std::erase_if(reopened_at_,
+                  [now](const auto& one) { return now - one.second >= tunnel_retry_delay; });
+    if (is_restarting_(tunnel->machine) && reopened_at_.emplace(tunnel->machine, now).second) {
+        return remove(*tunnel, nullptr);
+    }
+    note_failure(tunnel->machine, why, now);
+    remove(*tunnel, &failures_.at(tunnel->machine).why);
 }
 
 void Tunnels::on_ended(const Connection& connection, base::Instant now) {

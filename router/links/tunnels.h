@@ -30,11 +30,15 @@ public:
     // The tunnel is gone. It still has the envelopes that weren't acknowledged. With `failure`,
     // there will be no other tunnel to its machine soon.
     using OnDown = std::function<void(Neighbour tunnel, const base::Error* failure)>;
-    Tunnels(Peering::Shared shared, NeighbourTable& neighbours, Close close, OnDown on_down)
+    // True while the router of that machine restarts, and shortly after.
+    using IsRestarting = std::function<bool(const std::string& machine)>;
+    Tunnels(Peering::Shared shared, NeighbourTable& neighbours, Close close, OnDown on_down,
+            IsRestarting is_restarting)
         : of_(shared),
           neighbours_(neighbours),
           close_(std::move(close)),
-          on_down_(std::move(on_down)) {}
+          on_down_(std::move(on_down)),
+          is_restarting_(std::move(is_restarting)) {}
 
     // The tunnel to send into, which may still be opening. It fails if the last one has just failed.
     base::Result<Neighbour*> to(std::string_view machine, base::Instant now);
@@ -82,6 +86,8 @@ private:
     NeighbourTable& neighbours_;
     Close close_;
     OnDown on_down_;
+    IsRestarting is_restarting_;
+    std::map<std::string, base::Instant> reopened_at_;
     std::vector<Open> opens_;
     std::map<std::string, Failure, std::less<>> failures_;
     std::map<LinkId, std::uint64_t> swept_;  // how much each had carried at the last sweep

@@ -320,6 +320,27 @@ class Joined(WithRelease):
         self.upgrade("old")
         self.assertEqual(sorted(self.revoked("old")), ["lost-new", "lost-old"])
 
+    def test_the_mesh_is_upgraded_machine_by_machine_and_takes_an_apply(self):
+        rule = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n")
+        if self.is_hub_old:
+            self.upgrade("hub")
+            self.is_whole(deadline=30)
+        done = self.jetway("hub", "apply", rule, "--file", self.file("hub"))
+        self.assertEqual(done.returncode, 7, done.stderr)
+        self.assertIn("too old to obey", done.stderr)
+        self.assertIn("Too old, and will get it after an upgrade: old\n", done.stdout)
+        self.assertIn("old: it doesn't have mesh.yml with serial 1", self.jetway("hub", "doctor").stdout)
+        self.upgrade("old")
+        self.is_whole(deadline=30)
+        self.assertIn("Serial 1 is in force at 3 of 3",
+                      self.succeeds(self.jetway("hub", "apply", rule, "--file", self.file("hub"))))
+        self.world.serve(self.routers["old"], "db")
+        for caller in ("new", "hub"):
+            self.await_service(caller, "db")
+        self.assertEqual(self.routers["new"].client(timeout=20).request("db", "hello").data, "hello")
+        with self.refuses("forbidden"):
+            self.routers["hub"].client(timeout=20).request("db", "hello")
+
     def test_a_token_works_after_the_issuer_has_changed_its_release(self):
         with self.program_of("hub"):
             token = self.invite("late")

@@ -44,10 +44,11 @@ class Applying(AppliedMesh):
 
     def test_a_dry_run_warns_and_changes_nothing(self):
         self.mesh_with_db()
-        done = self.apply("access:\n  bd: {call: [ap]}\n  db: {offer: [hub]}\n", "--dry-run")
+        done = self.apply("access:\n  bd: {call: [ap]}\n  db: {offer: [hub]}\n  '*': {}\n  'd*': {}\n", "--dry-run")
         self.succeeds(done)
         for words in ("`bd` matches no service: did you mean `db`?", "`ap` matches no machine: did you mean `app`?",
-                      "store has an instance of db, which will get no more calls"):
+                      "store has an instance of db, which will get no more calls",
+                      "the rule for `d*` has no effect, because `*` comes first"):
             self.assertIn(words, done.stderr)
         self.assertEqual(self.state("hub")["serial"], 0)
         self.assertEqual([path.name for path in self.certs("hub").glob("mesh*")], [])
@@ -75,6 +76,7 @@ class Applying(AppliedMesh):
         for text, words in (("machines: {hub: {}}", "`machines` can't be shared"),
                             ("names: {listen: [':53']}", "`listen` can't be shared"),
                             ("services: [{name: db, check: {command: id}}]", "`check` can't be shared"),
+                            ("names.domain: a.internal", "`names: {domain: …}`"),
                             ("acess: {}", "did you mean `access`"),
                             ("seeds: ['tcp://a.example:1']", "tls://host:port"),
                             ("#" * 40_000, "the limit is 32768")):
@@ -269,6 +271,7 @@ class Policies(AppliedMesh):
         self.succeeds(self.at("app", "policy", "db", "random"))
         self.has_policy("db", "random")
         self.assertIn(("policy", "db: random", "a command at app"), self.settings("store"))
+        self.assertIn("a command at app overrides the policy of db", self.apply("", "--dry-run").stderr)
         self.assertIn("replaces the policy of db that was set at app",
                       self.succeeds(self.apply("services: [{name: db, policy: least-conn}]\n")))
         self.has_policy("db", "least-conn")

@@ -22,6 +22,7 @@ class Members(AppliedMesh):
         laptop = self.routers.pop("laptop")
         laptop.signal(signal.SIGSTOP)
         self.addCleanup(laptop.signal, signal.SIGCONT)
+        self.at("app", "doctor", "--timeout", "1s")  # its unanswered questions are no finding later
         self.is_whole(deadline=30)
         code, findings = self.findings("app")
         self.assertEqual((code, [finding[:2] for finding in findings if finding[1] == "laptop"]),

@@ -13,6 +13,8 @@ void records(base::ByteView bytes) {
         envelope::append_records(again, *read);
         const auto same = envelope::read_records(again);
         ensure(same && same->digest == read->digest && same->policies == read->policies &&
+                   same->mesh == read->mesh && same->mesh_version == read->mesh_version &&
+                   same->members == read->members &&
                    same->revocations.size() == read->revocations.size(),
                "RECORDS comes back as it was");
         const services::Decisions decisions{.policies = read->policies};
@@ -20,6 +22,12 @@ void records(base::ByteView bytes) {
         ensure(stored && *stored == decisions, "a policy from a neighbour can be stored");
         ensure(config::parse_revocations(config::revocations_text(read->revocations)).has_value(),
                "a revocation from a neighbour can be stored");
+        ensure(config::parse_members(config::members_text({read->members, {}})).has_value(),
+               "a member from a neighbour can be stored");
+    }
+    if (const auto members = config::parse_members(base::as_text(bytes))) {
+        const auto same = config::parse_members(config::members_text(*members));
+        ensure(same && *same == *members, "members come back as they were");
     }
     if (const auto decisions = config::parse_decisions(base::as_text(bytes))) {
         const auto same = config::parse_decisions(config::decisions_text(*decisions));

@@ -36,6 +36,7 @@ void client_codec(base::ByteView bytes);
 void routing_file(base::ByteView bytes);
 void records(base::ByteView bytes);
 void enrollment(base::ByteView bytes);
+void mesh_file(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -69,6 +70,7 @@ inline constexpr std::array targets = {
     Target{"routing_file", routing_file},
     Target{"records", records},
     Target{"enrollment", enrollment},
+    Target{"mesh_file", mesh_file},
 };
 
 }  // namespace jetway::fuzz

@@ -16,6 +16,7 @@ def ip(*arguments):
 class Internet:
     def __init__(self):
         self._names = []
+        self._gateways = {}
         self._core = self._namespace("core")
         ip("-n", self._core, "link", "add", "core", "up", "type", "bridge")
 
@@ -25,21 +26,35 @@ class Internet:
         self._names.append(name)
         return name
 
-    def connect(self, pid, number, *, behind_nat):
-        """Connects the namespace of a process, and returns its public address. Each NAT has a range of its own."""
-        machine, public = self._namespace(f"machine{number}", pid), f"198.51.100.{number}"
-        edge = self._namespace(f"nat{number}") if behind_nat else machine
-        ip("-n", self._core, "link", "add", f"port{number}", "up", "master", "core", "type", "veth",
-           "peer", "name", "wan", "netns", edge)
-        self._up(edge, "wan", f"{public}/24")
-        if behind_nat:
-            ip("-n", edge, "link", "add", "lan", "type", "veth", "peer", "name", "eth0", "netns", machine)
-            self._up(edge, "lan", f"192.168.{number}.1/24")
-            self._up(machine, "eth0", f"192.168.{number}.2/24")
-            ip("-n", machine, "route", "add", "default", "via", f"192.168.{number}.1")
-            ip("netns", "exec", edge, "sysctl", "--quiet", "net.ipv4.ip_forward=1")
-            subprocess.run(["ip", "netns", "exec", edge, "nft", "--file", "-"], input=NAT, text=True, check=True)
+    def connect(self, pid, number, *, behind_nat, site=None):
+        """Connects the namespace of a process, and returns its public address.
+
+        Machines of one `site` share a NAT. All sites use the same private range, as homes and offices do."""
+        machine = self._namespace(f"machine{number}", pid)
+        if not behind_nat:
+            return self._plug(machine, number)
+        gateway, public, machines = self._gateways.get(site) or self._gateway(number)
+        self._gateways[site or number] = gateway, public, machines + 1
+        ip("-n", gateway, "link", "add", f"lan{number}", "up", "master", "lan", "type", "veth",
+           "peer", "name", "eth0", "netns", machine)
+        self._up(machine, "eth0", f"192.168.1.{2 + machines}/24")
+        ip("-n", machine, "route", "add", "default", "via", "192.168.1.1")
         return public
+
+    def _plug(self, namespace, number):
+        ip("-n", self._core, "link", "add", f"port{number}", "up", "master", "core", "type", "veth",
+           "peer", "name", "wan", "netns", namespace)
+        self._up(namespace, "wan", f"198.51.100.{number}/24")
+        return f"198.51.100.{number}"
+
+    def _gateway(self, number):
+        gateway = self._namespace(f"nat{number}")
+        public = self._plug(gateway, number)
+        ip("-n", gateway, "link", "add", "lan", "type", "bridge")
+        self._up(gateway, "lan", "192.168.1.1/24")
+        ip("netns", "exec", gateway, "sysctl", "--quiet", "net.ipv4.ip_forward=1")
+        subprocess.run(["ip", "netns", "exec", gateway, "nft", "--file", "-"], input=NAT, text=True, check=True)
+        return gateway, public, 0
 
     @staticmethod
     def _up(namespace, device, address):

@@ -14,6 +14,7 @@ from square import LONG, SLOW, TestCase, time_limit, until
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
 
 from harness import free_addresses, run_jetway  # noqa: E402  # isort: skip
+from joined_mesh import JoinedMesh  # noqa: E402  # isort: skip
 from mesh import Wire  # noqa: E402  # isort: skip
 
 #   a - b - c - d      A triangle with a tail. The page is that of a.
@@ -226,6 +227,26 @@ class WebPage(TestCase):
             self.browser.prefer(scheme)
             colours.add(self.browser.evaluate("getComputedStyle(document.body).backgroundColor"))
         self.assertEqual(len(colours), 2)
+
+
+@unittest.skipIf(WHY_NOT, WHY_NOT)
+class WebPageOfAJoinedMesh(JoinedMesh):
+    def test_a_lost_machine_and_its_services_stay_in_view(self):
+        hub = self.init()
+        store, = self.add("store")
+        self.world.serve(store, "db")
+        until(lambda: hub.ask("lookup", service="db")["instances"])
+        self.stop("store")
+        address = self.free_address()
+        self.file("hub").write_text(self.file("hub").read_text().replace("listen: []", f"listen: ['{address}']"))
+        self.reload("hub")
+        browser = Browser()
+        self.addCleanup(browser.close)
+        browser.open(f"http://{address}/ui")
+        until(lambda: "db at storeits machine is missing" in browser.text(), 30, "the lost service", every=0.05)
+        self.assertEqual(browser.all(".machine.down", "data-machine"), ["store"])
+        self.assertIn("Services up0 / 1", browser.text())
+        self.assertEqual(browser.errors, [])
 
 
 if __name__ == "__main__":

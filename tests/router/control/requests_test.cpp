@@ -32,6 +32,7 @@ private:
         return base::Bytes{0xc3};
     }
     base::Result<void> revoke(std::string_view) override { return {}; }
+    base::Result<void> upload_document(const ControlRequest&) override { return {}; }
     void refresh() override { asked.emplace_back("refresh"); }
 };
 

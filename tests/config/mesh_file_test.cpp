@@ -1,0 +1,101 @@
+// mesh.yml, and how it combines with a machine's own file.
+#include <doctest/doctest.h>
+
+#include "config/settings.h"
+#include "config/shared_config.h"
+#include "tests/config/valid.h"
+
+namespace jetway::config {
+
+namespace {
+
+MachineConfig joined_machine(const std::string& more = "") {
+    return *testing::valid(
+                "seeds: [hub.example:9001]\n"
+                "security: {network: tls, certificates: certs, issuer: hub}\n"
+                "machines: {'*': {listen: '0.0.0.0:9001'}}\n" +
+                more)
+                .machine("store");
+}
+
+SharedConfig shared_config(const std::string& text) {
+    return {envelope::MeshDocument{.serial = 1, .issuer = "hub", .text = text}, {}};
+}
+
+}  // namespace
+
+TEST_SUITE("config.mesh_file") {
+    TEST_CASE("no setting of a deployment file can be shared, except the listed ones") {
+        for (const Setting& setting : settings()) {
+            const std::string& path = setting.key.name;
+            if (path == "access" || path == "seeds" ||
+                std::ranges::count(shared_settings, path) > 0) {
+                continue;
+            }
+            const std::size_t dot = path.find('.');
+            const std::string text = dot == std::string::npos ? path + ": 1"
+                                                              : path.substr(0, dot) + ": {" +
+                                                                    path.substr(dot + 1) + ": 1}";
+            const std::vector<Problem> problems = parse_mesh_file(text).problems;
+            REQUIRE_MESSAGE(problems.size() == 1, text);
+            CHECK_MESSAGE(problems[0].text.find("can't be shared") != std::string::npos, text);
+        }
+    }
+
+    TEST_CASE("each file's own best rule counts, and both must allow") {
+        const envelope::AccessRules access =
+            shared_config("access: {'*': {call: [a, b]}, db: {call: [a, b, c], offer: [x, y]}}")
+                .combine(joined_machine("access: {'d*': {call: [b, c, d], offer: [y, z]}}\n"))
+                .router.access;
+        for (const std::string machine : {"a", "b", "c", "d"}) {
+            CHECK(access.may_call("db", machine) == (machine == "b" || machine == "c"));
+            CHECK(access.may_call("dns", machine) == (machine == "b"));
+            CHECK(access.may_call("web", machine) == (machine == "a" || machine == "b"));
+        }
+        CHECK(access.may_offer("db", "y"));
+        CHECK(access.why_not_offer("db", "z")->ends_with(", in mesh.yml)"));
+        CHECK(access.why_not_offer("db", "x")->ends_with("offer: [y, z]})"));
+    }
+
+    TEST_CASE("rules that a router doesn't understand allow no call") {
+        for (const char* text : {"access: {db: {call: [store], hours: [9, 17]}}", "firewall: {}",
+                                 "policy_authors: admins", "access: [", "access: 5"}) {
+            const SharedConfig shared = shared_config(text);
+            const envelope::AccessRules access = shared.combine(joined_machine()).router.access;
+            CHECK_MESSAGE(shared.state().is_locked, text);
+            CHECK_FALSE(access.may_call("db", "store"));
+            CHECK_FALSE(access.may_call("wiki", "hub"));
+            CHECK(access.may_offer("db", "store"));
+        }
+    }
+
+    TEST_CASE("another value that it doesn't understand is left out, and the rules hold") {
+        const SharedConfig shared = shared_config(
+            "access: {db: {call: [app]}}\ntracing: {format: new, max_rate: 5}\n"
+            "services: [{name: web, policy: newest}, {name: db, policy: random}]");
+        const router::Options options = shared.combine(joined_machine()).router;
+        CHECK_FALSE(shared.state().is_locked);
+        CHECK_FALSE(shared.state().problem.empty());
+        CHECK(options.access.may_call("db", "app"));
+        CHECK_FALSE(options.access.may_call("db", "hub"));
+        CHECK(options.tracing.max_rate == 5);
+        CHECK(options.shared_policies.by_service.size() == 1);
+    }
+
+    TEST_CASE("shared rules keep DNS answers from leading around the routers") {
+        const MachineConfig own = joined_machine("names: {answer: endpoints}\n");
+        CHECK(shared_config("seeds: [b.example:1]").combine(own).names.endpoints);
+        CHECK_FALSE(shared_config("access: {db: {}}").combine(own).names.endpoints);
+    }
+
+    TEST_CASE("an own setting wins also if it has the default value") {
+        const MachineConfig machine =
+            shared_config("names: {domain: corp.internal}\ntracing: {endpoint: 'http://c:4318'}")
+                .combine(
+                    joined_machine("names: {domain: mesh.internal}\ntracing: {endpoint: none}\n"));
+        CHECK(machine.names.domain == "mesh.internal");
+        CHECK_FALSE(machine.router.tracing.is_on());
+    }
+}
+
+}  // namespace jetway::config

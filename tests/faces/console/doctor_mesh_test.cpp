@@ -1,0 +1,74 @@
+// The findings of `doctor` about a joined mesh as a whole.
+#include <doctest/doctest.h>
+
+#include <nlohmann/json.hpp>
+
+#include "faces/console/doctor.h"
+
+namespace jetway::console {
+
+namespace {
+
+RouterAnswers member_with_links(const std::string& machine, const std::vector<std::string>& peers) {
+    envelope::Json links = envelope::Json::array();
+    for (const std::string& peer : peers) {
+        links.push_back({{"machineId", peer}, {"state", "up"}});
+    }
+    return {.machine = machine,
+            .status = {{"uptimeMs", 60'000U}, {"meshConfig", {{"serial", 2U}}}},
+            .neighbours = {{"neighbours", links}},
+            .member = {{"machineId", machine}}};
+}
+
+}  // namespace
+
+TEST_SUITE("console.doctor_mesh") {
+    TEST_CASE("the only relay between sites is a note, until there is a second one") {
+        std::vector<RouterAnswers> routers = {
+            member_with_links("hub", {}), member_with_links("app", {"hub", "store"}),
+            member_with_links("store", {"hub"}), member_with_links("laptop", {"hub"})};
+        const std::vector<Finding> findings = examine(routers);
+        REQUIRE(findings.size() == 1);
+        CHECK(findings[0].severity == Finding::Severity::note);
+        CHECK(findings[0].machine == "hub");
+        CHECK(findings[0].what.find("(app, store) (laptop)") != std::string::npos);
+        routers.push_back(member_with_links("second", {"store", "laptop"}));
+        CHECK(examine(routers).empty());
+    }
+
+    TEST_CASE("another site's machine at the same private address is no fault") {
+        std::vector<RouterAnswers> routers = {member_with_links("app", {}),
+                                              member_with_links("laptop", {})};
+        routers[0].neighbours["neighbours"].push_back(
+            {{"machineId", "laptop"},
+             {"state", "down"},
+             {"discovered", true},
+             {"failure",
+              {{"code", "certificate"},
+               {"why", "certificate is for store, but laptop was expected"}}}});
+        const auto warning = [](const char* event, const char* why) {
+            return envelope::Json{{"events",
+                                   {{{"event", event},
+                                     {"level", "warning"},
+                                     {"fields", {{"peer", "laptop"}, {"why", why}}}}}}};
+        };
+        routers.push_back(member_with_links("store", {}));
+        routers[2].events = warning("handshake refused", "our certificate was refused, as …");
+        CHECK(examine(routers).size() == 1);
+        routers[0].events =
+            warning("TLS failed", "certificate is for store, but laptop was expected");
+        CHECK(examine(routers).empty());
+    }
+
+    TEST_CASE("a router without the newest mesh.yml is an error") {
+        std::vector<RouterAnswers> routers = {member_with_links("hub", {"old"}),
+                                              member_with_links("old", {})};
+        routers[1].status.erase("meshConfig");
+        const std::vector<Finding> findings = examine(routers);
+        REQUIRE(findings.size() == 1);
+        CHECK(findings[0].severity == Finding::Severity::error);
+        CHECK(findings[0].what.ends_with("its router is too old"));
+    }
+}
+
+}  // namespace jetway::console

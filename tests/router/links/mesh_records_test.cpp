@@ -1,0 +1,136 @@
+// What a router takes from a neighbour's RECORDS: the mesh configuration, signed policies, members.
+#include <doctest/doctest.h>
+
+#include "envelope/digest.h"
+#include "sim/host_records.h"
+#include "tests/router/asking.h"
+
+namespace jetway::router::testing {
+
+namespace {
+
+envelope::MeshDocument ca_document(std::uint64_t serial, const std::string& text = "",
+                                   std::uint64_t signed_at = 1) {
+    envelope::MeshDocument document{.serial = serial,
+                                    .signed_unix_ms = signed_at,
+                                    .issuer = "hub",
+                                    .previous = envelope::sha256_hex({}),
+                                    .text = text};
+    document.statement = envelope::mesh_statement(document);
+    document.signature = sim::HostRecords::ca_signature_of(document.statement);
+    return document;
+}
+
+// The router `a`, and a neighbour that sends what the test wants.
+struct RouterWithNeighbour {
+    RouterWithNeighbour() {
+        mesh.add("a", {}, [](Options& options) { options.keeps_members = true; });
+        records.on_start(mesh["a"], mesh["a"].options(), nullptr, mesh.now);
+        neighbour = &mesh.connect("a", Entry::network_listener);
+        neighbour->hello_router("b");
+    }
+
+    void send(const envelope::Records& sent) {
+        Bytes body;
+        envelope::append_records(body, sent);
+        neighbour->say(Kind::records, body);
+        mesh.run();
+    }
+    void send(const envelope::MeshDocument& document) {
+        send({.mesh = envelope::pack_mesh_document(document)});
+    }
+    const envelope::MeshDocument& held() { return *mesh["a"].records().document().held(); }
+    bool has_reported(const std::string& words) {
+        return std::ranges::any_of(mesh.reports("a"), [&](const base::Report& report) {
+            return std::ranges::any_of(report.fields, [&](const auto& field) {
+                return field.second.find(words) != std::string::npos;
+            });
+        });
+    }
+
+    Mesh mesh;
+    sim::HostRecords records;
+    Peer* neighbour = nullptr;
+};
+
+envelope::PolicyRecord policy_signed_by(const std::string& signer, envelope::PolicyRecord record) {
+    const std::string proof =
+        signer + " " + envelope::sha256_hex(envelope::policy_statement(record));
+    record.proof.assign(proof.begin(), proof.end());
+    return record;
+}
+
+}  // namespace
+
+TEST_SUITE("router.mesh_records") {
+    TEST_CASE_FIXTURE(RouterWithNeighbour, "a bad document is refused with its reason") {
+        const envelope::MeshDocument good = ca_document(2, "access: {db: {}}");
+        send(good);
+        Bytes bad;
+        std::string reason;
+        SUBCASE("forged") {
+            envelope::MeshDocument forged = ca_document(3);
+            forged.signature = good.signature;
+            bad = envelope::pack_mesh_document(forged);
+            reason = "serial 3 is not signed by a CA";
+        }
+        SUBCASE("replayed") {
+            bad = envelope::pack_mesh_document(ca_document(1));
+            reason = "serial 1 is older than the one in force";
+        }
+        SUBCASE("damaged") {
+            bad = envelope::pack_mesh_document(ca_document(3));
+            bad.pop_back();
+            reason = "is damaged";
+        }
+        SUBCASE("oversized") {
+            bad = envelope::pack_mesh_document(
+                ca_document(3, std::string(envelope::MeshDocument::text_bytes_max + 1, '#')));
+            reason = "has 32769 bytes, and the limit is 32768";
+        }
+        send({.mesh = bad});
+        mesh.wait(seconds(1));
+        CHECK(has_reported(reason));
+        CHECK(held() == good);
+        CHECK_FALSE(neighbour->closed());
+    }
+
+    TEST_CASE_FIXTURE(RouterWithNeighbour, "of two equal serials, the later one wins") {
+        for (const std::uint64_t signed_at : {5U, 9U, 7U}) {
+            send(ca_document(4, "", signed_at));
+        }
+        CHECK(held().signed_unix_ms == 9);
+    }
+
+    TEST_CASE_FIXTURE(RouterWithNeighbour, "with owners, a policy needs its author's signature") {
+        send(ca_document(1, "access: {db: {offer: [store]}}\npolicy_authors: owners"));
+        records.on_new_document(mesh["a"], Options(mesh["a"].options()), mesh.now);
+        const auto is_taken = [this](const envelope::PolicyRecord& record) {
+            send({.policies = {record}});
+            const envelope::PolicyRecord* kept =
+                mesh["a"].services().policies().record(record.service);
+            return kept != nullptr && *kept == record;
+        };
+        CHECK_FALSE(is_taken({"db", 90, "store", "random"}));
+        CHECK_FALSE(is_taken(policy_signed_by("b", {"db", 91, "store", "random"})));
+        CHECK_FALSE(is_taken(policy_signed_by("b", {"db", 92, "b", "random"})));
+        CHECK_FALSE(is_taken(policy_signed_by("store", {"wiki", 93, "store", "random"})));
+        envelope::PolicyRecord changed = policy_signed_by("store", {"db", 94, "store", "random"});
+        changed.policy.clear();
+        CHECK_FALSE(is_taken(changed));
+        CHECK(is_taken(policy_signed_by("store", {"db", 1, "store", "random"})));
+        CHECK(is_taken(policy_signed_by("hub", {"db", 2, "hub", "fastest"})));
+        CHECK(is_taken(policy_signed_by("hub", {"wiki", 1, "hub", "fastest"})));
+    }
+
+    TEST_CASE_FIXTURE(RouterWithNeighbour, "a member is missing for 30 days at most") {
+        const auto ttl = static_cast<std::uint64_t>(Roster::missing_ttl.count());
+        send({.members = {{"old", 1, ttl, {}}, {"store", 1, ttl - 5, {"db"}}, {"a", 1, 0, {}}}});
+        const Roster& roster = mesh["a"].records().roster();
+        CHECK(roster.missing(mesh.now) ==
+              std::vector<envelope::MemberRecord>{{"store", 1, ttl - 5, {"db"}}});
+        CHECK(roster.missing(mesh.now + seconds(5)).empty());
+    }
+}
+
+}  // namespace jetway::router::testing
