@@ -48,7 +48,8 @@ std::string Delivery::text(std::uint64_t serial) const {
         text += "Too old, and will get it after an upgrade: " + name_list(too_old) + "\n";
     }
     for (const auto& [machine, why] : failed) {
-        text += console::printable("Not applied at " + machine + ": " + why) + "\n";
+        text += "Not applied at " + console::printable(machine) + ": ";
+        text += console::printable(why) + "\n";
     }
     return text;
 }

@@ -115,8 +115,8 @@ void warn_of_losses(const config::MeshFile& file, const MeshFacts& mesh, const s
     for (const auto& [service, machines] : mesh.instances) {
         for (const std::string& machine : machines) {
             if (!access.may_offer(service, machine)) {
-                warnings.push_back(machine + " has an instance of " + service +
-                                   ", which will get no more calls");
+                warnings.emplace_back(machine) +=
+                    " has an instance of " + service + ", which will get no more calls";
             }
         }
     }
@@ -178,9 +178,10 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
         if (fresh != after.policies.end() && (!was_shared || old->second != fresh->second)) {
             preview.replaced_commands.push_back(service);
         } else if (was_shared && authors.may_set(access, service, command.set_at)) {
-            preview.warnings.push_back("a command at " + command.set_at +
-                                       " overrides the policy of " + service +
-                                       " until you run `jetway decisions " + service + " --clear`");
+            std::string warning =
+                "a command at " + command.set_at + " overrides the policy of " + service;
+            warning += " until you run `jetway decisions " + service + " --clear`";
+            preview.warnings.push_back(std::move(warning));
         }
     }
     return preview;

@@ -63,7 +63,7 @@ private:
         std::set<base::Bytes> revocations;  // their statements
         std::set<std::string> policies;     // their services
         std::set<std::string> members;
-        std::uint64_t sent_until = 0;       // the connection's `bytes_out` after the last frame
+        std::uint64_t sent_until = 0;  // the connection's `bytes_out` after the last frame
 
         bool has_records() const {
             return !revocations.empty() || !policies.empty() || !members.empty() || owes_document;

@@ -95,6 +95,8 @@ std::map<std::string, std::string> limits() {
          count(router::Tunnels::per_machine_max) + " " + count(EndToEnd::accepted_handshakes_max)},
         {"policies that were set by command",
          count(services::PolicySettings::records_max) + " " + count(router::Revocations::size_max)},
+        {"known members",
+         size(envelope::MeshDocument::text_bytes_max) + " " + count(router::Roster::size_max)},
         {"messages in flight", size(owner.memory.most)},
         {"requests without an answer", count(owner.conversations.most) + " " +
                                            count(owner.requests.most) + " " +

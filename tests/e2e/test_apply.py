@@ -206,7 +206,8 @@ class TheIssuerChanges(AppliedMesh):
             self.reload(machine)
         shutil.copy(new / "ca.key", self.certs("hub"))
         self.reload("hub")
-        until(lambda: not any(row["formerCa"] for row in self.routers["hub"].ask("certificates")["issued"]), 80, "renewals")
+        hub = self.routers["hub"]
+        until(lambda: not any(row["formerCa"] for row in hub.ask("certificates")["issued"]), 80, "renewals")
         for machine in self.routers:
             shutil.copy(new / "ca.pem", self.certs(machine))
             self.reload(machine)
@@ -228,7 +229,8 @@ machines:
         jetway_certs(file, self.world.folder / "certs")
         self.routers = {machine: self.world.router(file, machine).ready() for machine in ("store", "app")}
         self.serve("store", "db")
-        self.succeeds(self.at("app", "apply", self.world.write("mesh.yml", RULE), "--certs", self.world.folder / "certs"))
+        mesh_file = self.world.write("mesh.yml", RULE)
+        self.succeeds(self.at("app", "apply", mesh_file, "--certs", self.world.folder / "certs"))
         self.only_app_calls_db(excluded="store")
 
 

@@ -15,7 +15,8 @@ class Members(AppliedMesh):
                                  for row in json.loads(done.stdout)["findings"]]
 
     def states(self, machine):
-        return {row["machineId"]: row["state"] for row in json.loads(self.at(machine, "members", "--json").stdout)["members"]}
+        members = json.loads(self.at(machine, "members", "--json").stdout)["members"]
+        return {row["machineId"]: row["state"] for row in members}
 
     def test_a_sleeping_laptop_is_a_note_and_a_lost_service_is_an_error(self):
         self.mesh_with_db("laptop")
@@ -43,7 +44,8 @@ class Members(AppliedMesh):
                                               "stolen": "revoked"})
         self.stop("hub", "app", "late")
         missing = self.start("late").ask("graph")["missing"]
-        self.assertEqual({row["machineId"]: row["services"] for row in missing}, {"hub": [], "app": [], "store": ["db"]})
+        self.assertEqual({row["machineId"]: row["services"] for row in missing},
+                         {"hub": [], "app": [], "store": ["db"]})
 
     def test_all_restart_without_the_hub(self):
         self.mesh_with_db("laptop")

@@ -59,10 +59,13 @@ class NextStart(JoinedMesh):
         for verb in "check", "plan", "prove", "up", "names":
             for file in files:
                 self.assertIn(run_jetway(verb, file).returncode, range(8), f"{verb} {file}")
-        for words in ["plan"], ["plan", "--against", "live"], ["plan", "--json"], ["prove"], ["up"]:
+        for words in ["plan"], ["plan", "--against", "live"], ["plan", "--json"], ["prove"]:
             done = run_jetway(*words, self.file("hub"), socket=self.routers["hub"].socket)
-            self.assertEqual(done.returncode, 2)
-            self.assertIn("needs a file that lists machines", done.stderr)
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+            self.assertIn("this is about the running mesh", done.stderr)
+        done = run_jetway("up", self.file("hub"), socket=self.routers["hub"].socket)
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("needs a file that lists machines", done.stderr)
 
     def test_a_router_that_starts_drained_says_so(self):
         self.output("hub", "drain", "--all", "--quiet", "10ms")

@@ -84,7 +84,7 @@ bool MeshConfigKeeper::read_document() {
     if (newest.is_in_doubt()) {
         damage = "its copy of the mesh configuration is damaged";
         for (const auto& [path, why] : damaged_) {
-            damage += " (" + path + ": " + why + ")";
+            damage.append(" (").append(path).append(": ").append(why).append(")");
         }
     }
     config::SharedConfig fresh(newest.held(), damage);

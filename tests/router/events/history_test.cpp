@@ -369,7 +369,7 @@ TEST_SUITE("router.graph") {
                               {"machineId":"c","neighbour":"b","terminal":"to-b","hops":2,"cost":2,
                                "state":"selected","feasible":true}])"));
         CHECK(graph["machines"][2] == Json::parse(R"({"machineId":"c","reachable":true,
-                              "services":[{"name":"gpu","health":"up","up":1}]})"));
+                              "services":[{"name":"gpu","health":"up","up":1,"onlyPolicy":false}]})"));
     }
 }
 

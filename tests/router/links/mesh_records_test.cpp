@@ -131,6 +131,16 @@ TEST_SUITE("router.mesh_records") {
               std::vector<envelope::MemberRecord>{{"store", 1, ttl - 5, {"db"}}});
         CHECK(roster.missing(mesh.now + seconds(5)).empty());
     }
+
+    TEST_CASE("a full roster takes no more members") {
+        const Revocations none;
+        Roster roster(none);
+        for (std::size_t number = 0; number < Roster::size_max; ++number) {
+            REQUIRE(roster.merge({"m" + std::to_string(number), 1, 1, {}}, {}));
+        }
+        CHECK_FALSE(roster.merge({"one-more", 1, 1, {}}, {}));
+        CHECK(roster.all({}).size() == Roster::size_max);
+    }
 }
 
 }  // namespace jetway::router::testing

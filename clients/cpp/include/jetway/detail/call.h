@@ -33,10 +33,10 @@ struct Call {
 
     Kind kind = Kind::request;
     std::string destination;
-    std::string service;  // of an answer: the service that gives it
+    std::string service;   // of an answer: the service that gives it
     std::string asked_by;  // of an answer to a hairpin: the request's source
-    Value in_reply_to;    // of an answer
-    Trace trace;          // of an answer: for the error that replaces it if it is too large
+    Value in_reply_to;     // of an answer
+    Trace trace;           // of an answer: for the error that replaces it if it is too large
     std::size_t fields = 0;
     Bytes rest;  // the other `fields` of the envelope, packed
     Duration timeout{};
