@@ -41,6 +41,10 @@ class Internet:
         ip("-n", machine, "route", "add", "default", "via", "192.168.1.1")
         return public
 
+    def unplug(self, number):
+        """The public machine or the gateway with this number falls silent."""
+        ip("-n", self._core, "link", "set", f"port{number}", "down")
+
     def _plug(self, namespace, number):
         ip("-n", self._core, "link", "add", f"port{number}", "up", "master", "core", "type", "veth",
            "peer", "name", "wan", "netns", namespace)

@@ -16,7 +16,7 @@ MESH = "access:\n  db: {call: [app, late], offer: [store]}\npolicy_authors: owne
 class EightMachines(unittest.TestCase):
     def setUp(self):
         package = router_package(jetway_packages())
-        internet = Internet()
+        internet = self.internet = Internet()
         self.addCleanup(internet.close)
         self.systems = {}
         for number, (name, site) in enumerate(SITES.items(), 1):
@@ -90,7 +90,8 @@ class EightMachines(unittest.TestCase):
         until(lambda: all('"second"' in text.split('"addresses"')[-1] for text in
                           self.everywhere(behind_nat, "cat /var/lib/jetway/*.members.json").values()),
               30, "the second machine's address everywhere", every=0.1)
-        self.hub.shell("ip link set wan down; systemctl stop jetway.socket jetway")
+        self.internet.unplug(1)
+        self.hub.shell("systemctl stop jetway.socket jetway")
         self.everywhere(others, "systemctl stop jetway.socket jetway")
         self.everywhere(others, "systemctl start jetway")
         print(f"without the hub, the mesh was whole {self.is_whole(others):.2f} s after all had restarted")

@@ -102,10 +102,11 @@ interface Answers {
   policy: { services: { policy: string }[] };
   doctor: { machines: unknown[]; findings: { severity: string; machineId: string; what: string; look: string }[] };
   graph: {
-      machineId: string; machines: {machineId: string; reachable: boolean}[];
-      cutOff: {machines: string[]}[];
-      missing: {machineId: string; services: string[]}[];
-      ways: {machineId: string; neighbour: string; cost: number}[];
+    machineId: string;
+    machines: { machineId: string; reachable: boolean }[];
+    cutOff: { machines: string[] }[];
+    missing: { machineId: string; services: string[] }[];
+    ways: { machineId: string; neighbour: string; cost: number }[];
   };
   routes: {
     routes: {

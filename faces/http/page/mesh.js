@@ -6,13 +6,13 @@ import { Machine } from "./machine.js";
 const FORGET_MS = 600_000; // a machine that nobody lists any more
 const STATISTICS_PER_SECOND = 30; // from all machines together
 const LOST_INSTANCE = {
-    instance: 0,
-    health: 'down',
-    reason: 'its machine is missing',
-    version: '',
-    address: '',
-    reachable: false,
-    onlyPolicy: false,
+  instance: 0,
+  health: "down",
+  reason: "its machine is missing",
+  version: "",
+  address: "",
+  reachable: false,
+  onlyPolicy: false,
 };
 
 /**
@@ -53,12 +53,12 @@ export class Mesh {
   /** @param {Answers["graph"]} graph @param {number} now */
   setGraph(graph, now) {
     const reachable = new Set(graph.machines.filter((row) => row.reachable).map((row) => row.machineId));
-    for (const name
-             of [...graph.machines.map((row) => row.machineId),
-                 ...graph.cutOff.flatMap((row) => row.machines),
-                 ...graph.missing.map((row) => row.machineId),
+    for (const name of [
+      ...graph.machines.map((row) => row.machineId),
+      ...graph.cutOff.flatMap((row) => row.machines),
+      ...graph.missing.map((row) => row.machineId),
     ]) {
-        this.machine(name).listedAt = now;
+      this.machine(name).listedAt = now;
     }
     for (const machine of this.machines.values()) {
       machine.isReachable = reachable.has(machine.name);
@@ -70,12 +70,12 @@ export class Mesh {
 
   /** @param {Instance[]} announced */
   setInstances(announced) {
-      this.#announced = announced;
-      const lost = this.#missing.flatMap(
-          ({machineId, services}) => services.map((name) => ({...LOST_INSTANCE, name, machineId})),
-      );
-      const missing = new Set(this.#missing.map(({machineId}) => machineId));
-      this.instances = [...announced.filter(({machineId}) => !missing.has(machineId)), ...lost];
+    this.#announced = announced;
+    const lost = this.#missing.flatMap(({ machineId, services }) =>
+      services.map((name) => ({ ...LOST_INSTANCE, name, machineId })),
+    );
+    const missing = new Set(this.#missing.map(({ machineId }) => machineId));
+    this.instances = [...announced.filter(({ machineId }) => !missing.has(machineId)), ...lost];
   }
 
   /** @param {Machine} machine @returns {State} */

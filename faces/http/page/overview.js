@@ -12,29 +12,24 @@ const PROBLEMS_MAX = 12;
 
 /** @param {Context} context */
 function problemsOf({ mesh, links }) {
-    return [
-        ...links.filter(({state}) => state === 'down' || state === 'suspect')
-            .map(({a,
-                   b,
-                   state}) => [badge(state), h('span', {}, 'The link ', linkLink(a.name, b.name))]),
-        ...mesh.sortedMachines.filter((machine) => mesh.stateOf(machine) === 'down')
-            .map(
-                ({name}) =>
-                    [badge('unreachable'), h('span', {}, 'The machine ', machineLink(name))]),
-        ...mesh.instances.filter(({health}) => health === 'unhealthy' || health === 'down')
-            .map(
-                ({name, machineId, health, reason}) =>
-                    [badge(health),
-                     h('span', {}, serviceLink(name), ' at ', machineLink(machineId),
-                       h('div', {class: 'reason'}, reason)),
+  return [
+    ...links
+      .filter(({ state }) => state === "down" || state === "suspect")
+      .map(({ a, b, state }) => [badge(state), h("span", {}, "The link ", linkLink(a.name, b.name))]),
+    ...mesh.sortedMachines
+      .filter((machine) => mesh.stateOf(machine) === "down")
+      .map(({ name }) => [badge("unreachable"), h("span", {}, "The machine ", machineLink(name))]),
+    ...mesh.instances
+      .filter(({ health }) => health === "unhealthy" || health === "down")
+      .map(({ name, machineId, health, reason }) => [
+        badge(health),
+        h("span", {}, serviceLink(name), " at ", machineLink(machineId), h("div", { class: "reason" }, reason)),
+      ]),
+    ...openBreakers(mesh).map(({ service, machineId, caller }) => [
+      badge("open"),
+      h("span", {}, "The breaker of ", machineLink(caller), " for ", serviceLink(service), ` at ${machineId}`),
     ]),
-        ...openBreakers(mesh).map(
-            ({service, machineId, caller}) =>
-                [badge('open'),
-                 h('span', {}, 'The breaker of ', machineLink(caller), ' for ',
-                   serviceLink(service), ` at ${machineId}`),
-    ]),
-    ];
+  ];
 }
 
 /** @param {Context} context @returns {View} */
