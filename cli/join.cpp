@@ -25,6 +25,7 @@ struct JoinOptions {
     SetupOptions setup;
     std::string token;
     std::string token_file;
+    bool no_relay = false;
 };
 
 base::Result<enrollment::Token> read_join_token(const JoinOptions& options) {
@@ -93,7 +94,7 @@ base::Result<void> pass_proxy_on(const std::string& file, const transport::Proxy
 
 // Returns the name of this machine.
 base::Result<std::string> enroll_machine(const SetupOptions& options,
-                                         const enrollment::Token& token) {
+                                         const enrollment::Token& token, bool relays) {
     const std::optional<config::MachineConfig> former = former_member(options.file, token);
     const std::string asked = former ? former->name : options.machine;
     if (former && !options.machine.empty() && options.machine != asked) {
@@ -102,11 +103,16 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
                          ". To join under another name, stop the router, and move that file and " +
                          ca_folder_of(*former, options.file) + " away"};
     }
+    if (former && former->router.relays && !relays) {
+        return base::Error{"usage", "this machine keeps " + options.file +
+                                        ", so write `relay: false` there instead of --no-relay"};
+    }
     NewMachine machine{.file = options.file,
                        .name = token.issuer,  // any name, until the issuer has given one
                        .issuer = token.issuer,
                        .seeds = token.addresses,
-                       .listen = options.listen.empty() ? default_listen(token) : options.listen};
+                       .listen = options.listen.empty() ? default_listen(token) : options.listen,
+                       .relays = relays};
     const std::string folder =
         former ? ca_folder_of(*former, options.file) : machine.certificates_folder();
     base::Result<void> done =
@@ -169,7 +175,7 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
 int join_mesh(const JoinOptions& options) {
     const base::Result<enrollment::Token> token = read_join_token(options);
     const base::Result<std::string> name =
-        token ? enroll_machine(options.setup, *token) : token.error();
+        token ? enroll_machine(options.setup, *token, !options.no_relay) : token.error();
     return name ? start_router(options.setup, *name, true) : fail_setup(name.error());
 }
 
@@ -190,6 +196,8 @@ void add_join(CLI::App& verb, Context& context) {
     verb.add_option("TOKEN", options->token, "from `jetway invite`; - for standard input");
     verb.add_option("--token-file", options->token_file, "read the token from this file")
         ->type_name("FILE");
+    verb.add_flag("--no-relay", options->no_relay,
+                  "carry no traffic between other machines: for laptops and metered links");
     add_setup_options(verb, options->setup);
     verb.callback([options, &context] { context.exit_code = join_mesh(*options); });
 }

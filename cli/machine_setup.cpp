@@ -60,10 +60,7 @@ std::string deployment_text(const NewMachine& machine) {
            yaml_string(machine.name) +
            "\n"
            "seeds: [" +
-           seeds +
-           "]\n"
-           "state: " +
-           state +
+           seeds + "]\n" + (machine.relays ? "" : "relay: false\n") + "state: " + state +
            "\n"
            "security:\n"
            "  network: tls\n"

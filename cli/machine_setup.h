@@ -74,6 +74,7 @@ struct NewMachine {
     std::vector<base::Address> seeds{};
     std::string listen{};
     std::string lifetime{};  // empty: the default
+    bool relays = true;
 
     std::string certificates_folder() const;
     // Finds all that would keep write() from working, or the router from starting. Changes nothing.

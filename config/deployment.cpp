@@ -456,6 +456,19 @@ bool needs_certificates(const MachineConfig& machine) {
     return uses_tls(machine) || !machine.router.access.empty() || !machine.security.issuer.empty();
 }
 
+bool is_self_organising(const MachineConfig& machine) {
+    return (!machine.seeds.empty() || !machine.etcd.empty()) && uses_tls(machine);
+}
+
+base::Duration idle_interval(const MachineConfig& machine) {
+    const bool is_written = machine.written.contains("gossip.interval") ||
+                            machine.written.contains("gossip.hello") ||
+                            machine.written.contains("gossip.dead_after");
+    return is_written || !is_self_organising(machine)
+               ? base::Duration{}
+               : std::chrono::seconds(machine.router.relays ? 20 : 50);
+}
+
 std::string web_text(const Address& address) {
     return (address.is_encrypted() ? "https://" : "http://") + address.place();
 }

@@ -191,6 +191,7 @@ struct MachineConfig {
     std::vector<std::string> etcd;  // members that introduce the machines: `http://host:port`
     std::string etcd_prefix = "/jetway";
     std::size_t neighbours = 4;  // with seeds: how many links this machine has, about
+    bool direct_links = true;    // as written: see is_self_organising()
     std::size_t debug_sessions = 64;
     bool insecure = false;
     base::Duration shutdown_grace = std::chrono::seconds(4);
@@ -246,6 +247,10 @@ std::string web_text(const Address& address);
 
 // True if the machine listens or dials with TLS, and so needs its certificates.
 bool uses_tls(const MachineConfig& machine);
+// True with seeds or etcd, and certificates. Only such machines have direct links and rare PINGs.
+bool is_self_organising(const MachineConfig& machine);
+// Its proposal for the time between two PINGs of an idle link; 0 if its file gives the times.
+base::Duration idle_interval(const MachineConfig& machine);
 // True also if it needs them only for tunnels.
 bool needs_certificates(const MachineConfig& machine);
 

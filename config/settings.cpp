@@ -153,6 +153,12 @@ std::vector<Setting> make_settings() {
         setting(
             "neighbours", Count{1, 64}, FIELD(neighbours),
             "With `seeds` or `discovery`: how many other machines this one has a link to, about."),
+        setting("direct_links", Boolean{}, FIELD(direct_links),
+                "With `seeds` or `discovery`, and certificates: steady traffic to a machine gets a "
+                "[direct link](direct-links.md)."),
+        setting("relay", Boolean{}, FIELD(router.relays),
+                "This machine carries traffic between others. With `false`, it also chooses at "
+                "most [two links](direct-links.md#machines-that-relay-nothing)."),
         setting(
             "state", Text{"the path of a folder"}, FIELD(state),
             "Where the router keeps its persistent state: [decisions](services.md#decisions-last), "
@@ -214,6 +220,8 @@ std::vector<Setting> make_settings() {
             "Services with [metrics](admin.md#services) of their own. The others share one set."),
         setting("limits.machines", many, FIELD(router.gossip.max_machines),
                 "Machines that the router keeps routes to."),
+        setting("limits.direct_links", Count{1, 4'096}, FIELD(router.direct_links_max),
+                "Direct links at once, with the attempts for one."),
         setting("limits.terminals", many, FIELD(router.terminals),
                 "Connections at once, and never more than 65535. One user or address gets at "
                 "most half of them."),
@@ -302,6 +310,7 @@ void note_fixed_times(const Section& section, MachineConfig& machine) {
     };
     terminal::Options::Fixed& fixed = machine.router.terminal.fixed;
     note("gossip.hello", fixed.hello);
+    note("gossip.interval", machine.router.gossip.is_interval_fixed);
     note("gossip.request_timeout", machine.router.gossip.is_request_timeout_fixed);
     note("streams.patience", machine.streams.is_patience_fixed);
     note("limits.hello_timeout", fixed.hello_timeout);

@@ -78,6 +78,7 @@ struct Catalog {
     bool calls = false;  // its router knows streamed calls, worker pools and `service@**`
     bool jobs = false;   // its router knows the notices that return and watch jobs
     std::uint64_t continues = 0;  // the incarnation before it, whose jobs it has taken over
+    bool direct = false;          // its router makes direct links
     base::Bytes raw;
 };
 

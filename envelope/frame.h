@@ -37,6 +37,7 @@ enum class Kind : std::uint8_t {
     value = 19,
     work = 20,
     returned = 21,  // RETURN
+    direct = 22,
 };
 
 namespace flag {
@@ -46,6 +47,8 @@ inline constexpr std::uint8_t possible_duplicate = 4;
 inline constexpr std::uint8_t dry = 8;
 inline constexpr std::uint8_t sampled = 16;
 inline constexpr std::uint8_t all = 31;
+// Only on a direct link, and never passed on: the frame would otherwise have taken a tunnel.
+inline constexpr std::uint8_t is_protected = 32;
 }  // namespace flag
 
 // A PIECE has its lane in `hops`, and flags of its own.

@@ -17,11 +17,11 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 22> hello_keys = {
-    "protocol", "role",     "machineId",    "incarnation", "services",     "token",
-    "session",  "received", "address",      "limits",      "catalogParts", "streams",
-    "carries",  "connect",  "introduction", "to",          "pieces",       "idlePings",
-    "records",  "calls",    "accept",       "jobs"};
+constexpr std::array<std::string_view, 25> hello_keys = {
+    "protocol",     "role",    "machineId", "incarnation",  "services", "token",   "session",
+    "received",     "address", "limits",    "catalogParts", "streams",  "carries", "connect",
+    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",   "accept",
+    "jobs",         "direct",  "observed",  "idleMs"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -132,6 +132,15 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "jobs") {
         return cursor.read_boolean(hello.jobs);
+    }
+    if (key == "direct") {
+        return cursor.read_boolean(hello.direct);
+    }
+    if (key == "observed") {
+        return read_short_text(cursor, hello.observed);
+    }
+    if (key == "idleMs") {
+        return cursor.read_unsigned(hello.idle_ms);
     }
     if (key == "accept") {
         return read_short_text(cursor, hello.accept);
@@ -275,7 +284,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
                (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
                (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U) +
-               (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U));
+               (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U) +
+               (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
+               (hello.idle_ms == 0 ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -325,6 +336,15 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.jobs) {
         packer.text("jobs").boolean(true);
+    }
+    if (hello.direct) {
+        packer.text("direct").boolean(true);
+    }
+    if (!hello.observed.empty()) {
+        packer.text("observed").text(hello.observed);
+    }
+    if (hello.idle_ms != 0) {
+        packer.text("idleMs").number(hello.idle_ms);
     }
     if (!hello.accept.empty()) {
         packer.text("accept").text(hello.accept);

@@ -47,6 +47,9 @@ struct Hello {
     bool calls = false;           // the sender understands CANCEL and streamed calls
     std::string accept{};         // the destination whose handler shall join this connection
     bool jobs = false;            // this router understands WORK and client sessions
+    bool direct = false;          // this connection shall be a direct link
+    std::string observed{};       // in the answer to an introduction: where it came from
+    std::uint64_t idle_ms = 0;    // this router's proposal for the PINGs of an idle link
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

@@ -41,6 +41,12 @@ void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, ba
     }
     link.cost = std::clamp<std::uint16_t>(cost, 1, envelope::infinity - 1);
     link.heartbeat_at = now + options_.interval;
+    link.agreed_interval = accepts.heartbeat_interval;
+}
+
+base::Duration Gossip::heartbeat_interval(const Link& link) const {
+    return options_.is_interval_fixed ? options_.interval
+                                      : std::max(options_.interval, link.agreed_interval);
 }
 
 void Gossip::set_options(const Options& options, base::Instant now) {
@@ -131,6 +137,15 @@ void Gossip::set_addresses(std::vector<std::string> addresses, base::Instant now
     revise_own_catalog();
 }
 
+void Gossip::set_direct(bool makes_direct_links, base::Instant now) {
+    if (makes_direct_links != makes_direct_links_) {
+        begin_call(now);
+        make_own_catalog();
+        makes_direct_links_ = makes_direct_links;
+        revise_own_catalog();
+    }
+}
+
 void Gossip::set_stopping(base::Instant now) {
     begin_call(now);
     make_own_catalog();
@@ -187,6 +202,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->stopping = stopping_;
     catalog->calls = catalog->jobs = true;
     catalog->continues = continues_;
+    catalog->direct = makes_direct_links_;
     if (incarnation != incarnation_) {
         catalog->started = incarnation_;
         catalog->uptime_ms = uptime_ms();
@@ -243,7 +259,7 @@ void Gossip::on_deadline(base::Instant now) {
     for (auto& [id, link] : links_) {
         if (link.heartbeat_at <= now) {
             link.heartbeat = true;
-            link.heartbeat_at = now + options_.interval;
+            link.heartbeat_at = now + heartbeat_interval(link);
         }
     }
 }

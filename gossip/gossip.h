@@ -52,6 +52,7 @@ inline constexpr std::size_t max_catalog = std::size_t{8} << 20U;
 struct Accepts {
     bool catalog_parts = false;   // it understands long catalogs in parts
     std::uint32_t max_frame = 0;  // the longest frame that it accepts, in bytes; 0 if unknown
+    base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
 };
 
 struct Counters {
@@ -96,6 +97,8 @@ public:
     void set_services(Services ours, base::Instant now);
     // Where other routers can dial this machine.
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
+    // Our catalog says whether this router makes direct links.
+    void set_direct(bool makes_direct_links, base::Instant now);
     // Sets what neighbours may announce. Without rules they may announce everything. Entries that
     // are no longer allowed are dropped at once, and we ask again for entries that are allowed now.
     // Other routers keep the catalogs that we passed on until the next revision of each.
@@ -104,7 +107,7 @@ public:
     // Applies new intervals and limits. If there are more machines than the new limit, they stay.
     void set_options(const Options& options, base::Instant now);
     // Sets whether this router forwards envelopes between other machines. If not, it announces only
-    // its own machine.
+    // its own machine, and each neighbour to itself.
     void set_transit(bool carries, base::Instant now);
     // For shutdown: our catalog says from now on that this router stops.
     void set_stopping(base::Instant now);
@@ -250,6 +253,7 @@ private:
                              std::vector<envelope::CatalogService> services) const;
     void revise_own_catalog();
     void own_catalog_changed();
+    base::Duration heartbeat_interval(const Link& link) const;
     void drop_link(LinkId id, base::Instant now);
     bool before(LinkId a, LinkId b) const;
     MachineView view(const Record& record) const;
@@ -258,7 +262,7 @@ private:
     static bool lacks_catalog(const Machine& machine, const Exchange& exchange);
     static base::Instant catalog_due(const Link& link, const Record& record,
                                      const Exchange& exchange);
-    Offer offer_of(const Record& record) const;
+    Offer offer_of(const Record& record, const Link& to) const;
     void write_link(LinkId id, Link& link, std::vector<Outgoing>& out);
     void begin_full_to(LinkId id, Link& link);
     void write_requests(Link& link, Writer& writer);
@@ -291,6 +295,7 @@ private:
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
+    bool makes_direct_links_ = false;
     std::uint64_t continues_ = 0;
     bool name_lost_ = false;
     bool withdrawn_ = false;

@@ -15,6 +15,7 @@ struct Options {
     bool is_request_timeout_fixed = false;  // else it grows with the round trip of the links
     bool link_quality = true;               // slow and lossy links get a penalty
     std::size_t max_machines = 10'000;  // limits.machines
+    bool is_interval_fixed = false;     // else a link may agree on a longer `interval`
 };
 
 }  // namespace jetway::gossip

@@ -308,6 +308,12 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
     if (!replaces() || (filter(link, catalog, now) && !replaces())) {
         return;
     }
+    // Rules had shortened our copy. The neighbours have the same numbers, so no digest shows it.
+    if (machine.catalog && machine.catalog_id == catalog_id) {
+        for (auto& [other_id, other] : links_) {
+            other.send_full = other.send_full || other_id != id;
+        }
+    }
     catalog.services.shrink_to_fit();
     machine.catalog = std::make_shared<const envelope::Catalog>(std::move(catalog));
     machine.catalog_id = catalog_id;
@@ -360,7 +366,8 @@ void Gossip::count_catalog(LinkId id, Link& link, Record& record, const CatalogI
     link.heard_digest += catalog.digest - exchange.heard_catalog.digest;
     exchange.heard_catalog = catalog;
     const CatalogId& ours = record.second.catalog_id;
-    if (exchange.announced_catalog != ours && catalog != ours && offer_of(record).reachable()) {
+    if (exchange.announced_catalog != ours && catalog != ours &&
+        offer_of(record, link).reachable()) {
         mark_changed(id, link, record, false);
     }
 }
@@ -389,7 +396,7 @@ void Gossip::hear_request(LinkId id, Link& link, const envelope::SequenceRequest
         return;
     }
     const bool ours = &*found == own_;
-    const Offer offer = offer_of(*found);
+    const Offer offer = offer_of(*found, link);
     if (jumps(ours ? own_number_.sequence() : found->second.routes.newest(), request.sequence)) {
         refuse(link, request.machine_id, "it asks for a sequence number too far ahead to be real",
                now);

@@ -141,6 +141,7 @@ struct Link {
     base::Instant want_full_at = base::Instant::min();
     base::Instant burst_at = base::Instant::min();
     base::Instant heartbeat_at = base::never;
+    base::Duration agreed_interval{};         // between heartbeats; 0 if none was agreed
     base::Instant catalogs_at = base::never;  // when the first of `catalogs` may be sent
     std::vector<Record*> changed;             // machines whose routes may have to be sent
     std::vector<Record*> catalogs;           // the same for their catalogs, which follow the routes

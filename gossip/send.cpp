@@ -91,14 +91,15 @@ base::Instant Gossip::catalog_due(const Link& link, const Record& record,
     return exchange.catalog_sent_at + pause_before(*catalog);
 }
 
-Offer Gossip::offer_of(const Record& record) const {
+// A neighbour must hear what we know of it, because it may have to overtake those numbers.
+Offer Gossip::offer_of(const Record& record, const Link& to) const {
     if (withdrawn_) {
         return Offer{};
     }
     if (&record == own_) {
         return Offer{own_number_.sequence(), 0, 0};
     }
-    return transit_ ? record.second.routes.offer() : Offer{};
+    return transit_ || record.first == to.neighbour ? record.second.routes.offer() : Offer{};
 }
 
 std::vector<Gossip::Outgoing> Gossip::take_outgoing(const std::function<bool(LinkId)>& takes_more) {
@@ -171,7 +172,7 @@ void Gossip::begin_full_to(LinkId id, Link& link) {
             exchange->announced_route = 0;
             exchange->announced_catalog = {};
         }
-        if (offer_of(record).reachable()) {
+        if (offer_of(record, link).reachable()) {
             mark_changed(id, link, record, false);
         } else if (exchange != nullptr) {
             silent.push_back(&record);
@@ -215,7 +216,7 @@ void Gossip::write_routes(LinkId id, Link& link, Writer& writer) {
 // it counts as announced.
 void Gossip::write_route(Link& link, Record& record, Exchange& exchange, Writer& writer) {
     Machine& machine = record.second;
-    const Offer offer = offer_of(record);
+    const Offer offer = offer_of(record, link);
 #ifdef JETWAY_WITHOUT_RETRACTIONS  // a test build with this bug: the simulator must find it
     if (!offer.reachable()) {
         return;

@@ -161,10 +161,10 @@ bool Gossip::erase_if_unused(Record& record) {
 
 void Gossip::offer_changed(Record& record) {
     record.second.offer_digest = 0;
-    const bool reachable = offer_of(record).reachable();
     for (auto& [id, link] : links_) {
         const Exchange* exchange = record.second.find(id);
-        if (reachable || (exchange != nullptr && exchange->announced_route != 0)) {
+        if (offer_of(record, link).reachable() ||
+            (exchange != nullptr && exchange->announced_route != 0)) {
             mark_changed(id, link, record, false);
         }
     }

@@ -50,11 +50,39 @@ Router::Router(Options options, base::Random random, base::Instant now,
                         base::Random(base::Random(random).next())),
       stream_ends_({options_, now_, services_, streams_, forwarder_, stream_transport_, limits_,
                     feed_.reports()}),
+      direct_paths_({{options_, connections_, limits_, traffic_, feed_.reports()},
+                     peering_,
+                     gossip_,
+                     table_,
+                     forwarder_,
+                     stream_transport_,
+                     now_,
+                     [this](Connection& connection, std::string_view code, std::string_view why) {
+                         close(connection, code, why);
+                     },
+                     [this] { refresh(); }},
+                    base::Random(~base::Random(random).next())),
       history_(options_.history, now),
-      requests_({options_, gossip_, connections_, limits_, peering_.neighbours(), peering_.dials(),
-                 services_.attachments(), services_.registrations(), services_.drains(), forwarder_,
-                 history_, feed_.log(), traffic_, revocations(), *this, std::move(figures), now,
-                 &stream_ends_, &records_},
+      requests_({options_,
+                 gossip_,
+                 connections_,
+                 limits_,
+                 peering_.neighbours(),
+                 peering_.dials(),
+                 services_.attachments(),
+                 services_.registrations(),
+                 services_.drains(),
+                 forwarder_,
+                 history_,
+                 feed_.log(),
+                 traffic_,
+                 revocations(),
+                 *this,
+                 std::move(figures),
+                 now,
+                 &stream_ends_,
+                 &records_,
+                 &direct_paths_},
                 forwarder_) {
     forwarder_.set_tunnels(tunnels_);
     forwarder_.tracer().seed(random);
@@ -62,7 +90,20 @@ Router::Router(Options options, base::Random random, base::Instant now,
     set_gossip_rules();
     deploy_services();
     record({Event::start, {}, {}});
+    apply_mesh_role();
     refresh();
+}
+
+// Tells gossip whether this router makes direct links, and whether it relays.
+void Router::apply_mesh_role() {
+    gossip_.set_direct(options_.direct_links, now_);
+    gossip_.set_transit(options_.relays && services_.drains().all() == nullptr, now_);
+    direct_paths_.reconfigure();
+}
+
+void Router::review_link(Connection& connection) {
+    connection.is_direct ? direct_paths_.links().review(connection, now_)
+                         : peering_.review(connection, now_);
 }
 
 void Router::say(Level level, std::string event,
@@ -119,7 +160,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
     }
     if (has_pong || was_silent) {
         has_news_ = true;
-        peering_.review(*connection, now);
+        review_link(*connection);
     }
     limits_.on_bytes(*connection, now);
     if (connection->terminal.state() == terminal::State::closing) {
@@ -173,7 +214,8 @@ void Router::on_ended(Connection& connection) {
     forwarder_.forget_sender({.service = terminal.id(), .link = 0});
     forwarder_.calls().pools().on_client_ended(connection);
     if (connection.is_tunnel) {
-        tunnels_.on_ended(connection, now_);
+        connection.is_direct ? direct_paths_.links().on_ended(connection)
+                             : tunnels_.on_ended(connection, now_);
         return;
     }
     peering_.on_ended(connection, now_);
@@ -199,6 +241,9 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
                        ? std::nullopt
                        : revocations().why_revoked(connection.arrival.certificate())) {
         peering_.expel(connection, *why, now_);
+    } else if (connection.is_direct || (hello.direct && !connection.is_tunnel &&
+                                        connection.arrival.by == Entry::network_listener)) {
+        direct_paths_.on_hello(connection, hello);
     } else if (connection.is_tunnel) {
         tunnels_.on_hello(connection, hello, now_);
     } else if (hello.role == envelope::Role::service) {
@@ -223,8 +268,11 @@ void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
 // --- Links
 
 void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
+    constexpr int pings_per_heartbeat = 3;
+    const base::Duration rare =
+        connections_.find(neighbour.terminal)->terminal.liveness().rare_interval();
     gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
-                       {neighbour.catalog_parts, neighbour.max_frame});
+                       {neighbour.catalog_parts, neighbour.max_frame, pings_per_heartbeat * rare});
     record({Event::link_up, neighbour.machine, {}});
     records_.exchange().compare(neighbour);
 }
@@ -319,6 +367,13 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::announce:
             on_announce(connection, frame.body);
             break;
+        case Kind::direct:
+            if (connection.is_direct) {
+                direct_paths_.links().on_frame(connection, frame.body, now_);
+            } else {
+                ++connection.terminal.counters().skipped;
+            }
+            break;
         case Kind::ack:
             peering_.on_ack(connection, frame.body, now_);
             break;
@@ -351,6 +406,10 @@ void Router::on_stream_frame(const Connection& connection, const envelope::Frame
     if (!connection.is_tunnel) {
         if (streams_.on_frame(connection, frame, now_)) {
             stream_transport_.on_link_frame(frame);
+        }
+    } else if (connection.is_direct) {
+        if (frame.pin == options_.machine && streams_.on_frame(connection, frame, now_)) {
+            stream_transport_.on_direct_frame(connection.terminal.peer_machine(), frame);
         }
     } else if (const Neighbour* tunnel = tunnels_.on_stream_frame(connection)) {
         stream_transport_.on_tunnel_frame(tunnel->machine, frame);
@@ -395,6 +454,7 @@ void Router::record(const Cause& cause) {
             watch_(machine);
         }
         records_.on_machine_changed(machine, now_);
+        direct_paths_.on_machine_changed(machine);
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
         const MachineEntry* before = table_.machine(machine);
@@ -444,7 +504,7 @@ void Router::on_deadline(base::Instant now) {
     }
     while (Connection* connection = connections_.take_due(now)) {
         connection->terminal.on_deadline(now);
-        peering_.review(*connection, now);
+        review_link(*connection);
         if (connection->terminal.output().has_waiting()) {
             connections_.list_for_write(*connection);
         }
@@ -496,12 +556,12 @@ base::Instant Router::next_deadline() const {
     if (forwarder_.has_pieces_due()) {
         return now_;
     }
-    return std::min({connections_.next_deadline(), peering_.next_deadline(),
-                     gossip_.next_deadline(), forwarder_.next_deadline(),
-                     services_.next_drain_check(), services_.next_awaited_review(),
-                     services_.next_probe(), feed_.next_deadline(),
-                     forwarder_.refusal_log().next_report(), requests_.next_deadline(),
-                     tunnels_.next_deadline(), review_tunnels_at_, stream_ends_.next_deadline()});
+    return std::min(
+        {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
+         forwarder_.next_deadline(), services_.next_drain_check(), services_.next_awaited_review(),
+         services_.next_probe(), feed_.next_deadline(), forwarder_.refusal_log().next_report(),
+         requests_.next_deadline(), tunnels_.next_deadline(), review_tunnels_at_,
+         stream_ends_.next_deadline(), direct_paths_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -531,6 +591,7 @@ void Router::end_turn(base::Instant now) {
     for (const std::string& machine : records_.take_revoked()) {
         stream_transport_.cut_off(machine, {"forbidden", machine + " is revoked"});
     }
+    direct_paths_.turn();
     if (stream_ends_.needs_turn()) {
         refresh();
         stream_ends_.turn();
@@ -598,6 +659,7 @@ Router::Effects Router::take_effects() {
     effects.connects = take_connects();
     effects.dials = peering_.take_dials(now_);
     effects.tunnels = tunnels_.take_opens();
+    effects.direct_dials = direct_paths_.take_dials();
     effects.streams = stream_ends_.take_effects();
     effects.has_new_state = records_.take_changed();
     effects.has_new_state |= std::exchange(has_new_state_, false);
@@ -644,6 +706,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     }
     deploy_services();
     record({Event::reconfigure, {}, {}});
+    apply_mesh_role();
     refresh();
 }
 

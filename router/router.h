@@ -27,6 +27,7 @@
 #include "router/connections/connection.h"
 #include "router/connections/options.h"
 #include "router/control/requests.h"
+#include "router/direct/direct_paths.h"
 #include "router/events/event_feed.h"
 #include "router/events/history.h"
 #include "router/forwarding/forwarder.h"
@@ -96,6 +97,7 @@ public:
         bool has_new_members = false;  // one of the roster has come or gone
         // Store records().document(), and call reconfigure() with what it says.
         bool has_new_document = false;
+        std::vector<DirectDial> direct_dials;
     };
     Effects take_effects();
 
@@ -268,6 +270,13 @@ public:
         return tunnels_;
     }
 
+    // For the daemon, which does the dials of direct links. They take the time of this call.
+    DirectPaths& direct_paths(base::Instant now) {
+        begin_call(now);
+        return direct_paths_;
+    }
+    const DirectPaths& direct_paths() const { return direct_paths_; }
+
     // See MeshRecords.
     base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now) {
         begin_call(now);
@@ -339,6 +348,8 @@ private:
     void on_announce(Connection& connection, base::ByteView body);
     void on_stream_frame(const Connection& connection, const envelope::Frame& frame);
     void on_hold(Connection& connection, const envelope::Frame& frame);
+    void review_link(Connection& connection);
+    void apply_mesh_role();
     void collect_events();
     void on_ended(Connection& connection);
     void record(const Cause& cause);
@@ -396,6 +407,7 @@ private:
     StreamForwarder streams_;
     StreamTransport stream_transport_;
     StreamEnds stream_ends_;
+    DirectPaths direct_paths_;
     History history_;
     Requests requests_;
     std::function<void(std::string_view)> watch_;

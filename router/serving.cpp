@@ -262,7 +262,7 @@ bool Router::drained_all() const {
 
 // Passes on the changes that a command may have made to the services.
 void Router::services_commanded() {
-    gossip_.set_transit(services_.drains().all() == nullptr, now_);
+    gossip_.set_transit(options_.relays && services_.drains().all() == nullptr, now_);
     record({Event::drain, {}, {}});
     record_services();
     records_.spread_policies();

@@ -14,6 +14,7 @@ void Router::announce_stop(base::Instant now) {
         }
     });
     stream_ends_.send_callers_back();
+    direct_paths_.stop();
     gossip_.set_services([this] { return own_catalog(); }, now);
     gossip_.set_stopping(now);
 }
@@ -35,7 +36,7 @@ std::vector<std::string> Router::expected_names(base::Instant now) const {
 bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
     bool quiet_now =
         forwarder_.waiting() == forwarder_.calls().pools().waiting() &&
-        !tunnels_.has_unacknowledged() &&
+        !tunnels_.has_unacknowledged() && direct_paths_.links().size() == 0 &&
         std::ranges::count(stream_ends_.uses(), StreamUse::Purpose::call, &StreamUse::purpose) == 0;
     connections_.for_each([&](const Connection& connection) {
         const ForwardingState& client = connection.forwarding;
@@ -150,6 +151,7 @@ void Router::begin_shutdown(base::Instant now) {
     forwarder_.calls().pools().stop(now);
     forwarder_.on_table_changed(now);
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged
+    direct_paths_.stop();
     peering_.stop();
     gossip_.retract_self(now);
 }

@@ -311,7 +311,7 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
     while (!queue.empty()) {
         const auto [cost, at] = queue.top();
         queue.pop();
-        if (cost > costs[at]) {
+        if (cost > costs[at] || (at != from && !world.host(at).options.relays)) {
             continue;
         }
         for (const auto& [to, step] : next[at]) {

@@ -102,7 +102,7 @@ void World::flush(HostId id, TerminalId terminal) {
     output_hash_ = output_hash_ * 31 + std::hash<std::string_view>{}(base::as_text(bytes));
     if ((observer_->sniffing() || tap_) && !connection.broken) {
         way.sent.feed(bytes, nullptr, [&](const envelope::Frame& frame) {
-            if (tap_ && connection.link) {
+            if (tap_ && connection.link && !connection.is_direct) {
                 tap_(frame);
             }
             if (frame.kind == envelope::Kind::envelope) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/direct_run.h"
 #include "sim/job_run.h"
 #include "sim/liveness.h"
 #include "sim/plan.h"
@@ -468,9 +469,10 @@ void Outcome::note_totals(const World& world, const Checker& checker, const Faul
 }
 
 Outcome run(std::uint64_t seed, const RunOptions& options) {
-    return seed % 8 == 0   ? run_seeded(seed, options)
-           : seed % 8 == 4 ? run_jobs(seed, options)
-                           : SeedRun(seed, options).run();
+    return seed % 8 == 0    ? run_seeded(seed, options)
+           : seed % 8 == 4  ? run_jobs(seed, options)
+           : seed % 16 == 2 ? run_direct(seed, options)
+                            : SeedRun(seed, options).run();
 }
 
 }  // namespace jetway::sim

@@ -38,6 +38,7 @@ struct Outcome {
     std::uint64_t protected_served = 0;  // requests and streams that had to stay in tunnels
     std::uint64_t forbidden = 0;         // those that an access rule had to refuse
     std::uint64_t jobs = 0;              // that had to outlast orderly operations
+    std::uint64_t direct_flows = 0;      // flows that got a direct link
     std::uint64_t fingerprint = 0;
     std::uint64_t output_hash = 0;
     std::array<std::uint64_t, fault_names.size()> faults{};

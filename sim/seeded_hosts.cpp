@@ -33,9 +33,13 @@ void World::at_router(HostId id, base::Instant when, const std::function<void()>
 
 void World::start_discovery(HostId id) {
     Host& host = *hosts_[id];
-    host.membership->set_options(
-        {.seeds = {"mesh.example:9001"}, .neighbours = topology_.neighbours});
-    host.router->set_addresses({topology_.machines[id].address}, now_);
+    host.membership->set_options({.seeds = {"mesh.example:9001"},
+                                  .neighbours = topology_.neighbours,
+                                  .relays = host.options.relays});
+    if (host.options.relays) {
+        host.router->set_addresses({topology_.machines[id].address}, now_);
+    }
+    host.offered = {};
     at_router(id, now_, [this, id] { tick_discovery(id); });
 }
 
@@ -51,6 +55,9 @@ void World::tick_discovery(HostId id) {
     }
     for (const discovery::Probe& one : effects.probes) {
         probe(id, one);
+    }
+    if (options_.direct_links) {
+        offer_direct_addresses(id);
     }
     if (effects.links_changed) {
         host.router->set_links(host.membership->all_links(), now_);

@@ -17,6 +17,9 @@ namespace jetway::sim {
 
 using MachineId = std::uint32_t;  // an index into Topology::machines
 
+// What a NAT does with a packet that no machine behind it has asked for. The last kind drops it, too.
+enum class Nat : std::uint8_t { drops, resets, random_ports };
+
 struct Machine {
     std::string name;
     std::vector<std::string> services;
@@ -25,6 +28,8 @@ struct Machine {
     std::size_t site = 0;
     std::vector<std::string> servers{};             // services with an address
     std::optional<envelope::AccessRules> access{};  // if it has other rules than the rest
+    Nat nat = Nat::drops;                           // of its site
+    bool relays = true;
 };
 
 // A network link between two machines. Each side can have its own cost for it.

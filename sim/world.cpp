@@ -54,6 +54,7 @@ void World::configure(HostId id) {
              .version = {},
              .addresses = {*envelope::parse_instance_address(server_address)}});
     }
+    host.options.relays = topology_.machines[id].relays;
     host.options.access = topology_.machines[id].access.value_or(host.options.access);
     for (std::size_t i = 0; i < topology_.links.size(); ++i) {
         const Link& link = topology_.links[i];
@@ -380,12 +381,13 @@ void World::turn(HostId id) {
             host.router->has_only_forwarded() && host.router->next_deadline() > now_;
         host.router->end_turn(now_);
         router::Router::Effects effects = host.router->take_effects();
-        ensure(!is_quiet ||
-                   (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
-                    effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty() &&
-                    effects.streams.empty() && !effects.has_new_state &&
-                    !effects.has_new_document && !effects.has_new_members),
-               "a router that has only forwarded has only writes, so the daemon misses nothing");
+        ensure(
+            !is_quiet ||
+                (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
+                 effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty() &&
+                 effects.streams.empty() && effects.direct_dials.empty() &&
+                 !effects.has_new_state && !effects.has_new_document && !effects.has_new_members),
+            "a router that has only forwarded has only writes, so the daemon misses nothing");
         for (const base::Report& report : effects.reports) {
             observer_->on_report(*this, id, report);
             if (observer_->tracing()) {
@@ -409,6 +411,9 @@ void World::turn(HostId id) {
             host.router->on_probed(
                 {probe.service, address},
                 probes_ ? probes_(id, address) : services::ProbeOutcome::answered, {}, now_);
+        }
+        for (const router::DirectDial& dial : effects.direct_dials) {
+            dial_direct(id, dial);
         }
         take_streams(id, effects);
         for (const TerminalId terminal : effects.writes) {
@@ -497,29 +502,28 @@ void World::on_dial(HostId id, std::uint32_t life, std::size_t link) {
     establish(id, link, over);
 }
 
+// Returns 0 if a router doesn't want the connection, and has given the terminal 0.
+ConnectionId World::join(std::size_t over, const End& dialler, const End& listener) {
+    if (dialler.terminal != 0 && listener.terminal != 0) {
+        return open(over, dialler, listener);
+    }
+    for (const End& end : {dialler, listener}) {
+        if (end.terminal != 0) {
+            host(end.host).router->on_closed(end.terminal, "closed", now_);
+        }
+    }
+    return 0;
+}
+
 // The dial of a configured `link` has succeeded, `over` a link of the topology.
 void World::establish(HostId id, std::size_t link, std::size_t over) {
     Host& from = *hosts_[id];
     const HostId to_id = topology_.links[over].other(id);
     Host& to = *hosts_[to_id];
-    const auto arrival = [](router::Entry by, const Host& peer) {
-        return router::Arrival{.by = by,
-                               .peer_address = peer.name,
-                               .encrypted = !peer.certificate.key.empty(),
-                               .certified = peer.certificate.names,
-                               .certificate_key = peer.certificate.key,
-                               .certified_since = peer.certificate.not_before};
-    };
     const TerminalId theirs =
-        to.router->accepted(arrival(router::Entry::network_listener, from), now_);
-    const TerminalId ours = from.router->dialled(link, arrival(router::Entry::dialled, to), now_);
-    if (ours != 0 && theirs != 0) {
-        open(over, {.host = id, .terminal = ours}, {.host = to_id, .terminal = theirs});
-    } else if (ours != 0) {
-        from.router->on_closed(ours, "closed", now_);
-    } else if (theirs != 0) {
-        to.router->on_closed(theirs, "closed", now_);
-    }
+        to.router->accepted(from.arrival(router::Entry::network_listener), now_);
+    const TerminalId ours = from.router->dialled(link, to.arrival(router::Entry::dialled), now_);
+    join(over, {id, ours}, {to_id, theirs});
     turn(to_id);
     turn(id);
 }

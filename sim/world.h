@@ -94,6 +94,17 @@ struct Host {
     bool has_state = false;                           // the next two outlive its router
     std::optional<services::Decisions> decisions;
     std::vector<envelope::Revocation> revocations;
+    router::OwnAddresses offered;  // for direct links
+
+    // How a connection with this machine looks at the other end.
+    router::Arrival arrival(router::Entry by) const {
+        return {.by = by,
+                .peer_address = name,
+                .encrypted = !certificate.key.empty(),
+                .certified = certificate.names,
+                .certificate_key = certificate.key,
+                .certified_since = certificate.not_before};
+    }
 };
 
 // One end of a connection.
@@ -124,6 +135,7 @@ struct Direction {
 struct Connection {
     bool broken = false;              // no new bytes get through, and both ends will see it close
     bool forgotten = false;           // by a NAT: no bytes get through, and no end is told
+    bool is_direct = false;           // no third machine sees its bytes
     std::optional<std::size_t> link;  // the topology's link that it uses; none for actors
     End ends[2];                      // ends[0] dialled
     Direction to[2];
@@ -260,6 +272,7 @@ private:
     void arm(HostId id);
     void on_dial(HostId id, std::uint32_t life, std::size_t link);
     void establish(HostId id, std::size_t link, std::size_t over);
+    ConnectionId join(std::size_t over, const End& dialler, const End& listener);
     void drop_connections(HostId id, bool notify_peers);
     Host& add_host(const std::string& name);
     void configure(HostId id);
@@ -273,6 +286,13 @@ private:
     void send_syn(HostId id, const std::string& address, base::Duration retry,
                   base::Instant deadline, const OnConnected& done);
     void at_router(HostId id, base::Instant when, const std::function<void()>& action);
+
+    // direct_dials.cpp: the dials of direct links
+    void offer_direct_addresses(HostId id);
+    std::string outside_address(HostId id, std::uint16_t port) const;
+    void dial_direct(HostId id, const router::DirectDial& dial);
+    void connect_direct(HostId id, HostId to, const router::DirectDial& dial);
+    void punch(HostId id, const router::DirectDial& dial);
 
     // network.cpp: connections
     ConnectionId open(std::optional<std::size_t> link, const End& dialler, const End& listener);
@@ -302,6 +322,9 @@ private:
     std::priority_queue<Event> queue_;
     std::map<std::uint64_t, std::function<void()>> actions_;
     std::map<std::string, Server> servers_;
+    // The punches that are under way from one host to another, each with its number.
+    std::map<std::pair<HostId, HostId>, std::pair<router::DirectDial, std::uint64_t>> punches_;
+    std::uint64_t punches_made_ = 0;
     std::function<void(const envelope::Frame&)> tap_;
     Probes probes_;
     Observer* observer_;

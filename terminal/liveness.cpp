@@ -17,6 +17,9 @@ constexpr base::Duration idle_answer_timeout = std::chrono::seconds(3);
 constexpr base::Duration unmeasured_answer_timeout = std::chrono::seconds(3);
 constexpr base::Duration retransmission_timeout_min = std::chrono::milliseconds(200);  // Linux's
 constexpr int streams_slowdown = 4;
+// Reverse proxies commonly end a connection after 60 s of silence.
+constexpr base::Duration rare_interval_max = std::chrono::seconds(50);
+constexpr base::Duration rare_ping_lag = std::chrono::seconds(5);
 constexpr std::uint8_t ping_nil = 0xc0;
 constexpr std::uint8_t ping_value_max = 127;  // msgpack writes it as one byte
 
@@ -29,6 +32,29 @@ void Liveness::on_hello(bool idle_pings, bool for_streams, base::Instant now) {
         used_at_ = now;
         pinged_at_ = now - std::max(in_use_measure_interval, options_->hello);
     }
+}
+
+void Liveness::on_idle_proposal(std::uint64_t interval_ms, bool is_dialled) {
+    constexpr std::uint64_t most_ms = rare_interval_max / std::chrono::milliseconds(1);
+    peer_interval_ = std::chrono::milliseconds(peer_idles_ ? std::min(interval_ms, most_ms) : 0);
+    is_dialled_ = is_dialled;
+}
+
+// On the second connection, one PING is enough for both ends. The end that has dialled sends it.
+base::Instant Liveness::rare_ping_at() const {
+    return slowdown_ == 1 ? pinged_at_ + rare_interval()
+                          : std::max(pinged_at_, last_heard_) + rare_interval_max +
+                                (is_dialled_ ? base::Duration{} : rare_ping_lag);
+}
+
+// With rare PINGs, the peer has as long for its answer as it has with the usual ones.
+base::Instant Liveness::dead_at() const {
+    const base::Duration dead_after = slowdown_ * options_->dead_after;
+    if (peer_interval_ == base::Duration{}) {
+        return last_heard_ + dead_after;
+    }
+    return is_waiting() ? std::max(last_heard_ + dead_after, asked_at_ + dead_after * 2 / 3)
+                        : base::never;
 }
 
 std::uint8_t Liveness::on_ping_sent(base::Instant now) {
@@ -58,8 +84,11 @@ base::Instant Liveness::ping_at() const {
     const Options& options = *options_;
     const base::Duration idle_interval =
         std::max(options.hello, std::min(options.measure, options.dead_after / 3));
+    const bool is_rare = rare_interval() > base::Duration{} && !is_waiting() &&
+                         pinged_at_ > std::max(used_at_, hurried_at_) + in_use_time;
     const base::Instant idle =
-        peer_idles_ && !options.fixed.hello
+        is_rare ? rare_ping_at()
+        : peer_idles_ && !options.fixed.hello
             ? pinged_at_ + slowdown_ * idle_interval
             : std::min(last_sent_ + slowdown_ * options.hello, pinged_at_ + options.measure);
     base::Instant in_use = is_waiting() ? base::never : last_heard_ + options.hello;

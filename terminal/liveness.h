@@ -24,6 +24,14 @@ public:
 
     // Takes what the peer's HELLO says.
     void on_hello(bool idle_pings, bool for_streams, base::Instant now);
+    // If both routers propose rare PINGs, the longer interval applies.
+    void on_idle_proposal(std::uint64_t interval_ms, bool is_dialled);
+    // The agreed time between two PINGs of an idle link; 0 if there is no agreement.
+    base::Duration rare_interval() const {
+        return peer_interval_ == base::Duration{} || options_->idle_interval == base::Duration{}
+                   ? base::Duration{}
+                   : std::max(peer_interval_, options_->idle_interval);
+    }
 
     void on_heard(base::Instant now) {
         last_heard_ = now;
@@ -42,7 +50,7 @@ public:
     base::Instant ping_at() const;
     // base::never while no PING waits for a sign of life.
     base::Instant suspect_at() const { return is_waiting() ? answer_due() : base::never; }
-    base::Instant dead_at() const { return last_heard_ + slowdown_ * options_->dead_after; }
+    base::Instant dead_at() const;
     // The time in which TCP delivers a PING and its PONG, even if it has to retransmit one.
     base::Duration answer_timeout() const;
 
@@ -53,9 +61,12 @@ public:
 
 private:
     base::Instant answer_due() const;
+    base::Instant rare_ping_at() const;
 
     const Options* options_;
     bool peer_idles_ = false;
+    bool is_dialled_ = false;
+    base::Duration peer_interval_{};
     int slowdown_ = 1;  // the link's own connection shows whether the neighbour is dead
     base::Instant last_heard_;
     base::Instant last_sent_;

@@ -35,6 +35,8 @@ struct Options {
         bool frame_timeout = false;  // else progress restarts it
         bool hold_timeout = false;   // else progress on a link restarts it
     } fixed{};
+    // This router's proposal for the time between two PINGs of an idle link; 0 for `measure`.
+    base::Duration idle_interval{};
 
     // When a queue grows above the high mark, its senders get a HOLD. When it falls below the low
     // mark, they get a RESUME. The space above the high mark is for frames that are already on

@@ -97,7 +97,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
 [[gnu::always_inline]] inline bool Terminal::on_frame(const Frame& frame, base::Instant now,
                                                       Receiver& receiver) {
     ++counters_.frames_in;
-    if (frame.kind != Kind::envelope || state_ != State::up || for_streams_) {
+    if (frame.kind != Kind::envelope || state_ != State::up || ignores_envelopes_) {
         return on_other_frame(frame, now, receiver);
     }
     liveness_.on_used(now);
@@ -146,13 +146,15 @@ bool Terminal::on_other_frame(const Frame& frame, base::Instant now, Receiver& r
 bool Terminal::wants(Kind kind) const {
     switch (kind) {
         case Kind::envelope:
-            return !for_streams_;
+            return !ignores_envelopes_;
+        case Kind::piece:
+            return is_router() && !ignores_envelopes_;
         case Kind::announce:
         case Kind::ack:
         case Kind::hold:
         case Kind::resume:
-        case Kind::piece:
         case Kind::records:
+        case Kind::direct:
             return is_router() && !for_streams_;
         case Kind::stream:
             return is_router();
@@ -186,9 +188,11 @@ bool Terminal::on_first_frame(const Frame& frame, base::Instant now, Receiver& r
     reader_.set_max_frame(options_->max_frame);
     role_ = hello->role;
     for_streams_ = is_router() && hello->for_streams;
+    ignores_envelopes_ = for_streams_;
     has_short_frames_ = is_router() && hello->pieces;
     unsent_limit_ = for_streams_ ? streams_unsent_limit : 0;
     liveness_.on_hello(hello->idle_pings, for_streams_, now);
+    liveness_.on_idle_proposal(hello->idle_ms, spec_.dialled);
     peer_machine_ = role_ == envelope::Role::router ? hello->machine_id : std::string();
     peer_incarnation_ = hello->incarnation;
     receiver.on_hello(spec_.id, std::move(*hello));

@@ -52,8 +52,8 @@ public:
     virtual ~Receiver() = default;
     // The peer's HELLO, which is well formed. Answer with accept() or close(), now or later.
     virtual void on_hello(TerminalId from, envelope::Hello hello) = 0;
-    // A frame from a terminal that is up: ENVELOPE; ANNOUNCE, ACK, HOLD, RESUME, PIECE, RECORDS
-    // and STREAM from a router; ATTACH, DETACH and CANCEL from a service. A connection for byte streams gives only STREAM.
+    // A frame from a terminal that is up: ENVELOPE; ANNOUNCE, ACK, HOLD, RESUME, PIECE, RECORDS,
+    // DIRECT and STREAM from a router; ATTACH, DETACH and CANCEL from a service. A connection for byte streams gives only STREAM.
     virtual void on_frame(TerminalId from, const envelope::Frame& frame) = 0;
     // The peer said GOODBYE.
     virtual void on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) = 0;
@@ -134,6 +134,9 @@ public:
     bool announcement_written() const {
         return counters_.bytes_out - output_.size() >= announced_until_;
     }
+
+    // From now on it skips the peer's ENVELOPE and PIECE frames.
+    void ignore_envelopes() { ignores_envelopes_ = true; }
 
     // Queues GOODBYE. After that, nothing is read from the peer or sent to it. `code` is empty if the
     // connection broke.
@@ -216,6 +219,7 @@ private:
     State state_ = State::opened;
     envelope::Role role_ = envelope::Role::service;
     bool for_streams_ = false;
+    bool ignores_envelopes_ = false;
     envelope::FrameReader reader_;
     OutputQueue output_;
     Counters counters_;

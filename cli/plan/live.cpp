@@ -66,8 +66,12 @@ base::Result<config::Deployment> running_deployment(client::Client& router,
             }
         }
     }
-    for (const auto& [ends, cost] :
-         links_that_are_up(client::control_all(router, "graph", mesh->reachable, timeout))) {
+    const client::Answers graphs = client::control_all(router, "graph", mesh->reachable, timeout);
+    for (const auto& [name, graph] : graphs) {
+        machines[name].router.relays =
+            !graph || !graph->contains("relays") || console::flag_at(*graph, "relays");
+    }
+    for (const auto& [ends, cost] : links_that_are_up(graphs)) {
         machines[ends.first].links.push_back(
             {.name = "to-" + ends.second, .peer = ends.second, .address = {}, .cost = cost});
     }

@@ -20,6 +20,7 @@ sim::Topology topology_of(const config::Deployment& deployment) {
         ids.emplace(machine.name, static_cast<sim::MachineId>(topology.machines.size()));
         sim::Machine& simulated = topology.machines.emplace_back();
         simulated.name = machine.name;
+        simulated.relays = machine.router.relays;
         for (const router::ConfiguredService& service : machine.router.services) {
             simulated.services.push_back(service.name);
         }

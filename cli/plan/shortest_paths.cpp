@@ -25,14 +25,15 @@ struct Path {
 };
 
 // Dijkstra's algorithm.
-std::vector<Path> paths_from(sim::MachineId from, const std::vector<std::vector<Edge>>& edges) {
+std::vector<Path> paths_from(const sim::Topology& topology, sim::MachineId from,
+                             const std::vector<std::vector<Edge>>& edges) {
     std::vector<Path> best(edges.size());
     std::priority_queue<Path, std::vector<Path>, std::greater<>> open;
     open.push(best[from] = {.cost = 0, .end = from});
     while (!open.empty()) {
         const Path path = open.top();
         open.pop();
-        if (path > best[path.end]) {
+        if (path > best[path.end] || (path.hops > 0 && !topology.machines[path.end].relays)) {
             continue;
         }
         for (const Edge& edge : edges[path.end]) {
@@ -75,7 +76,7 @@ Reach compute_reach(const sim::Topology& topology, const Failures& failures,
     for (const auto& [name, from] : by_name) {
         progress("routes of " + std::to_string(++done) + " of " + std::to_string(by_name.size()) +
                  " machines");
-        const std::vector<Path> paths = paths_from(from, edges);
+        const std::vector<Path> paths = paths_from(topology, from, edges);
         for (const auto& [other, to] : by_name) {
             if (const Path& path = paths[to]; path.hops > 0) {
                 reach.ways.emplace_hint(

@@ -46,7 +46,9 @@ using Neighbours = std::vector<std::vector<std::size_t>>;  // by the index of ea
 Neighbours links_between(const std::vector<RouterAnswers>& routers) {
     std::map<std::string, std::size_t> index;
     for (std::size_t i = 0; i < routers.size(); ++i) {
-        if (routers[i].reachable) {
+        // A machine that relays nothing holds no sites together.
+        const envelope::Json& answer = routers[i].neighbours;
+        if (routers[i].reachable && (!answer.contains("relays") || flag_at(answer, "relays"))) {
             index.emplace(routers[i].machine, i);
         }
     }

@@ -198,6 +198,11 @@ void Trace::explain(Hop& hop, const Json& answer, bool first) {
         }
     }
     const std::string policy = text_at(answer, "policy");
+    if (row == nullptr && hop.out.starts_with("direct-")) {
+        hop.neighbour = hop.out.substr(hop.out.find('-') + 1);
+        hop.why = "direct link";
+        return;
+    }
     if (row == nullptr) {
         hop.why = hop.out == "router" || hop.out == "lo" ? "answered by the router itself" : "";
         return;

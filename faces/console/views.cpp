@@ -99,6 +99,27 @@ std::string verdict(const Json& answer) {
     return to + "refused: " + text_at(answer, "code") + ": " + text_at(answer, "message");
 }
 
+// Says whether traffic to the chosen machine is direct. Empty if that is no question.
+std::string path_text(const Json& answer) {
+    const Json& path = object_at(answer, "path");
+    const std::string state = text_at(path, "state");
+    const std::string why = text_at(path, "why");
+    const std::uint64_t retry_ms = number_at(path, "retryMs");
+    const std::string to = "the path to " + text_at(answer, "boundTo");
+    if (state == "direct") {
+        return to + " is a direct link; the routes below are its fallback";
+    }
+    if (state == "trying") {
+        return to + " is relayed while the routers try for a direct link" +
+               (why.empty() ? "" : ". The last attempt has failed: " + why);
+    }
+    if (state == "relayed") {
+        return to + " is relayed: " + why +
+               (retry_ms == 0 ? "" : ". The next attempt can begin in " + format_age(retry_ms));
+    }
+    return state == "neighbour" ? to + " is direct, because it is a neighbour" : "";
+}
+
 }  // namespace
 
 std::string table_text(const Json& rows, const std::vector<Field>& fields, const char* none,
@@ -125,7 +146,7 @@ Cell state_cell(const std::string& state) {
     const auto is_one_of = [&state](std::initializer_list<std::string_view> states) {
         return std::find(states.begin(), states.end(), state) != states.end();
     };
-    if (is_one_of({"up", "selected", "local", "open", "running"})) {
+    if (is_one_of({"up", "direct", "selected", "local", "open", "running"})) {
         return {state, Tone::good};
     }
     if (is_one_of({"down", "unhealthy", "dead", "unreachable", "suspended", "suspect"})) {
@@ -248,6 +269,12 @@ std::string terminals_text(const Json& answer, bool colour) {
 
 std::string neighbours_text(const Json& answer, bool colour) {
     Json rows = list_at(answer, "neighbours");
+    for (Json row : list_at(answer, "direct")) {
+        if (row.is_object()) {
+            row["state"] = text_at(row, "state") == "up" ? "direct" : text_at(row, "state");
+            rows.push_back(std::move(row));
+        }
+    }
     for (Json& row : rows) {
         if (const Json& round_trip = object_at(row, "roundTripMicroseconds"); !round_trip.empty()) {
             row["smoothed"] = number_at(round_trip, "smoothed");
@@ -347,7 +374,9 @@ std::string explain_text(const Json& answer, bool colour) {
             : printable("encrypted from end to end, by " +
                         (rule.empty() ? "security.end_to_end" : "access: " + rule)) +
                   "\n";
-    return printable(verdict(answer)) + "\n" + access + cut_off +
+    const std::string path = printable(path_text(answer));
+    return printable(verdict(answer)) + "\n" + (path.empty() ? "" : path + "\n") + access +
+           cut_off +
            table_text(rows,
                       {{"", "arrow"},
                        {"MACHINE", "machineId"},

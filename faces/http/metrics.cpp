@@ -59,6 +59,7 @@ public:
         requests();
         flow();
         links();
+        direct_links();
         routes();
         configuration();
         listeners();
@@ -286,6 +287,24 @@ private:
             if (at(link, key).is_number()) {
                 out_.add({{"neighbour", text(link, "machineId")}}, number(link, key) * unit);
             }
+        }
+    }
+
+    void direct_links() {
+        const Json& direct = at(all_, "direct");
+        gauge("jetway_direct_link_up", "1 for each machine to which traffic takes a direct link.");
+        for (const Json& link : at(direct, "links")) {
+            out_.add({{"machine", text(link, "machineId")}}, text(link, "state") == "up" ? 1 : 0);
+        }
+        counter("jetway_direct_link_events_total",
+                "Attempts for direct links, and how they ended.");
+        for (const auto& [event, key] : {std::pair{"attempt", "attempts"},
+                                         {"failed", "failed"},
+                                         {"up", "up"},
+                                         {"broken", "broken"},
+                                         {"address-refused", "refusedAddresses"},
+                                         {"dial-limited", "limitedDials"}}) {
+            out_.add({{"event", event}}, number(direct, key));
         }
     }
 

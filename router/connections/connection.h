@@ -97,7 +97,8 @@ struct Connection {
     LinkId neighbour = 0;        // the link that it belongs to or has belonged to, or 0
 
     // Only for routers.
-    bool is_tunnel = false;
+    bool is_tunnel = false;  // or a direct link
+    bool is_direct = false;
     RateLimit refused_records;
     std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
     std::uint64_t round_trips_seen = 0;

@@ -75,6 +75,9 @@ struct Options {
     streams::Options streams{};
     tracing::Options tracing{};
     std::size_t metered_services = 200;  // limits.metered_services
+    bool direct_links = false;           // on in a mesh with discovery and certificates
+    std::size_t direct_links_max = 64;   // limits.direct_links
+    bool relays = true;                  // it carries traffic between other machines
 };
 
 }  // namespace jetway::router

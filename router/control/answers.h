@@ -22,6 +22,7 @@
 
 namespace jetway::router {
 
+class DirectPaths;
 class MeshRecords;
 class RequestQueue;
 class StreamEnds;
@@ -62,6 +63,7 @@ struct RouterState {
     base::Instant started{};
     const StreamEnds* stream_ends = nullptr;
     const MeshRecords* records = nullptr;
+    const DirectPaths* direct_paths = nullptr;
     base::Instant now{};
     const RequestQueue* requests = nullptr;  // set by Requests
 
@@ -99,6 +101,10 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
+nlohmann::ordered_json direct_links_json(const RouterState& router);
+nlohmann::ordered_json direct_counters_json(const RouterState& router);
+// Whether traffic to that machine is direct. Null in a mesh whose file has all links.
+nlohmann::ordered_json path_json(const RouterState& router, const MachineEntry* machine);
 nlohmann::ordered_json requests_json(const RequestQueue& queue);
 nlohmann::ordered_json certificate_json(const ProcessFigures& figures);
 nlohmann::ordered_json mesh_config_json(const ProcessFigures& figures);

@@ -219,10 +219,14 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     answer["destination"] = destination;
     answer["service"] = service != nullptr ? service->name : std::string(address.service);
     answer["outcome"] = outcome_name(decision.outcome);
-    const Neighbour* next_router = router.neighbours.find(decision.link);
+    const bool is_direct =
+        decision.link != 0 && decision.machine != nullptr && decision.machine->direct != 0;
+    const Neighbour* next_router =
+        router.neighbours.find(is_direct ? decision.machine->direct : decision.link);
     answer["terminal"] =
         next_router != nullptr ? next_router->name : router.terminal_name(decision.terminal);
     answer["boundTo"] = decision.machine != nullptr ? decision.machine->name : std::string();
+    answer["path"] = path_json(router, decision.machine);
     answer["address"] =
         connected ? service->offers[decision.offer].reach->address.text() : std::string();
     answer["code"] = decision.outcome == Decision::Outcome::refused ? refusal_code(decision.refusal)
@@ -240,9 +244,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     rule = rule != nullptr ? rule : access.find(address.service);
     answer["access"] = rule != nullptr ? rule->text() : std::string();
     answer["endToEnd"] = rule != nullptr || access.protects_all;
-    const std::uint16_t least = connected ? decision.machine->cost
+    const std::uint16_t least = connected ? decision.machine->distance
                                 : service != nullptr && !service->nearest.empty()
-                                    ? table.machine_at(service->nearest.front()).cost
+                                    ? table.machine_at(service->nearest.front()).distance
                                     : envelope::infinity;
     Json candidates = Json::array();
     for (const auto& view : router.gossip.machines()) {
@@ -284,7 +288,8 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
                     return why;
                 }
             }
-            const std::uint16_t cost = ours ? std::uint16_t{0} : view.selected->cost;
+            const std::uint16_t cost =
+                ours ? std::uint16_t{0} : table.machine(view.machine)->distance;
             return service == nullptr ? "not its turn"
                                       : not_chosen(*service, decision, view.machine, cost, least);
         };

@@ -71,7 +71,7 @@ Rows service_rows(const RouterState& router) {
 Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*/) {
     const Counters& counters = router.forwarder.counters();
     Counters::Gone gone = counters.gone;
-    for (const LinkId id : router.neighbours.tunnels()) {
+    for (const LinkId id : router.neighbours.without_routes()) {
         gone.received += router.neighbours.find(id)->envelopes_in;
         gone.sent += router.neighbours.find(id)->forwarded;
     }

@@ -369,6 +369,7 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     }
     Json answer = router.begin("jetway.graph/1");
     answer["cutOff"] = cut_off_json(router);
+    answer["relays"] = router.options.relays;
     answer["keepsMembers"] = router.records->keeps_members();
     Rows missing;
     for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {

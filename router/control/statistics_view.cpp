@@ -374,6 +374,8 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["requests"] = requests_json(*router.requests);
     answer["holds"] = holds_json(router.forwarder);
     answer["links"] = links_json(router);
+    answer["direct"] = direct_counters_json(router);
+    answer["relays"] = router.options.relays;
     answer["routes"] = routes_json(router.gossip);
     answer["services"] = router.forwarder.table().service_count();
     Json causes = Json::object();

@@ -164,6 +164,8 @@ Answer answer_neighbours(const RouterState& router, const ControlRequest& /*requ
     }
     Json answer = router.begin("jetway.neighbours/1");
     answer["neighbours"] = std::move(rows);
+    answer["relays"] = router.options.relays;
+    answer["direct"] = direct_links_json(router);
     return packed(answer);
 }
 

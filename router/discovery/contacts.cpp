@@ -10,6 +10,7 @@ using std::chrono::seconds;
 
 constexpr base::Duration probe_interval_min = seconds(1);
 constexpr base::Duration probe_interval_max = seconds(60);
+constexpr base::Duration rare_probe_interval = std::chrono::minutes(10);
 constexpr base::Duration probe_interval_per_rank = std::chrono::milliseconds(500);
 // TCP repeats a lost SYN after 1 s, and then less often. A new probe beside it is faster.
 constexpr base::Duration probe_overlap_delay = seconds(2);
@@ -140,7 +141,8 @@ bool Contacts::is_due(const Contact& contact, const MeshView& mesh, base::Instan
     const base::Instant probed_at = contact.probed_at.value_or(base::Instant());
     if (mesh.reachable.contains(contact.machine.name)) {
         // Another machine may have taken the seed's address.
-        return contact.is_seed && now - probed_at >= probe_interval_max;
+        return contact.is_seed &&
+               now - probed_at >= (saves_traffic_ ? rare_probe_interval : probe_interval_max);
     }
     if (contact.is_probing && now - probed_at < probe_overlap_delay) {
         return false;

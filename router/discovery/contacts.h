@@ -28,6 +28,8 @@ class Contacts {
 public:
     // The seeds as the deployment writes them.
     void set_seeds(const std::vector<std::string>& seeds);
+    // With rare PINGs, the probes of reachable seeds would be most of the idle traffic.
+    void set_saves_traffic(bool saves) { saves_traffic_ = saves; }
     // The machines that etcd lists.
     void set_listed(std::vector<KnownMachine> machines) { listed_ = std::move(machines); }
     // Call it as long as our link to that machine is up, or it is to be searched like such a one.
@@ -75,6 +77,7 @@ private:
     std::vector<KnownMachine> listed_;
     base::Instant listed_probed_at_{};
     std::size_t listed_probes_ = 0;
+    bool saves_traffic_ = false;
 };
 
 }  // namespace jetway::discovery

@@ -122,8 +122,10 @@ bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& m
         link.needed_at = now;
     }
     const bool are_too_many = links_.size() > 2 * neighbours + anchors_max;
+    // The envelopes that are under way on a dropped link would be sent again, and could run twice.
     if (now - link.needed_at < spare_hold_time ||
-        (now - incomplete_at_ < spare_hold_time && !are_too_many)) {
+        ((now - incomplete_at_ < spare_hold_time || mesh.busy.contains(machine)) &&
+         !are_too_many)) {
         return true;
     }
     if (std::find(indispensable_.begin(), indispensable_.end(), machine) != indispensable_.end() ||

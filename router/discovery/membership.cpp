@@ -59,7 +59,8 @@ bool Membership::on_probed(const Probe& probe, const std::string& machine, base:
     if (!is_expected || mesh_.reachable.contains(machine)) {
         return false;
     }
-    return choice_.add_bridge({machine, probe.address}, now);
+    return options_.relays ? choice_.add_bridge({machine, probe.address}, now)
+                           : leaf_choice_.add_bridge({machine, probe.address}, now);
 }
 
 void Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
@@ -85,10 +86,13 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     bool is_cut_off = router.neighbours().size() > 0;
     mesh_.neighbours.clear();
     mesh_.suspects.clear();
+    mesh_.busy.clear();
     router.neighbours().for_each([&](const router::Neighbour& one) {
         mesh_.neighbours.insert(one.machine);
         if (one.is_suspect) {
             mesh_.suspects.insert(one.machine);
+        } else if (one.kept_bytes() > 0) {
+            mesh_.busy.insert(one.machine);
         }
         is_cut_off = is_cut_off && one.is_suspect;
     });
@@ -146,10 +150,17 @@ void Membership::follow_dialable(const router::Router& router,
 Membership::Effects Membership::update(const router::Router& router, base::Instant now) {
     read_mesh(router, now);
     const std::vector<KnownMachine> seeds = contacts_.reachable_seeds(mesh_);
-    const std::vector<KnownMachine> anchors = dialable_.anchors(seeds);
-    follow_dialable(router, {anchors.begin() + std::ssize(seeds), anchors.end()}, now);
-    choice_.update(mesh_, anchors, options_.neighbours, now);
-    std::vector<KnownMachine> links = choice_.links();
+    anchors_ = dialable_.anchors(seeds);
+    follow_dialable(router, {anchors_.begin() + std::ssize(seeds), anchors_.end()}, now);
+    contacts_.set_saves_traffic(router.options().terminal.idle_interval > base::Duration{});
+    if (options_.relays) {
+        choice_.update(mesh_, anchors_, options_.neighbours, now);
+    } else {
+        leaf_choice_.update(mesh_, anchors_, contacts_.has_rendezvous(mesh_), now);
+    }
+    const bool needs_anchors =
+        options_.relays ? choice_.needs_anchors() : leaf_choice_.needs_anchors();
+    std::vector<KnownMachine> links = options_.relays ? choice_.links() : leaf_choice_.links();
     std::erase_if(links, [this](const KnownMachine& one) {
         return leads_to(options_.fixed, one.name) || !can_dial(one.address);
     });
@@ -171,7 +182,7 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
     Effects effects{.lookups = contacts_.take_lookups(mesh_, now),
                     .probes = contacts_.take_probes(mesh_, now),
                     .links_changed = links != links_};
-    for (Probe& probe : dialable_.take_probes(mesh_, seeds, choice_.needs_anchors(), now)) {
+    for (Probe& probe : dialable_.take_probes(mesh_, seeds, needs_anchors, now)) {
         effects.probes.push_back(std::move(probe));
     }
     const std::vector<KnownMachine> before = std::exchange(reached_, dialable_.stored());

@@ -17,6 +17,7 @@
 
 #include "router/discovery/contacts.h"
 #include "router/discovery/dialable.h"
+#include "router/discovery/leaf_choice.h"
 #include "router/discovery/link_choice.h"
 #include "router/router.h"
 
@@ -29,6 +30,7 @@ struct Options {
     // A machine with certificates makes no links without them, because an address may come from
     // somebody who lies.
     bool encrypted_only = false;
+    bool relays = true;  // else LeafChoice chooses its links
 };
 
 class Membership {
@@ -60,6 +62,8 @@ public:
     // The same after those of the deployment, or after `fixed`.
     std::vector<router::ConfiguredLink> all_links() const { return all_links(options_.fixed); }
     std::vector<router::ConfiguredLink> all_links(std::vector<router::ConfiguredLink> fixed) const;
+    // The seeds that the mesh reaches, and then the other machines that answer.
+    const std::vector<KnownMachine>& anchors() const { return anchors_; }
     bool is_alone() const { return mesh_.neighbours.empty(); }
 
 private:
@@ -81,6 +85,8 @@ private:
     Contacts contacts_;
     Dialable dialable_;
     LinkChoice choice_;
+    LeafChoice leaf_choice_;
+    std::vector<KnownMachine> anchors_;
     std::vector<KnownMachine> reached_;
     std::vector<KnownMachine> links_;
 };

@@ -16,6 +16,7 @@ struct MeshView {
     std::vector<KnownMachine> members{};  // the other reachable machines that have an address
     std::vector<KnownMachine> chosen{};   // the members that the ring tells us to dial
     std::set<std::string> suspects{};     // the neighbours that have fallen silent
+    std::set<std::string> busy{};         // those that haven't acknowledged all envelopes
 };
 
 }  // namespace jetway::discovery

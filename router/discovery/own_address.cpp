@@ -40,6 +40,13 @@ std::string OwnAddress::host_for(const std::string& wildcard) const {
     return has_connected_ && first != interfaces_.end() ? *first : std::string();
 }
 
+std::vector<std::string> OwnAddress::hosts() const {
+    std::vector<std::string> hosts = interfaces_;
+    std::stable_partition(hosts.begin(), hosts.end(),
+                          [this](const std::string& host) { return host == source_; });
+    return hosts;
+}
+
 std::vector<std::string> OwnAddress::announced(const std::vector<base::Address>& listeners) const {
     std::vector<std::string> addresses;
     for (base::Address address : listeners) {

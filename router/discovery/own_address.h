@@ -22,6 +22,8 @@ public:
 
     // The addresses to announce for these listeners.
     std::vector<std::string> announced(const std::vector<base::Address>& listeners) const;
+    // The addresses of the interfaces, with the announced one first.
+    std::vector<std::string> hosts() const;
 
 private:
     bool has(const std::string& host) const;

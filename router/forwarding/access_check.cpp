@@ -1,5 +1,7 @@
 #include "router/forwarding/access_check.h"
 
+#include "envelope/direct.h"
+
 namespace jetway::router {
 
 namespace {
@@ -75,6 +77,11 @@ Refused AccessCheck::check(Transit& transit, const Destination& to, const Decisi
     // A dry trace carries no data and isn't delivered. It takes the links, to show the path.
     if (transit.dry()) {
         return transit.trust == Trust::link ? std::nullopt : why_not_send(transit, to, decision);
+    }
+    // These notices measure and flush the routed path, and a tunnel may cross the direct link.
+    if (envelope::is_direct_notice(view) && transit.trust != Trust::tunnel) {
+        transit.is_protected = false;
+        return std::nullopt;
     }
     for (const std::string_view service :
          {target_of(to), to.address.service, envelope::split_address(view.source).service,

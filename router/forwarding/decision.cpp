@@ -390,7 +390,7 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
             offers.push_back(i);
             pick.among.push_back({.id = offer.reach->id,
                                   .weight = offer.weight,
-                                  .cost = at.cost,
+                                  .cost = at.distance,
                                   .load = to.service->connecting->streams(offer.reach->id),
                                   .usable = at.reachable(),
                                   .version = offer.version});

@@ -107,7 +107,16 @@ void FlowControl::on_route_wait_shorter(std::size_t bytes, base::Instant now) {
 
 bool FlowControl::leads_to(LinkId link, const MachineEntry& machine) const {
     const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
-    return machine.next == link || (tunnel != nullptr && tunnel->id == link);
+    const Neighbour* direct = neighbours_.direct_to(machine.name);
+    return machine.next == link || (tunnel != nullptr && tunnel->id == link) ||
+           (direct != nullptr && direct->id == link);
+}
+
+bool FlowControl::keeps_for(std::string_view machine) const {
+    const auto at = held_.find(machine);
+    return at != held_.end() && std::ranges::any_of(at->second, [](const auto& one) {
+               return one.second.waiting.size() > 0;
+           });
 }
 
 HeldDestination* FlowControl::find_held(std::string_view machine, std::string_view service) {
@@ -216,9 +225,11 @@ void FlowControl::release(const std::string& machine, const std::string& service
                           const GoOn& go_on) {
     HeldDestination& held = *find_held(machine, service);
     const MachineEntry* entry = destinations_.table().machine(machine);
-    const Neighbour* next =
-        entry != nullptr ? neighbours_.find(leads_to(held.by, *entry) ? held.by : entry->next)
-                         : nullptr;
+    const Neighbour* next = entry == nullptr
+                                ? nullptr
+                                : neighbours_.find(entry->direct != 0          ? entry->direct
+                                                   : leads_to(held.by, *entry) ? held.by
+                                                                               : entry->next);
     const bool too_late = !held.ending;
     std::deque<WaitingQueue::Entry> released;
     if (too_late) {
@@ -250,7 +261,8 @@ bool FlowControl::held_at(const MachineEntry& machine, const ServiceEntry& servi
                            [this](TerminalId id) { return congested(id); });
     }
     const Neighbour* tunnel = neighbours_.tunnel_to(machine.name);
-    return links_.contains(machine.next) || (tunnel != nullptr && links_.contains(tunnel->id)) ||
+    return links_.contains(machine.direct != 0 ? machine.direct : machine.next) ||
+           (tunnel != nullptr && links_.contains(tunnel->id)) ||
            held(machine.name, service.name) != nullptr;
 }
 

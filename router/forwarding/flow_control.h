@@ -141,6 +141,8 @@ public:
     const HeldDestination* held(std::string_view machine, std::string_view service) const {
         return const_cast<FlowControl*>(this)->find_held(machine, service);
     }
+    // True if envelopes for that machine wait here.
+    bool keeps_for(std::string_view machine) const;
     // True if nothing for the service should be sent to that machine now.
     bool held_at(const MachineEntry& machine, const ServiceEntry& service) const;
     // Calls visit(machine, service, held) for each held destination.

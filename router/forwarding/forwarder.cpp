@@ -62,7 +62,10 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
             ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
             begin_span(tracer(), transit, nullptr, options_.terminal.max_frame, sampled, now);
         }
-        from.is_tunnel ? from_tunnel(from, transit, now) : from_router(transit, now);
+        from.is_tunnel
+            ? from_tunnel(from, transit, !from.is_direct || (frame.flags & flag::is_protected) != 0,
+                          now)
+            : from_router(transit, now);
     } else {
         from.forwarding.last_envelope = now;
         transit.flags &= flag::trace;  // only routers may set the other flags
@@ -378,7 +381,12 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
         refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
         return;
     }
-    Neighbour* next = transit.is_protected ? tunnel_for(transit, now) : neighbours_.find(to);
+    Neighbour* const direct = options_.direct_links && transit.trust == Trust::local
+                                  ? direct_link_for(transit, now)
+                                  : nullptr;
+    Neighbour* next = direct != nullptr      ? direct
+                      : transit.is_protected ? tunnel_for(transit, now)
+                                             : neighbours_.find(to);
     if (next == nullptr && transit.is_protected) {
         return;
     }
@@ -390,8 +398,13 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (!flow_.empty() && keep_if_held(transit, now)) {
         return;
     }
+    if (next != nullptr && (!flow_.empty() || next->fair_queue.has_flows())) {
+        check_marker(transit, *next);
+    }
+    const std::uint8_t protection =
+        direct != nullptr && transit.is_protected ? flag::is_protected : 0;
     const envelope::Header header{.kind = Kind::envelope,
-                                  .flags = transit.flags,
+                                  .flags = static_cast<std::uint8_t>(transit.flags | protection),
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
     if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
@@ -488,7 +501,7 @@ void Forwarder::deliver_to_handler(Transit& transit, Connection& to, const Servi
 }
 
 void Forwarder::deliver_to_router(Transit& transit, base::Instant now) {
-    if (!transit.dry() && !calls_.take_notice(transit, now)) {
+    if (!transit.dry() && !take_direct_notice(transit) && !calls_.take_notice(transit, now)) {
         if (const std::optional<NotTaken> refused = on_request_(transit.view, transit)) {
             refuse(transit, refused->code, refused->why, now);
             return;

@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "envelope/direct.h"
 #include "router/calls/calls.h"
 #include "router/connections/connection.h"
 #include "router/connections/counters.h"
@@ -42,6 +43,13 @@
 namespace jetway::router {
 
 class Tunnels;
+
+// For DirectPaths: a notice has come from a machine, or this router has sent it so many bytes.
+struct DirectNews {
+    std::string machine;
+    std::optional<envelope::DirectNotice> notice{};
+    std::size_t bytes = 0;
+};
 
 class Forwarder final : private Calls::Outlet {
 public:
@@ -74,7 +82,7 @@ public:
     // True if nothing waits here for the end of a turn.
     bool is_idle() const {
         return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 && calls_.is_idle() &&
-               !transmitter_.has_backlog() && !answer_watch_.has_reports();
+               !transmitter_.has_backlog() && !answer_watch_.has_reports() && direct_news_.empty();
     }
 
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
@@ -87,6 +95,8 @@ public:
 
     // Without this, protected envelopes to other machines are refused. `tunnels` is borrowed.
     void set_tunnels(Tunnels& tunnels) { tunnels_ = &tunnels; }
+
+    std::vector<DirectNews> take_direct_news() { return std::exchange(direct_news_, {}); }
 
     // Call it when a link or a tunnel is dead. Envelopes that its neighbour hasn't acknowledged go another way,
     // marked as possible duplicates, or are refused with `link-lost`.
@@ -246,7 +256,8 @@ private:
     bool shortcut_with_other_keys(Connection& from, const envelope::Frame& frame,
                                   base::Instant now);
     const Destinations::Slot* plain_destination(const envelope::EnvelopeView& view) const;
-    bool forward_quickly(Shortcut frame, const MachineEntry& machine, base::Instant now);
+    bool forward_quickly(Shortcut frame, const MachineEntry& machine, LinkId link,
+                         base::Instant now);
     bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
                          const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
 
@@ -260,11 +271,15 @@ private:
 
     // forwarder_failover.cpp
     bool has_sound_instance(Transit& transit, base::Instant now);
-    void send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+    void send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                     base::Instant now);
 
     // forwarder_tunnels.cpp
-    void from_tunnel(const Connection& from, Transit& transit, base::Instant now);
+    void from_tunnel(const Connection& from, Transit& transit, bool is_protected,
+                     base::Instant now);
+    Neighbour* direct_link_for(Transit& transit, base::Instant now);
+    void check_marker(Transit& transit, const Neighbour& next);
+    bool take_direct_notice(const Transit& transit);
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
                      base::Instant now);
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
@@ -314,6 +329,7 @@ private:
     Calls calls_;
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Tunnels* tunnels_ = nullptr;
+    std::vector<DirectNews> direct_news_;
     std::function<base::Instant()> clock_;
 };
 

@@ -9,7 +9,7 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     Transit transit;
     transit.origin = Origin::router;
     transit.trust = Trust::link;
-    transit.flags = frame.flags;
+    transit.flags = frame.flags & envelope::flag::all;
     transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent
     transit.pin = frame.pin;
     transit.body = frame.body;
@@ -21,7 +21,7 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
 }  // namespace
 
 void Forwarder::take_back(Neighbour& dead, base::Instant now) {
-    send_again(dead.take_back([](const envelope::Frame&) { return true; }), dead.is_tunnel, now);
+    send_again(dead.take_back([](const envelope::Frame&) { return true; }), dead, now);
 }
 
 void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
@@ -33,7 +33,7 @@ void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
         Transit transit = returned_transit(frame, now);
         return has_sound_instance(transit, now);
     };
-    send_again(suspect.take_back(has_sound_route), suspect.is_tunnel, now);
+    send_again(suspect.take_back(has_sound_route), suspect, now);
 }
 
 void Forwarder::refuse_unacknowledged(base::Instant now) {
@@ -77,12 +77,16 @@ bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
            (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound());
 }
 
-void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, bool is_from_tunnel,
+void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                            base::Instant now) {
     for (const OwnedEnvelope& envelope : envelopes) {
         ++counters_.returned;
         Transit transit = returned_transit(envelope.frame(), now);
-        if (is_from_tunnel) {
+        if (from.is_direct) {
+            transit.trust = Trust::local;
+            transit.is_protected = (envelope.flags & envelope::flag::is_protected) != 0;
+            transit.was_held = true;  // it is older than the envelopes that are held
+        } else if (from.is_tunnel) {
             transit.trust = Trust::local;
             transit.is_protected = true;
             --transit.hops;  // so tunnels that keep breaking don't repeat it for ever

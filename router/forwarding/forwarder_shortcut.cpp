@@ -39,9 +39,9 @@ struct Forwarder::Shortcut {
     }
 };
 
-inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machine,
+inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machine, LinkId link,
                                        base::Instant now) {
-    Neighbour* next = machine.is_sound() ? neighbours_.find(machine.next) : nullptr;
+    Neighbour* next = machine.is_sound() ? neighbours_.find(link) : nullptr;
     frame.header.pin = machine.name;
     const std::size_t size = frame.size();
     if (next == nullptr || frame.header.hops <= 1 ||
@@ -147,7 +147,7 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
             return false;
         }
         passage_.count_hops(options_.hop_limit, options_.hop_limit);
-    } else if (!forward_quickly(out, *machine, now)) {
+    } else if (now >= machine->note_at || !forward_quickly(out, *machine, machine->own_next, now)) {
         return false;
     } else if (is_bound) {
         ++to->service->turn;
@@ -177,7 +177,7 @@ inline bool Forwarder::shortcut_to_here(const envelope::Frame& frame,
 inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Instant now) {
     const MachineEntry* machine = table().machine(frame.pin);
     const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
-    if (machine == nullptr || !forward_quickly(out, *machine, now)) {
+    if (machine == nullptr || !forward_quickly(out, *machine, machine->next, now)) {
         return false;
     }
     passage_.last_transit = now;
@@ -203,14 +203,14 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
                                                          const envelope::Frame& frame,
                                                          base::Instant now) {
     const bool is_from_router = from.terminal.is_router();
-    if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts || from.is_tunnel ||
-        !flow_.empty() || !options_.access.empty() ||
+    if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts ||
+        from.is_tunnel != from.is_direct || !flow_.empty() || !options_.access.empty() ||
         (is_from_router && (frame.flags & ~envelope::flag::reroutable) != 0)) {
         return false;
     }
     bool is_done = false;
     if (is_from_router && !base::is_same_text(frame.pin, options_.machine)) {
-        is_done = shortcut_onward(frame, now);
+        is_done = !from.is_direct && shortcut_onward(frame, now);
     } else if (envelope::EnvelopeView view;
                !envelope::UsualEnvelopeReader::read(frame.body, view)) {
         is_done = shortcut_with_other_keys(from, frame, now);

@@ -1,13 +1,27 @@
-// The part of Forwarder for envelopes that come out of tunnels, or go into them.
+// The part of Forwarder for envelopes that come out of tunnels and direct links, or go into them.
 #include "router/forwarding/forwarder.h"
 #include "router/links/tunnels.h"
 
 namespace jetway::router {
 
+namespace {
+
+// The shortcut leaves one envelope in this time to the general path, which notes the demand.
+constexpr base::Duration demand_note_interval = std::chrono::milliseconds(100);
+constexpr std::size_t noted_body_min = 4'097;  // the shortcut takes none of these
+constexpr std::size_t direct_notice_bytes_max = 4'096;
+constexpr std::size_t direct_news_max = 4'096;
+
+}  // namespace
+
 // The envelope ends here. If this router passed it on, the next one would take it for ours.
-void Forwarder::from_tunnel(const Connection& from, Transit& transit, base::Instant now) {
+void Forwarder::from_tunnel(const Connection& from, Transit& transit, bool is_protected,
+                            base::Instant now) {
     if (!parse(transit, now)) {
         return;
+    }
+    if (!is_protected && transit.pin == options_.machine) {
+        return from_router(transit, now);
     }
     if (transit.pin != options_.machine ||
         envelope::split_address(transit.view.source).machine != from.terminal.peer_machine()) {
@@ -21,6 +35,59 @@ void Forwarder::from_tunnel(const Connection& from, Transit& transit, base::Inst
     transit.is_protected = true;
     transit.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
     from_router(transit, now);
+}
+
+// Returns nullptr if an envelope of this router takes the routed path. Routers' questions and answers
+// make no demand, because `doctor` and the web page ask all machines.
+Neighbour* Forwarder::direct_link_for(Transit& transit, base::Instant now) {
+    const MachineEntry* machine = table().machine(transit.pin);
+    if (machine == nullptr || (machine->direct == 0 && machine->note_at == base::never) ||
+        transit.parse() != nullptr || envelope::is_direct_notice(transit.view)) {
+        return nullptr;
+    }
+    if (machine->direct != 0) {
+        return neighbours_.find(machine->direct);
+    }
+    const bool is_large = transit.body.size() >= noted_body_min;
+    if ((is_large || now >= machine->note_at) && direct_news_.size() < direct_news_max &&
+        !transit.view.source.starts_with("router@") &&
+        !transit.view.destination.starts_with("router@")) {
+        machine->note_at = now + demand_note_interval;
+        direct_news_.push_back({.machine = machine->name, .bytes = transit.body.size()});
+    }
+    return nullptr;
+}
+
+// A marker shall arrive after all earlier envelopes of its machine. If some may still wait here, it
+// gets the flag that a rerouted one has, too. The first router's held envelopes take the direct link.
+void Forwarder::check_marker(Transit& transit, const Neighbour& next) {
+    if (transit.body.size() > direct_notice_bytes_max || transit.parse() != nullptr ||
+        !envelope::is_direct_notice(transit.view)) {
+        return;
+    }
+    const std::string_view sender = envelope::split_address(transit.view.source).machine;
+    const auto is_earlier = [&](const envelope::Frame& frame) {
+        envelope::EnvelopeView view;
+        return frame.pin == transit.pin && envelope::read_envelope(frame.body, view) == nullptr &&
+               envelope::split_address(view.source).machine == sender;
+    };
+    if ((transit.trust != Trust::local && flow_.keeps_for(transit.pin)) ||
+        next.fair_queue.has_flow(is_earlier)) {
+        transit.flags |= envelope::flag::possible_duplicate;
+    }
+}
+
+bool Forwarder::take_direct_notice(const Transit& transit) {
+    if (!envelope::is_direct_notice(transit.view)) {
+        return false;
+    }
+    std::optional<envelope::DirectNotice> notice = envelope::read_direct_notice(transit.view.data);
+    if (notice && direct_news_.size() < direct_news_max) {
+        notice->is_doubtful = (transit.flags & envelope::flag::possible_duplicate) != 0;
+        direct_news_.push_back(
+            {std::string(envelope::split_address(transit.view.source).machine), std::move(notice)});
+    }
+    return true;
 }
 
 bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decision& decision,

@@ -20,15 +20,20 @@ bool is_given_up(const terminal::Terminal& second, base::Instant now) {
 StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::ByteView head,
                                             base::ByteView data,
                                             const std::shared_ptr<base::Bytes>* owner,
-                                            base::Instant now) {
+                                            base::Instant now, bool is_protected) {
     if (!std::exchange(follows_ways_, true)) {
         for (const gossip::Gossip::MachineView& known : gossip_.machines()) {
             note_changed(known.machine);
         }
     }
-    const Neighbour* next = next_to(machine);
-    const Outgoing frame{
-        .machine = machine, .hops = options_.hop_limit, .head = head, .data = data, .owner = owner};
+    const Neighbour* next = direct_to(machine);
+    next = next != nullptr || is_protected ? next : next_to(machine);
+    const Outgoing frame{.machine = machine,
+                         .hops = options_.hop_limit,
+                         .head = head,
+                         .data = data,
+                         .owner = owner,
+                         .flags = is_protected ? envelope::flag::is_protected : std::uint8_t{0}};
     const std::optional<Refusal> why = pass_on(frame, next, options_.terminal.low_mark(), now);
     if (why) {
         return *why == Refusal::overloaded ? Sent::full : Sent::no_way;
@@ -118,7 +123,7 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
         most = std::min(most, options_.terminal.low_mark());
     }
     const envelope::Header header{.kind = envelope::Kind::stream,
-                                  .flags = 0,
+                                  .flags = frame.flags,
                                   .hops = static_cast<std::uint8_t>(frame.hops - 1),
                                   .pin = frame.machine};
     if (carrier == nullptr ||

@@ -47,9 +47,16 @@ public:
     using Sent = envelope::StreamSent;
     // Sends a frame to another machine. Its body is `head`, which is copied, and then `data`, which
     // `*owner` owns. Without an owner, `data` is copied, too. Answers `full` while there is still
-    // room for frames that come from neighbours.
+    // room for frames that come from neighbours. A protected frame needs direct_to().
     Sent send(std::string_view machine, base::ByteView head, base::ByteView data,
-              const std::shared_ptr<base::Bytes>* owner, base::Instant now);
+              const std::shared_ptr<base::Bytes>* owner, base::Instant now,
+              bool is_protected = false);
+
+    // The direct link that takes this router's own frames, also protected ones; or nullptr.
+    const Neighbour* direct_to(std::string_view machine) const {
+        const Neighbour* link = neighbours_.direct_to(machine);
+        return link != nullptr && link->streams ? link : nullptr;
+    }
 
     bool has_sound_route(std::string_view machine) const {
         const gossip::LearnedRoute* route = gossip_.selected(machine);
@@ -81,6 +88,7 @@ private:
         base::ByteView head;
         base::ByteView data;
         const std::shared_ptr<base::Bytes>* owner = nullptr;  // of `data`
+        std::uint8_t flags = 0;
 
         std::size_t size() const {
             return envelope::header_size + machine.size() + head.size() + data.size();

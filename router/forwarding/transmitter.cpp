@@ -31,7 +31,7 @@ FlowKey flow_of(Transit& transit, const RouteTable& table) {
     if (kept(to) + size > options_.unacknowledged && kept(to) != 0) {
         return false;
     }
-    Connection* carrier = connections_.find(to.terminal);
+    Connection* carrier = carrier_of(to);
     if (carrier == nullptr || carrier->terminal.state() == terminal::State::closing) {
         if (!session.numbered()) {
             return false;
@@ -84,7 +84,7 @@ bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Tr
 void Transmitter::send_pieces(NeighbourTable& neighbours, base::Instant now) {
     std::erase_if(backlogged_, [&](LinkId link) {
         Neighbour* to = neighbours.find(link);
-        Connection* carrier = to != nullptr ? connections_.find(to->terminal) : nullptr;
+        Connection* carrier = to != nullptr ? carrier_of(*to) : nullptr;
         if (carrier != nullptr && to->fair_queue.can_send(carrier->terminal)) {
             to->fair_queue.send(carrier->terminal, to->session,
                                 to->max_frame != 0 ? to->max_frame : UINT32_MAX,
@@ -98,7 +98,7 @@ void Transmitter::send_pieces(NeighbourTable& neighbours, base::Instant now) {
 bool Transmitter::has_pieces_due(const NeighbourTable& neighbours) const {
     return std::any_of(backlogged_.begin(), backlogged_.end(), [&](LinkId link) {
         const Neighbour* to = neighbours.find(link);
-        const Connection* carrier = to != nullptr ? connections_.find(to->terminal) : nullptr;
+        const Connection* carrier = to != nullptr ? carrier_of(*to) : nullptr;
         return carrier != nullptr && to->fair_queue.can_send(carrier->terminal);
     });
 }

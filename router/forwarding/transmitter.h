@@ -81,8 +81,12 @@ private:
         return to.fair_queue.unsent_bytes() -
                std::min(to.fair_queue.unsent_bytes(), to.fair_queue.largest());
     }
+    // A direct link has its connection before it may send envelopes.
+    Connection* carrier_of(const Neighbour& to) const {
+        return to.is_opening ? nullptr : connections_.find(to.terminal);
+    }
     std::size_t queued(const Neighbour& to) const {
-        const Connection* carrier = connections_.find(to.terminal);
+        const Connection* carrier = carrier_of(to);
         return carrier != nullptr ? carrier->terminal.output().size()
                                   : to.session.kept_bytes() - to.fair_queue.piece_bytes();
     }

@@ -11,6 +11,7 @@
 // Left to Transmitter: limiting the memory, and passing small envelopes by.
 #pragma once
 
+#include <algorithm>
 #include <bitset>
 #include <compare>
 #include <deque>
@@ -79,6 +80,11 @@ public:
     // Removes and returns the envelopes for which `is_wanted` is true, those of a flow in order.
     using Filter = std::function<bool(const envelope::Frame&)>;
     std::vector<OwnedEnvelope> take(const Filter& is_wanted);
+    // True if `is_wanted` is true for the next envelope of some flow.
+    bool has_flow(const Filter& is_wanted) const {
+        return std::ranges::any_of(
+            flows_, [&](const auto& one) { return is_wanted(one.second.waiting.front().frame()); });
+    }
 
     std::size_t envelopes() const { return sizes_.size(); }
     std::size_t largest() const { return sizes_.empty() ? 0 : *sizes_.rbegin(); }

@@ -26,6 +26,7 @@ public:
     // Two samples of one connection.
     void on_tcp(const base::TcpStatistics& before, const base::TcpStatistics& now);
 
+    base::Duration delay() const { return delay_; }
     std::uint16_t delay_penalty() const { return delay_penalty_; }
     std::uint16_t loss_penalty() const { return is_lossy_ ? lossy_penalty : std::uint16_t{0}; }
     std::uint16_t penalty() const {

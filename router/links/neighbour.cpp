@@ -30,7 +30,8 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
     for (OwnedEnvelope& envelope : taken) {
         if (envelope.last_frame != 0) {
             session.withdraw(envelope.last_frame);
-            envelope.flags |= is_opening ? std::uint8_t{0} : envelope::flag::possible_duplicate;
+            envelope.flags |=
+                is_opening || has_final_ack ? std::uint8_t{0} : envelope::flag::possible_duplicate;
         }
     }
     taken_back += taken.size();
@@ -50,6 +51,22 @@ Neighbour& NeighbourTable::add_tunnel(std::string machine) {
     tunnel.is_tunnel = true;
     tunnels_.emplace(tunnel.machine, tunnel.id);
     return tunnel;
+}
+
+Neighbour& NeighbourTable::add_direct(std::string machine) {
+    ensure(direct_to(machine) == nullptr, "one direct link to a machine");
+    Neighbour& link = add_slot(std::move(machine), base::Bytes(1), true);
+    link.is_tunnel = link.is_direct = true;
+    directs_.emplace(link.machine, link.id);
+    return link;
+}
+
+std::vector<LinkId> NeighbourTable::without_routes() const {
+    std::vector<LinkId> ids = tunnels();
+    for (const auto& [machine, id] : directs_) {
+        ids.push_back(id);
+    }
+    return ids;
 }
 
 Neighbour* NeighbourTable::tunnel_to(std::string_view machine) {
@@ -89,7 +106,9 @@ Neighbour NeighbourTable::remove(LinkId id) {
     ensure(found != nullptr, "a link that ends is in the table");
     Neighbour neighbour = std::move(*found);
     all_.erase(id);
-    if (neighbour.is_tunnel) {
+    if (neighbour.is_direct) {
+        directs_.erase(neighbour.machine);
+    } else if (neighbour.is_tunnel) {
         std::erase_if(tunnels_, [id](const auto& tunnel) { return tunnel.second == id; });
     } else {
         by_machine_.erase(neighbour.machine);

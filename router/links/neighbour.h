@@ -53,7 +53,9 @@ struct Neighbour {
 
     // A tunnel to any machine has the same session, queues and holds as a link: see tunnels.h.
     bool is_tunnel = false;
+    bool is_direct = false;           // a direct link, which counts as a tunnel, too
     bool is_opening = false;          // a tunnel that has sent nothing yet
+    bool has_final_ack = false;       // the other end has ignored all that it hasn't acknowledged
     std::uint64_t stream_frames = 0;  // through a tunnel, in both directions
 
     FairQueue fair_queue;
@@ -114,6 +116,18 @@ public:
     std::vector<LinkId> tunnels(std::string_view machine = {}) const;
     bool has_tunnels() const { return !tunnels_.empty(); }
 
+    // Direct links aren't among the tunnels above. There must be no other one to that machine.
+    Neighbour& add_direct(std::string machine);
+    Neighbour* direct_to(std::string_view machine) {
+        const auto found = directs_.find(machine);
+        return found == directs_.end() ? nullptr : all_.find(found->second);
+    }
+    const Neighbour* direct_to(std::string_view machine) const {
+        return const_cast<NeighbourTable*>(this)->direct_to(machine);
+    }
+    // The tunnels, and then the direct links.
+    std::vector<LinkId> without_routes() const;
+
     std::size_t size() const { return by_machine_.size(); }
     template <typename Visit>
     void for_each(Visit&& visit) {
@@ -131,6 +145,7 @@ private:
     Slots<Neighbour> all_;
     std::map<std::string, LinkId, std::less<>> by_machine_;
     std::multimap<std::string, LinkId, std::less<>> tunnels_;
+    std::map<std::string, LinkId, std::less<>> directs_;
 };
 
 }  // namespace jetway::router

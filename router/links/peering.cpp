@@ -59,6 +59,8 @@ envelope::Hello our_hello(const Options& options) {
     hello.pieces = true;
     hello.idle_pings = true;
     hello.records = true;
+    hello.idle_ms =
+        static_cast<std::uint64_t>(options.terminal.idle_interval / std::chrono::milliseconds(1));
     return hello;
 }
 
@@ -198,8 +200,17 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
                                hello.dialled_for != of_.options.machine &&
                                peer != of_.options.machine;
     if (hello.introduction || is_misdialled) {
-        connection.terminal.say_hello(our_hello(of_.options), now);
+        envelope::Hello ours = our_hello(of_.options);
+        ours.observed = connection.terminal.peer_address();
+        connection.terminal.say_hello(ours, now);
         listener_.close(connection, "introduced", "that was all you asked for");
+        return;
+    }
+    if (!of_.options.relays && !connection.terminal.dialled() && !dials_.to(peer) &&
+        neighbours_.to(peer) == nullptr && !contains(of_.options.neighbours, peer) &&
+        of_.options.deployed == nullptr) {
+        listener_.close(connection, "no-relay",
+                        "this machine chooses its links itself (relay: false)");
         return;
     }
     if (peer == of_.options.machine) {
@@ -431,7 +442,7 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
 
 void Peering::suspend(Neighbour& neighbour, const terminal::Terminal& broken, base::Instant now) {
     neighbour.dies =
-        (broken.silent() ? broken.last_heard() : now) + of_.options.terminal.dead_after;
+        broken.silent() ? broken.liveness().dead_at() : now + of_.options.terminal.dead_after;
     // To resume takes three round trips with TLS.
     neighbour.suspect_at =
         broken.silent() ? now : now + std::max(resume_timeout_min, 4 * neighbour.round_trip);
@@ -455,8 +466,11 @@ void Peering::end_link(Neighbour& neighbour, const std::string& code, const std:
     }
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
     dials_.note_failure(neighbour.machine, code, why, now);
+    // Discovery replaces links as machines come and go.
+    const bool is_routine =
+        code == "duplicate" || (code == "shutdown" && why == deployment_changed);
     report(
-        Level::warning, "link down",
+        is_routine ? Level::info : Level::warning, "link down",
         {{"peer", neighbour.machine}, {"terminal", neighbour.name}, {"code", code}, {"why", why}});
     std::erase(suspended_, neighbour.id);
     to_review_.erase(neighbour.id);

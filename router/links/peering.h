@@ -101,6 +101,8 @@ public:
     void on_ack(Connection& connection, base::ByteView body, base::Instant now);
     // Call it when a connection to a router has had a deadline or a PONG, or its silence has ended.
     void review(Connection& connection, base::Instant now);
+    // Gives the connection's latest round trip and loss to the neighbour's `quality`.
+    void measure(Neighbour& neighbour, Connection& connection, base::Instant now);
     const std::set<LinkId>& suspects() const { return suspects_; }
     // Sets where the statistics of TCP come from. Without them, no link counts as lossy.
     using TcpSampler = std::function<base::TcpStatistics(TerminalId)>;
@@ -213,7 +215,6 @@ private:
     bool wants_replacement(const Neighbour& neighbour) const;
     void abandon(TerminalId id, std::string_view why);
     void abandon_silent(Neighbour& neighbour, base::Instant now);
-    void measure(Neighbour& neighbour, Connection& connection, base::Instant now);
     void review(Neighbour& neighbour, base::Instant now);
     bool judge_suspect(Neighbour& neighbour, base::Instant now);
     std::uint16_t penalty_of(const Neighbour& neighbour) const;

@@ -6,7 +6,7 @@ namespace {
 
 std::string_view name_of(const Connection& connection) {
     if (connection.is_tunnel) {
-        return "tunnels";
+        return connection.is_direct ? "direct" : "tunnels";
     }
     if (connection.neighbour != 0) {
         return connection.terminal.name();
@@ -43,7 +43,9 @@ void Traffic::add(Rows& rows, const Connection& connection) {
 }
 
 void Traffic::add(Rows& rows, const Neighbour& neighbour) {
-    Sums& sums = row(rows, neighbour.is_tunnel ? std::string_view("tunnels") : neighbour.name);
+    Sums& sums = row(rows, neighbour.is_direct   ? std::string_view("direct")
+                           : neighbour.is_tunnel ? std::string_view("tunnels")
+                                                 : neighbour.name);
     sums.type = "network";
     sums.peer = neighbour.is_tunnel ? "" : neighbour.machine;
     sums.envelopes_out += neighbour.forwarded;
@@ -73,7 +75,7 @@ Traffic::Rows Traffic::rows(const ConnectionTable& connections,
         add(rows, neighbour);
         row(rows, neighbour.name).queued_bytes += neighbour.fair_queue.unsent_bytes();
     });
-    for (const LinkId tunnel : neighbours.tunnels()) {
+    for (const LinkId tunnel : neighbours.without_routes()) {
         add(rows, *neighbours.find(tunnel));
     }
     return rows;

@@ -4,6 +4,7 @@
 //
 //   a link            to-machine-b, from-machine-c
 //   a local terminal  its name in the deployment; `local` is the default one
+//   tunnels, direct   all tunnels; all direct links
 //   in-process        services inside this program
 //   unadmitted        connections from other machines that never became a link
 //

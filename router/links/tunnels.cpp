@@ -200,7 +200,7 @@ void Tunnels::stop() {
 }
 
 bool Tunnels::has_unacknowledged() const {
-    return std::ranges::any_of(neighbours_.tunnels(), [this](LinkId id) {
+    return std::ranges::any_of(neighbours_.without_routes(), [this](LinkId id) {
         return neighbours_.find(id)->kept_bytes() > 0;
     });
 }

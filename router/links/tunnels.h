@@ -60,7 +60,7 @@ public:
     void end(LinkId id, std::string_view code, std::string_view why);
     // Ends all tunnels, and opens no more.
     void stop();
-    bool has_unacknowledged() const;
+    bool has_unacknowledged() const;  // direct links count, too
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const { return next_sweep_; }

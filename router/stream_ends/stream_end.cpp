@@ -41,6 +41,7 @@ void StreamEnd::send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* o
         return;
     }
     note(record.meter.on_bytes(!use().is_server(), bytes, now), now);
+    owner_.on_traffic(*this, bytes.size());
     streams->send(id_, bytes, owner);
     if (!is_reached_ && record.attempts) {
         can_repeat_ = can_repeat_ && early_.size() + bytes.size() <= early_bytes_max;
@@ -94,6 +95,7 @@ void StreamEnd::on_opened() {
 void StreamEnd::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) {
     const base::Instant now = owner_.now();
     note(record.meter.on_bytes(use().is_server(), bytes, now), now);
+    owner_.on_traffic(*this, bytes.size());
     program_->on_bytes(bytes, owner);
 }
 

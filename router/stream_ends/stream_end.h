@@ -31,6 +31,8 @@ public:
         virtual ~Owner() = default;
         virtual base::Instant now() const = 0;
         virtual void on_program_call() = 0;
+        // So many bytes have passed, in either direction.
+        virtual void on_traffic(const StreamEnd& /*end*/, std::size_t /*bytes*/) {}
         // The chosen instance was reached, or an HTTP request to it has ended.
         virtual void on_outcome(const StreamEnd& end, bool is_good, base::Instant since,
                                 base::Instant now) = 0;

@@ -136,6 +136,12 @@ private:
 
     base::Instant now() const override { return of_.now; }
     void on_program_call() override { has_news_ = true; }
+    // A tunnel's PINGs must not keep a direct link open.
+    void on_traffic(const StreamEnd& end, std::size_t bytes) override {
+        if (end.use().purpose != StreamUse::Purpose::router) {
+            of_.transport.note_use(end.use().machine, bytes);
+        }
+    }
     void on_outcome(const StreamEnd& end, bool is_good, base::Instant since,
                     base::Instant now) override;
     void on_gone(StreamEnd& end, const base::Error* why, base::Instant now) override;

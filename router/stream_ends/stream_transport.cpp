@@ -43,8 +43,8 @@ streams::Carrier::Sent StreamTransport::Carrier::send(std::string_view machine, 
         of.local_.push_back({message, is_protected});
         return Sent::yes;
     }
-    if (!is_protected) {
-        return of.links_.send(machine, head, bytes, owner, of.now_);
+    if (!is_protected || of.links_.direct_to(machine) != nullptr) {
+        return of.links_.send(machine, head, bytes, owner, of.now_, is_protected);
     }
     return of.gossip_.selected(machine) != nullptr
                ? of.tunnels_.send(machine, head, bytes, owner, of.now_)
@@ -61,6 +61,19 @@ void StreamTransport::on_tunnel_frame(std::string_view machine, const envelope::
     }
 }
 
+void StreamTransport::on_direct_frame(std::string_view machine, const envelope::Frame& frame) {
+    if ((frame.flags & envelope::flag::is_protected) != 0) {
+        on_tunnel_frame(machine, frame);
+    } else {
+        on_link_frame(frame);
+    }
+}
+
+void StreamTransport::on_direct_up(std::string_view machine) {
+    open_.on_way_changed(machine, now_, true);
+    protected_.on_way_changed(machine, now_, true);
+}
+
 void StreamTransport::on_way(std::string_view machine, StreamForwarder::WayNews news) {
     for (streams::Streams* all : {&open_, &protected_}) {
         if (news == StreamForwarder::WayNews::changed) {
@@ -72,6 +85,9 @@ void StreamTransport::on_way(std::string_view machine, StreamForwarder::WayNews 
 }
 
 void StreamTransport::on_tunnel_down(std::string_view machine, const base::Error* failure) {
+    if (links_.direct_to(machine) != nullptr) {
+        return;
+    }
     if (failure != nullptr) {
         protected_.break_all(machine, *failure);
     } else {

@@ -1,11 +1,12 @@
 // StreamTransport: carries the messages of this router's byte streams: over links, through tunnels,
-// or to this machine itself.
+// over direct links, or to this machine itself.
 //
-// Protected streams have a streams::Streams of their own, whose messages travel only through tunnels.
-// So nothing that a relay sends can reach them.
+// Protected streams have a streams::Streams of their own, whose messages travel only through tunnels
+// and direct links. So nothing that a relay sends can reach them.
 #pragma once
 
 #include <deque>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -32,6 +33,16 @@ public:
     }
     // `machine` is at the tunnel's other end.
     void on_tunnel_frame(std::string_view machine, const envelope::Frame& frame);
+    // The same for a direct link, which carries both kinds of streams.
+    void on_direct_frame(std::string_view machine, const envelope::Frame& frame);
+    void on_direct_up(std::string_view machine);
+    // Notes bytes of a program, to or from a machine. take_use() returns them by machine.
+    void note_use(const std::string& machine, std::size_t bytes) {
+        if (options_.direct_links && machine != options_.machine) {
+            use_[machine] += bytes;
+        }
+    }
+    std::map<std::string, std::size_t> take_use() { return std::exchange(use_, {}); }
     void on_way(std::string_view machine, StreamForwarder::WayNews news);
     // Messages may be lost. With `failure`, there will be no other tunnel soon.
     void on_tunnel_down(std::string_view machine, const base::Error* failure);
@@ -85,6 +96,7 @@ private:
     const base::Instant& now_;
     std::deque<LocalMessage> local_;
     std::vector<Asked> asked_;
+    std::map<std::string, std::size_t> use_;
     std::uint64_t forged_ = 0;
     Carrier over_links_{*this, false};
     Carrier through_tunnels_{*this, true};

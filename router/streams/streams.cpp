@@ -286,7 +286,7 @@ void Streams::on_data(Stream& stream, Message message) {
     settle(stream);
 }
 
-void Streams::on_way_changed(std::string_view machine, base::Instant now) {
+void Streams::on_way_changed(std::string_view machine, base::Instant now, bool old_way_delivers) {
     now_ = now;
     const auto peer = peers_.find(machine);
     if (peer == peers_.end()) {
@@ -297,8 +297,10 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now) {
     peer->second.measure = {};
     for (const StreamId id : peer->second.streams) {
         Stream& stream = *find(id);
-        stream.end.resend(now);
-        settle(stream);
+        if (!old_way_delivers || stream.end.state() != End::State::opening) {
+            stream.end.resend(now);
+            settle(stream);
+        }
     }
 }
 

@@ -162,8 +162,9 @@ public:
     void on_message(base::ByteView body, const std::shared_ptr<base::Bytes>* owner,
                     base::Instant now);
     // The way to this machine has changed, is lost, or is back; or the machine has restarted. The
-    // streams to it find out at once what has arrived there.
-    void on_way_changed(std::string_view machine, base::Instant now);
+    // streams to it find out at once what has arrived there. If the old way still delivers, they
+    // don't repeat `open`: the first one could arrive after the stream has ended, and begin another.
+    void on_way_changed(std::string_view machine, base::Instant now, bool old_way_delivers = false);
     // The way may be broken. Idle streams ask whether the machine is there, so their timeout runs.
     void on_way_suspect(std::string_view machine, base::Instant now);
 

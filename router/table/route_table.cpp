@@ -102,8 +102,12 @@ bool ServiceEntry::has_further_port(std::uint16_t port) const {
 
 RouteTable::RouteTable(std::string self) {
     machine_index_.emplace(self, own_index);
-    machines_.push_back(
-        {.name = std::move(self), .self = true, .next = 0, .cost = 0, .awaited = false});
+    machines_.push_back({.name = std::move(self),
+                         .self = true,
+                         .next = 0,
+                         .cost = 0,
+                         .awaited = false,
+                         .distance = 0});
 }
 
 const MachineEntry* RouteTable::machine(std::string_view name) const {
@@ -156,7 +160,7 @@ void RouteTable::set_capabilities(ServiceEntry& service) {
         for (std::size_t i = 0; offer.capabilities != nullptr && i < offer.capabilities->size();
              ++i) {
             now.emplace_back(ability_of((*offer.capabilities)[i], offer.takes),
-                             offer.up() ? at.cost : envelope::infinity);
+                             offer.up() ? at.distance : envelope::infinity);
         }
     }
     std::sort(now.begin(), now.end());
@@ -243,6 +247,70 @@ std::uint32_t RouteTable::add_machine(std::string_view name) {
     return index;
 }
 
+std::uint16_t RouteTable::distance_to(std::string_view machine,
+                                      const gossip::LearnedRoute& route) const {
+    if (!uses_direct_links_ || gossip::is_suspect(route.cost)) {
+        return route.cost;
+    }
+    const auto measured = measured_distances_.find(machine);
+    return std::min(distance_of(route.cost - std::min(route.cost, route.hops), route.hops),
+                    measured != measured_distances_.end() ? measured->second : envelope::infinity);
+}
+
+void RouteTable::set_own_way(MachineEntry& machine, bool may_get_direct_link) const {
+    const auto found = directs_.find(machine.name);
+    const Direct direct = found != directs_.end() ? found->second : Direct{};
+    machine.direct = direct.link;
+    machine.own_next = direct.is_in_use ? direct.link : machine.next;
+    machine.note_at = (direct.link != 0 ? !direct.is_in_use : may_get_direct_link)
+                          ? base::Instant::min()
+                          : base::never;
+}
+
+// behind() counts it as a change of gossip.
+void RouteTable::note_own_change(std::string_view machine) {
+    changed_.emplace(machine);
+    --gossip_version_;
+}
+
+void RouteTable::set_uses_direct_links(bool uses) {
+    if (std::exchange(uses_direct_links_, uses) != uses) {
+        for (const auto& [name, index] : machine_index_) {
+            note_own_change(name);
+        }
+    }
+}
+
+void RouteTable::set_measured_distance(std::string_view machine, std::uint16_t distance) {
+    const auto found = measured_distances_.find(machine);
+    if (distance == (found != measured_distances_.end() ? found->second : envelope::infinity)) {
+        return;
+    }
+    note_own_change(machine);
+    if (distance == envelope::infinity) {
+        measured_distances_.erase(found);
+    } else {
+        measured_distances_[std::string(machine)] = distance;
+    }
+}
+
+void RouteTable::clear_measured_distances() {
+    for (const auto& [machine, distance] : std::exchange(measured_distances_, {})) {
+        note_own_change(machine);
+    }
+}
+
+void RouteTable::set_direct(const std::string& machine, Direct direct) {
+    if (direct.link == 0) {
+        directs_.erase(machine);
+    } else {
+        directs_[machine] = direct;
+    }
+    if (const auto found = machine_index_.find(machine); found != machine_index_.end()) {
+        set_own_way(machines_[found->second], uses_direct_links_);
+    }
+}
+
 void RouteTable::set_machine(std::string_view name,
                              const std::optional<gossip::Gossip::MachineView>& now) {
     const auto found = machine_index_.find(name);
@@ -253,13 +321,17 @@ void RouteTable::set_machine(std::string_view name,
     MachineEntry& machine = machines_[index];
     const bool routed = now && now->selected != nullptr;
     const std::uint16_t cost = routed ? now->selected->cost : envelope::infinity;
-    const bool same_way = machine.cost == cost;
+    const std::uint16_t distance = routed ? distance_to(name, *now->selected) : envelope::infinity;
+    const bool same_way = machine.cost == cost && machine.distance == distance;
+    machine.distance = distance;
     machine.next = routed ? now->selected->link : 0;
     machine.cost = cost;
     machine.awaited = now && now->awaited;
     const std::shared_ptr<const envelope::Catalog> before =
         std::exchange(machine.catalog, now ? now->catalog : nullptr);
     machine.stopping = machine.catalog != nullptr && machine.catalog->stopping;
+    set_own_way(machine, uses_direct_links_ && routed && now->selected->hops > 1 &&
+                             machine.catalog != nullptr && machine.catalog->direct);
     if (before != machine.catalog) {
         for (const ChangedEntry& entry : changed_entries(before.get(), machine.catalog.get())) {
             Pending& service = pending(entry.service);
@@ -423,7 +495,7 @@ void RouteTable::sort_candidates(ServiceEntry& service) {
         return;
     }
     std::stable_sort(all.begin(), all.end(), [this](std::uint32_t a, std::uint32_t b) {
-        return machines_[a].cost < machines_[b].cost;
+        return machines_[a].distance < machines_[b].distance;
     });
     std::vector<std::pair<std::size_t, std::uint32_t>> rounds;  // round, machine
     for (const std::uint32_t machine : all) {
@@ -431,7 +503,7 @@ void RouteTable::sort_candidates(ServiceEntry& service) {
         if (!again) {
             service.reachable.push_back(machine);
         }
-        if (machines_[machine].cost == machines_[all.front()].cost) {
+        if (machines_[machine].distance == machines_[all.front()].distance) {
             rounds.emplace_back(again ? rounds.back().first + 1 : 0, machine);
         }
     }
@@ -504,7 +576,7 @@ void RouteTable::add_instances(ServiceEntry& service) {
         }
         service.instances.push_back({.id = id,
                                      .weight = offer.weight,
-                                     .cost = at.cost,
+                                     .cost = at.distance,
                                      .version = offer.version,
                                      .capabilities = offer.capabilities.get()});
         service.places.push_back({.machine = offer.machine, .beside = 1});

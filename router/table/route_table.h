@@ -46,6 +46,11 @@ struct MachineEntry {
     bool stopping = false;  // its router has said that it stops
     // Its services, as the table has them; null for this machine.
     std::shared_ptr<const envelope::Catalog> catalog{};
+    std::uint16_t distance = envelope::infinity;  // what `nearest` compares: see distance_of()
+    LinkId direct = 0;    // the direct link that takes this router's own envelopes, or 0
+    LinkId own_next = 0;  // where the shortcut sends them: `direct` or `next`
+    // From then on, they need the general path: it notes the demand, or keeps them for a switch.
+    mutable base::Instant note_at = base::never;
 
     bool reachable() const { return self || next != 0; }
     bool knows_calls() const { return catalog == nullptr || catalog->calls; }
@@ -53,6 +58,13 @@ struct MachineEntry {
     // True if it has a route that crosses no suspect link.
     bool is_sound() const { return !gossip::is_suspect(cost); }
 };
+
+// With direct links, hops cost little. So a route's penalties count before its hops. The distance 1
+// is that of a machine which a direct link has found on this machine's network.
+inline std::uint16_t distance_of(std::uint64_t penalties, std::uint64_t hops) {
+    return static_cast<std::uint16_t>(128 * std::min<std::uint64_t>(penalties, 255) +
+                                      2 * std::min<std::uint64_t>(hops, 63));
+}
 
 // What an instance takes: envelopes if it has attached, or else what the scheme of its address says.
 enum class Takes : std::uint8_t { envelopes, streams, ninep, nothing };
@@ -88,8 +100,8 @@ struct ServiceEntry {
     std::string name;
 
     // Indices of machines with an instance that is up.
-    std::vector<std::uint32_t> nearest;    // those with the lowest cost, once for each instance
-    std::vector<std::uint32_t> reachable;  // all that can be reached, the lowest cost first
+    std::vector<std::uint32_t> nearest;    // the nearest ones, once for each instance
+    std::vector<std::uint32_t> reachable;  // all that can be reached, the nearest first
     std::vector<std::uint32_t> awaited;    // those without a route, for which envelopes wait
 
     std::vector<TerminalId> here;  // this machine's instances
@@ -161,6 +173,17 @@ public:
     // Computes all services that the calls above concern, and returns those that still exist. The
     // table can't be read between the first of these calls and this one.
     std::vector<const ServiceEntry*> finish();
+
+    // These three need an update() afterwards. The distance `infinity` stands for none.
+    void set_uses_direct_links(bool uses);
+    void set_measured_distance(std::string_view machine, std::uint16_t distance);
+    void clear_measured_distances();
+    // This one applies at once.
+    struct Direct {
+        LinkId link = 0;
+        bool is_in_use = false;  // else envelopes wait in it
+    };
+    void set_direct(const std::string& machine, Direct direct);
 
     // Notes the machines whose route or catalog has changed, for update().
     void note_changed(const std::vector<std::string>& machines) {
@@ -249,6 +272,9 @@ private:
 
     Pending& pending(std::string_view service);
     std::uint32_t add_machine(std::string_view name);
+    void note_own_change(std::string_view machine);
+    std::uint16_t distance_to(std::string_view machine, const gossip::LearnedRoute& route) const;
+    void set_own_way(MachineEntry& machine, bool may_get_direct_link) const;
     void replace_offers(Pending& of);
     void compute(ServiceEntry& service);
     void set_domain(const ServiceEntry& service, const std::string& before);
@@ -291,6 +317,9 @@ private:
     std::set<std::string> changed_;     // machines that update() must look at
     std::uint64_t gossip_version_ = 0;  // the versions that the table has
     std::uint64_t services_version_ = 0;
+    bool uses_direct_links_ = false;
+    std::map<std::string, std::uint16_t, std::less<>> measured_distances_;
+    std::map<std::string, Direct, std::less<>> directs_;
 };
 
 // The result of looking up a destination. It is valid as long as the text and the table.

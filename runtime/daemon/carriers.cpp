@@ -121,7 +121,13 @@ void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream)
     }
 }
 
-void Carriers::set_target(const std::string& peer, std::optional<transport::Target> target) {
+void Carriers::set_target(const std::string& peer, std::optional<transport::Target> target,
+                          bool is_hint) {
+    if (is_hint && target && target->scheme == transport::Scheme::tls) {
+        hinted_.insert(peer);
+    } else {
+        hinted_.erase(peer);
+    }
     if (target) {
         targets_.insert_or_assign(peer, std::move(*target));
     } else {
@@ -165,8 +171,10 @@ void Carriers::dial(std::size_t link) {
     }
     dials_[peer] = std::make_unique<transport::Dialler>(
         loop_, target->second,
-        transport::Security{
-            .tls = tls_, .machine = peer, .inner_tls = transport::InnerTls::offered},
+        transport::Security{.tls = tls_,
+                            .machine = peer,
+                            .inner_tls = transport::InnerTls::offered,
+                            .any_name = hinted_.contains(peer)},
         dial_timeout,
         [this, peer](base::Result<std::unique_ptr<io::Stream>> stream) {
             const auto mine = dials_.find(peer);
@@ -181,6 +189,14 @@ void Carriers::dial(std::size_t link) {
             if (!stream) {
                 report_tls(peer, stream.error());
                 router_.on_dial_failed(*index, stream.error(), loop_.now());
+                return;
+            }
+            if (const std::vector<std::string>& names = (*stream)->certified();
+                !names.empty() && !router::certifies(names, peer, router_.options()) &&
+                hinted_.contains(peer)) {
+                router_.on_dial_failed(
+                    *index, {"certificate", names.front() + " has that address in this network"},
+                    loop_.now());
                 return;
             }
             const router::TerminalId id =
@@ -305,7 +321,8 @@ void Carriers::turn() {
         const router::Router::Effects effects = router_.take_effects();
         carry_out(effects);
         more = !effects.dials.empty() || !effects.writes.empty() || !effects.closes.empty() ||
-               !effects.connects.empty() || !effects.tunnels.empty() || has_stream_news();
+               !effects.connects.empty() || !effects.tunnels.empty() ||
+               !effects.direct_dials.empty() || has_stream_news();
     }
     if (router_.unmeasured() > 0) {
         router_.turn_took(loop_.since_now());

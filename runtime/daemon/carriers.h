@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -80,8 +81,10 @@ public:
     void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream);
     // Connects a terminal that the router has opened to its stream. With the id 0, it closes the stream.
     void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream);
-    // Sets where to dial a neighbour. Without a target we wait for it to dial us.
-    void set_target(const std::string& peer, std::optional<transport::Target> target);
+    // Sets where to dial a neighbour. Without a target we wait for it to dial us. `is_hint`: discovery
+    // has found the address, so another member there is no reason for a warning.
+    void set_target(const std::string& peer, std::optional<transport::Target> target,
+                    bool is_hint = false);
 
     // Sets the certificates for neighbours that are dialled from now on.
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
@@ -163,6 +166,7 @@ private:
     std::unordered_map<router::TerminalId, std::unique_ptr<Carrier>> carriers_;
     std::unordered_map<router::TerminalId, InProcessClient*> in_process_;
     std::map<std::string, transport::Target, std::less<>> targets_;
+    std::set<std::string> hinted_;  // the peers whose targets are hints
     std::map<std::string, std::unique_ptr<transport::Dialler>, std::less<>> dials_;  // by peer
     std::vector<std::unique_ptr<Carrier>> ended_;               // until the end of the turn
     std::vector<std::unique_ptr<transport::Dialler>> dialled_;  // until the end of the turn

@@ -39,6 +39,8 @@ router::Options router_options(const config::MachineConfig& machine) {
     options.streams.memory = machine.streams.memory;
     options.streams.patience = machine.streams.patience;
     options.streams.is_patience_fixed = machine.streams.is_patience_fixed;
+    options.direct_links = machine.direct_links && config::is_self_organising(machine);
+    options.terminal.idle_interval = config::idle_interval(machine);
     return options;
 }
 
@@ -113,6 +115,7 @@ Server::Server(io::Loop& loop, Options options)
       admin_(carriers_),
       containers_(carriers_),
       discovery_(carriers_, [this] { state_.on_members_change(); }),
+      direct_dials_(carriers_),
       issuing_(carriers_),
       end_to_end_(
           carriers_, streams_,
@@ -166,6 +169,9 @@ Server::~Server() {
 void Server::carry_out(const router::Router::Effects& effects) {
     for (const router::Tunnels::Open& wanted : effects.tunnels) {
         end_to_end_.open_tunnel(wanted);
+    }
+    for (const router::DirectDial& dial : effects.direct_dials) {
+        direct_dials_.start(dial, tls_);
     }
     streams_.carry_out(effects.streams);
     if (effects.has_new_state) {

@@ -23,6 +23,7 @@
 #include "runtime/daemon/certificates/mesh_config_keeper.h"
 #include "runtime/daemon/certificates/renewal.h"
 #include "runtime/daemon/discovery/containers.h"
+#include "runtime/daemon/discovery/direct_dials.h"
 #include "runtime/daemon/discovery/discovery.h"
 #include "runtime/daemon/dns/name_server.h"
 #include "runtime/daemon/heap_trimmer.h"
@@ -127,6 +128,7 @@ private:
     AdminServer admin_;
     Containers containers_;
     Discovery discovery_;
+    DirectDials direct_dials_;
     Issuing issuing_;
     EndToEnd end_to_end_;
     Renewal renewal_;

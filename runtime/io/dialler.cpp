@@ -24,9 +24,11 @@ constexpr auto head_start = std::chrono::milliseconds(250);
 
 class Dialler::Attempt {
 public:
-    Attempt(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done)
+    Attempt(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
+            std::optional<std::uint16_t> from_port)
         : loop_(loop),
           to_(to),
+          from_port_(from_port),
           on_done_(std::move(on_done)),
           next_try_(loop, [this] { connect_next(); }),
           timer_(loop, [this] { timed_out(); }) {
@@ -101,7 +103,15 @@ private:
         ensure(uv_tcp_init(&loop_.state().uv, tcp.get()) == 0, "libuv can make a TCP handle");
         tcp->data = this;
         connecting_.emplace_back(reinterpret_cast<uv_stream_t*>(tcp.get()));
-        const int status = uv_tcp_connect(request.get(), tcp.release(), address.get(), &connected);
+        uv_tcp_t* const socket = tcp.release();
+        int status = 0;
+        if (from_port_) {  // libuv sets SO_REUSEADDR
+            const std::string any = address.family() == AF_INET6 ? "::" : "0.0.0.0";
+            status = uv_tcp_bind(
+                socket, numeric_addresses(Endpoint::tcp(any, *from_port_)).front().get(), 0);
+        }
+        status =
+            status < 0 ? status : uv_tcp_connect(request.get(), socket, address.get(), &connected);
         if (status < 0) {
             why_ = uv_error(status, "can't connect to " + to_.text());
             connecting_.pop_back();
@@ -151,6 +161,7 @@ private:
 
     Loop& loop_;
     Endpoint to_;
+    std::optional<std::uint16_t> from_port_;
     Done on_done_;
     std::vector<SocketAddress> addresses_;
     base::Instant deadline_{};
@@ -163,8 +174,9 @@ private:
     Timer timer_;
 };
 
-Dialler::Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done)
-    : attempt_(std::make_unique<Attempt>(loop, to, timeout, std::move(on_done))) {}
+Dialler::Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
+                 std::optional<std::uint16_t> from_port)
+    : attempt_(std::make_unique<Attempt>(loop, to, timeout, std::move(on_done), from_port)) {}
 
 Dialler::~Dialler() = default;
 

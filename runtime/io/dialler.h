@@ -12,6 +12,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/result.h"
 #include "base/time.h"
@@ -25,7 +26,10 @@ class Dialler {
 public:
     using Done = std::function<void(base::Result<std::unique_ptr<Stream>>)>;
 
-    Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done);
+    // With `from_port`, the connection has that local port, or with 0 any free one. Other dials can
+    // have the same port afterwards.
+    Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
+            std::optional<std::uint16_t> from_port = std::nullopt);
     ~Dialler();
     Dialler(const Dialler&) = delete;
     Dialler& operator=(const Dialler&) = delete;

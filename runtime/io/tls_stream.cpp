@@ -133,7 +133,8 @@ void TlsStream::set_expectations(const Options& options) {
     const bool address = options.expected_may_be_address &&
                          X509_VERIFY_PARAM_set1_ip_asc(wanted, expected_.c_str()) == 1;
     if (!address) {
-        ensure(X509_VERIFY_PARAM_set1_host(wanted, expected_.c_str(), expected_.size()) == 1,
+        ensure(options.any_name ||
+                   X509_VERIFY_PARAM_set1_host(wanted, expected_.c_str(), expected_.size()) == 1,
                "a name can be expected");
         // Server name indication, RFC 6066, section 3.
         std::string name =

@@ -46,6 +46,7 @@ public:
         bool required = false;
         // Client: the name for SNI, if it isn't `expected`.
         std::string server_name{};
+        bool any_name = false;  // client: the certificate is verified, but may have another name
     };
     // Called exactly once, never from the constructor. It may destroy the TlsStream.
     using OnHandshake = std::function<void(const base::Result<void>&)>;

@@ -17,7 +17,8 @@ public:
                                 " didn't finish the handshake in time"},
           timer_(owner.loop_, [this] { finish(why_); }),
           deadline_(owner.loop_.now() + owner.timeout_) {
-        base::Result<Layers> layers = layers_of(owner.to_, Role::dialler, security);
+        base::Result<Layers> layers =
+            layers_of(owner.to_, security.is_server ? Role::listener : Role::dialler, security);
         if (!layers) {
             why_ = layers.error();
             timer_.set(base::Instant());  // due at once: on_done is called from the loop
@@ -30,7 +31,8 @@ public:
         socket_ = std::make_unique<io::Dialler>(
             owner.loop_, route ? Target(route->address).endpoint : owner.to_.endpoint,
             owner.timeout_,
-            [this](base::Result<std::unique_ptr<io::Stream>> got) { connected(std::move(got)); });
+            [this](base::Result<std::unique_ptr<io::Stream>> got) { connected(std::move(got)); },
+            owner.to_.from_port);
     }
 
     const DialRoute route;

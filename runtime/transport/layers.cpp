@@ -25,6 +25,7 @@ public:
         }
         options_.expected_may_be_address = security.machine.empty();
         options_.any_certificate = security.any_certificate;
+        options_.any_name = security.any_name;
     }
 
     void begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Done done) override {

@@ -43,6 +43,10 @@ struct Security {
     bool admits_anonymous = false;
     // Dialler: SNI names `machine`, also if the host that is dialled has a name.
     bool sends_machine_as_sni = false;
+    // Dialler: the peer's certificate is verified, but the caller compares its name.
+    bool any_name = false;
+    // Dialler: both ends dial, and this one does the listener's part of the handshakes.
+    bool is_server = false;
 };
 
 class Layer {

@@ -2,6 +2,7 @@
 #include "envelope/hello.h"
 
 #include "envelope/address.h"
+#include "envelope/direct.h"
 #include "envelope/work.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
@@ -48,6 +49,13 @@ void read_hello(base::ByteView body) {
            "a HELLO comes back as it was");
 }
 
+void read_direct_notice(base::ByteView body) {
+    if (const auto notice = envelope::read_direct_notice(body)) {
+        ensure(envelope::read_direct_notice(envelope::write_direct_notice(*notice)) == notice,
+               "a direct link's notice comes back as it was");
+    }
+}
+
 void read_attach(base::ByteView body) {
     const auto services = envelope::read_attach(body, max_services);
     if (!services) {
@@ -91,6 +99,7 @@ void hello(base::ByteView bytes) {
     if (const std::optional<envelope::WorkReport> work = envelope::read_work(body)) {
         ensure(work->jobs.size() <= envelope::WorkReport::entries_max, "a WORK has a bound");
     }
+    read_direct_notice(body);
     switch (kind) {
         case 0:
             return read_hello(body);

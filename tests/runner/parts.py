@@ -21,6 +21,7 @@ LONG_JOBS = {
     "tests/e2e/test_websocket.py": 70,
     "tests/programs/test_ingress.py": 60,
     "tests/faults/test_discovery.py": 50,
+    "tests/faults/test_direct_nat.py": 50,
     "tests/e2e/test_admin.py": 40,
     "tests/e2e/test_calls.py": 40,
     "tests/programs/test_web_page.py": 40,

@@ -21,9 +21,9 @@ TEST_SUITE("sim.run") {
     }
 
     TEST_CASE("meshes that have found mistakes before") {
-        for (const std::uint64_t seed :
-             std::vector<std::uint64_t>{162, 261, 79602473435156U, 184719405623815U, 900002747U,
-                                        900003489U, 128284659745289U, 700000195U, 800003720U}) {
+        for (const std::uint64_t seed : std::vector<std::uint64_t>{
+                 162, 261, 79602473435156U, 184719405623815U, 900002747U, 900003489U,
+                 128284659745289U, 700000195U, 800003720U, 910002304U, 910003324U}) {
             CHECK(run(seed, {}).violation == "");
         }
     }
@@ -42,6 +42,7 @@ TEST_SUITE("sim.run") {
         std::uint64_t choices = 0;
         std::uint64_t protected_served = 0;
         std::uint64_t forbidden = 0;
+        std::uint64_t direct_flows = 0;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             const Outcome outcome = run(seed, {.least_machines = 3, .most_machines = 12});
             CHECK_MESSAGE(outcome.violation.empty(), "jetway sim --most 12 --seed ", seed, ": ",
@@ -57,6 +58,7 @@ TEST_SUITE("sim.run") {
             choices += outcome.choices;
             protected_served += outcome.protected_served;
             forbidden += outcome.forbidden;
+            direct_flows += outcome.direct_flows;
         }
         if (JETWAY_SEEDS < 150) {
             return;  // too few runs for every kind of fault
@@ -69,6 +71,7 @@ TEST_SUITE("sim.run") {
         CHECK(choices > 1'000);
         CHECK(protected_served > 1'000);
         CHECK(forbidden > 100);
+        CHECK(direct_flows > 3);
     }
 }
 

@@ -39,6 +39,23 @@ TEST_SUITE("terminal.liveness") {
     using std::chrono::milliseconds;
     using std::chrono::seconds;
 
+    TEST_CASE("two routers that both propose it ping rarely, and still wait for the answer") {
+        Pinger link({.idle_interval = seconds(20)});
+        link.pings_in(seconds(30));
+        CHECK(link.pings_in(seconds(100)) == 20);
+        link.liveness.on_idle_proposal(20'000, true);
+        CHECK(link.pings_in(seconds(100)) == 5);
+        link.liveness.on_idle_proposal(3'600'000, true);
+        const base::Instant heard = link.now;
+        const base::Instant asked = link.liveness.ping_at();
+        CHECK(asked - heard > seconds(49));
+        CHECK(asked - heard <= seconds(50));
+        CHECK(link.liveness.dead_at() > asked);
+        link.liveness.on_ping_sent(asked);
+        CHECK(link.liveness.suspect_at() == asked + seconds(3));
+        CHECK(link.liveness.dead_at() == asked + seconds(10));
+    }
+
     TEST_CASE("an idle link pings every 5 s, and at once when it is used") {
         Pinger link;
         link.pings_in(seconds(10));

@@ -37,6 +37,8 @@ interface Statistics {
   process: { cpuMicroseconds: number; residentBytes: number };
   events: number;
   // Older routers don't have these.
+  relays?: boolean;
+  direct?: { links: { machineId: string; state: string; roundTripMicroseconds: { smoothed: number } | null }[] };
   serviceMetrics?: ServiceMetrics[];
   openBreakers?: { service: string; machineId: string; instance: number }[];
 }

@@ -91,6 +91,20 @@ export class Drawing {
     );
   }
 
+  /** Each direct link once. They don't move the machines, because they come and go. @param {Machine} machine */
+  #directLinks(machine) {
+    const { mesh, points } = this.scene;
+    const peers = mesh.stateOf(machine) === "up" ? machine.directLinks.map(({ machineId }) => machineId) : [];
+    return peers
+      .filter((peer) => machine.name < peer && points.has(peer))
+      .map((peer) => {
+        const [a, b] = [this.#point(machine.name), this.#point(peer)];
+        const ends = { x1: rounded(a.x), y1: rounded(a.y), x2: rounded(b.x), y2: rounded(b.y) };
+        const title = h("title", {}, `${machine.name} – ${peer}: direct link`);
+        return h("line", { class: "direct-link", "data-direct": `${machine.name} ${peer}`, ...ends }, title);
+      });
+  }
+
   /**
    * An arrow beside the link, so that both directions fit.
    * @param {Point} from @param {Point} to @param {number} leg
@@ -228,6 +242,7 @@ export class Drawing {
       h(
         "g",
         { class: hops.length > 0 && "behind" },
+        machines.map((machine) => this.#directLinks(machine)),
         links.map((link) => this.#link(link)),
       ),
       h("g", {}, hops),

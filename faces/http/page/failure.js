@@ -21,10 +21,12 @@ export function neighboursOf(links) {
 /**
  * The hops to every machine that `start` reaches.
  * @param {Neighbours} neighbours @param {string} start @param {string[]} failed a machine, or the two ends of a link
+ * @param {string[]} leaves machines that relay nothing
  */
-export function hopsFrom(neighbours, start, failed = []) {
+export function hopsFrom(neighbours, start, failed = [], leaves = []) {
   const hops = new Map([[start, 0]]);
   for (const [machine, count] of hops) {
+    if (machine !== start && leaves.includes(machine)) continue;
     for (const next of neighbours.get(machine) ?? []) {
       const isCut = failed.includes(next) && (failed.length === 1 || failed.includes(machine));
       if (!isCut && !hops.has(next)) hops.set(next, count + 1);
@@ -35,18 +37,21 @@ export function hopsFrom(neighbours, start, failed = []) {
 
 /**
  * The parts that are left, the largest first.
- * @param {Neighbours} neighbours @param {Instance[]} instances @param {string[]} failed @returns {Part[]}
+ * @param {Neighbours} neighbours @param {Instance[]} instances @param {string[]} failed
+ * @param {string[]} leaves machines that relay nothing; each can be in two parts
+ * @returns {Part[]}
  */
-export function partsAfter(neighbours, instances, failed) {
+export function partsAfter(neighbours, instances, failed, leaves = []) {
   const servicesAt = (/** @type {Map<string, number>} */ machines) =>
     new Set(instances.filter((one) => one.health === "up" && machines.has(one.machineId)).map((one) => one.name));
   const before = hopsFrom(neighbours, failed[0]);
   const offered = [...servicesAt(before)].sort(byName);
   const seen = new Set(failed.length === 1 ? failed : []);
   const parts = [];
-  for (const start of [...before.keys()].sort(byName)) {
+  const isLeaf = (/** @type {string} */ name) => Number(leaves.includes(name));
+  for (const start of [...before.keys()].sort((a, b) => isLeaf(a) - isLeaf(b) || byName(a, b))) {
     if (seen.has(start)) continue;
-    const part = hopsFrom(neighbours, start, failed);
+    const part = hopsFrom(neighbours, start, failed, leaves);
     const kept = servicesAt(part);
     for (const machine of part.keys()) seen.add(machine);
     parts.push({ machines: [...part.keys()].sort(byName), lostServices: offered.filter((name) => !kept.has(name)) });

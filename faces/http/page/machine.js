@@ -37,6 +37,15 @@ export class Machine {
     return Math.max(0, (1000 * (counter(last) - counter(first))) / (last.uptimeMs - first.uptimeMs));
   }
 
+  get relays() {
+    return this.statistics?.relays ?? true;
+  }
+
+  /** The direct links that carry its traffic. */
+  get directLinks() {
+    return (this.statistics?.direct?.links ?? []).filter(({ state }) => state === "up");
+  }
+
   /** @param {string} peer */
   linkTo(peer) {
     return this.statistics?.links.find((link) => link.machineId === peer);

@@ -13,7 +13,8 @@ import * as ui from "./widgets.js";
 /** @param {Context} context @param {string[]} failed a machine, or the two ends of a link */
 function whatIf({ mesh, links }, failed) {
   const working = links.filter(({ state }) => state === "up" || state === "suspect");
-  const parts = partsAfter(neighboursOf(working), mesh.instances, failed);
+  const leaves = mesh.sortedMachines.filter(({ relays }) => !relays).map(({ name }) => name);
+  const parts = partsAfter(neighboursOf(working), mesh.instances, failed, leaves);
   const cutOff = parts.slice(1).flatMap(({ machines }) => machines);
   const silent = [...mesh.machines.values()].filter((machine) => mesh.stateOf(machine) === "stale").length;
   const describe = (/** @type {import("./failure.js").Part} */ { machines, lostServices }, /** @type {number} */ i) =>
@@ -84,6 +85,15 @@ export function machineView(context) {
           link.state === "up" || link.state === "stale" ? linkText(link) : "–",
         ]),
       ),
+      state === "up" &&
+        machine.directLinks.length > 0 &&
+        ui.section(
+          "Direct links",
+          ui.table(["To", "#Round trip"], machine.directLinks, ({ machineId, roundTripMicroseconds }) => [
+            ui.machineLink(machineId),
+            roundTripMicroseconds === null ? "–" : format.microseconds(roundTripMicroseconds.smoothed),
+          ]),
+        ),
       ui.section(
         "Services",
         ui.table(["Service", "Health", "#Calls/s", "#Errors"], instances, (instance) => [

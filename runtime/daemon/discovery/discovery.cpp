@@ -35,6 +35,7 @@ void Discovery::update(const config::MachineConfig& machine) {
         timer_.cancel();
         probes_.clear();
         listen_.clear();
+        announced_listeners_.clear();
         announce();
         if (!std::exchange(membership_, {}).links().empty()) {
             carriers_.router().set_links(machine.router.links, now);
@@ -43,7 +44,8 @@ void Discovery::update(const config::MachineConfig& machine) {
     }
     discovery::Options options{.neighbours = machine.neighbours,
                                .fixed = machine.router.links,
-                               .encrypted_only = tls_ != nullptr};
+                               .encrypted_only = tls_ != nullptr,
+                               .relays = machine.router.relays};
     for (const config::Address& seed : machine.seeds) {
         options.seeds.push_back(seed.text());
     }
@@ -52,6 +54,7 @@ void Discovery::update(const config::MachineConfig& machine) {
     });
     membership_.set_options(std::move(options));
     listen_ = machine.listen;
+    announced_listeners_ = machine.router.relays ? listen_ : std::vector<config::Address>();
     announce();
     timer_.set(now);
 }
@@ -81,7 +84,7 @@ void Discovery::follow_etcd(const config::MachineConfig& machine) {
 }
 
 void Discovery::announce() {
-    announced_ = own_address_.announced(listen_);
+    announced_ = own_address_.announced(announced_listeners_);
     if (etcd_ != nullptr) {
         etcd_->set_address(announced_.empty() ? std::string() : announced_.front());
     }
@@ -108,7 +111,7 @@ void Discovery::on_time() {
     if (!membership_.is_alone()) {
         own_address_.note_link();
     }
-    if (own_address_.announced(listen_) != announced_) {
+    if (own_address_.announced(announced_listeners_) != announced_) {
         announce();
     }
     const discovery::Membership::Effects effects = membership_.update(carriers_.router(), now);
@@ -118,6 +121,7 @@ void Discovery::on_time() {
     for (const discovery::Probe& one : effects.probes) {
         probe(one);
     }
+    offer_direct_addresses();
     if (effects.reached_changed) {
         on_reached_();
     }
@@ -126,9 +130,26 @@ void Discovery::on_time() {
     }
 }
 
+// An observer must see our own connection, and not that of a proxy.
+void Discovery::offer_direct_addresses() {
+    router::OwnAddresses own = router::own_addresses(listen_, own_address_.hosts(), outside_host_);
+    for (const KnownMachine& anchor : membership_.anchors()) {
+        const base::Result<base::Address> address = base::parse_address(anchor.address);
+        if (address && address->scheme == base::Address::Scheme::tls &&
+            own.observers.size() < router::Rendezvous::rounds_max &&
+            !transport::dial_routes(target_of(*address), carriers_.proxy()).front()) {
+            own.observers.push_back(anchor.address);
+        }
+    }
+    if (own != offered_) {
+        offered_ = own;
+        carriers_.router().direct_paths(carriers_.loop().now()).set_own(std::move(own));
+    }
+}
+
 void Discovery::apply_links() {
     for (const KnownMachine& machine : membership_.links()) {
-        carriers_.set_target(machine.name, target_of(*base::parse_address(machine.address)));
+        carriers_.set_target(machine.name, target_of(*base::parse_address(machine.address)), true);
     }
     carriers_.router().set_links(membership_.all_links(), carriers_.loop().now());
     carriers_.turn();
@@ -222,6 +243,13 @@ void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introdu
                           {{"machine", ours.machine}, {"neighbour", "the seed " + probe.address}}});
     }
     own_address_.note_source(met->own_host, membership_.is_alone());
+    if (const auto outside = base::parse_address(met->observed);
+        is_seed && outside && outside->host != met->own_host &&
+        probe.address.starts_with("tls://") &&
+        !transport::dial_routes(target_of(*base::parse_address(probe.address)), carriers_.proxy())
+             .back()) {
+        outside_host_ = outside->host;
+    }
     if (membership_.on_probed(probe, met->machine, now)) {
         carriers_.report(
             {base::Report::Level::info,

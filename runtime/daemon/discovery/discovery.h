@@ -45,6 +45,7 @@ private:
     void follow_etcd(const config::MachineConfig& machine);
     void on_time();
     void announce();
+    void offer_direct_addresses();
     void apply_links();
     void look_up(const std::string& seed);
     void on_resolved(const std::string& seed, const io::Lookup::Found& found);
@@ -59,7 +60,10 @@ private:
     discovery::Membership membership_;
     discovery::OwnAddress own_address_;
     std::vector<config::Address> listen_;
+    std::vector<config::Address> announced_listeners_;  // none if this machine relays nothing
     std::vector<std::string> announced_;
+    std::string outside_host_;  // as a seed has seen it
+    router::OwnAddresses offered_;
     base::Instant next_interface_check_{};
     std::vector<std::string> etcd_members_;
     std::string etcd_prefix_;

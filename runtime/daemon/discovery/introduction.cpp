@@ -53,7 +53,8 @@ void Introduction::on_read(base::ByteView bytes, const std::shared_ptr<base::Byt
                     const std::string& local = stream_->local_name();
                     const auto own = base::parse_address(local);
                     result.emplace(Met{hello->machine_id, own ? own->host : std::string(),
-                                       hello->incarnation});
+                                       hello->incarnation, own ? own->port : std::uint16_t{0},
+                                       hello->observed});
                 } else {
                     result.emplace(hello.error());
                 }

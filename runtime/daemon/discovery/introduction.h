@@ -22,6 +22,8 @@ public:
         std::string machine;
         std::string own_host;  // the address of this machine that leads there
         std::uint64_t incarnation = 0;
+        std::uint16_t own_port = 0;
+        std::string observed{};  // both as that router has seen them; empty if it is older
     };
     using Done = std::function<void(const base::Result<Met>&)>;
 

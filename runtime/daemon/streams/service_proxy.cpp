@@ -214,7 +214,7 @@ base::Result<ingress::Service> ServiceProxy::describe(const std::string& name) {
              .weight = offer.weight,
              .version = offer.version,
              .capabilities = offer.capabilities ? *offer.capabilities : services::Capabilities(),
-             .cost = machine.cost,
+             .cost = machine.distance,
              .is_ejected =
                  entry->connecting->breakers.is_open(offer.reach->id, carriers_.loop().now())});
         ingress::set_tls(service.instances.back(), offer.reach->address);

@@ -1,0 +1,284 @@
+#include "router/direct/direct_paths.h"
+
+#include <algorithm>
+
+#include "envelope/address.h"
+
+namespace jetway::router {
+
+using envelope::DirectNotice;
+
+namespace {
+
+constexpr base::Duration survey_delay = std::chrono::milliseconds(500);
+constexpr base::Duration survey_retry_delay = std::chrono::seconds(5);
+
+}  // namespace
+
+DirectPaths::DirectPaths(Parts parts, base::Random random)
+    : of_(std::move(parts)),
+      rendezvous_(of_.shared.options.machine, random),
+      links_(of_.shared, of_.peering, of_.gossip, *this) {}
+
+void DirectPaths::set_own(OwnAddresses own) {
+    if (own.offered != rendezvous_.own().offered) {
+        nearness_.forget_all();
+        of_.table.clear_measured_distances();
+        survey_at_ = of_.now;
+    }
+    rendezvous_.set_own(std::move(own));
+}
+
+// --- Who may have a link
+
+Refused DirectPaths::why_not(const std::string& machine) const {
+    const Options& options = of_.shared.options;
+    if (!options.direct_links) {
+        return "direct links are off at " + options.machine;
+    }
+    if (is_stopped_) {
+        return "the router of " + options.machine + " stops";
+    }
+    if (options.known_neighbours && std::ranges::count(*options.known_neighbours, machine) == 0) {
+        return options.machine + " has `unknown_neighbours: refuse`";
+    }
+    const std::optional<gossip::Gossip::MachineView> view = of_.gossip.find(machine);
+    if (!view || view->selected == nullptr || view->catalog == nullptr) {
+        return options.machine + " has no route to " + machine;
+    }
+    if (!view->catalog->direct) {
+        return "direct links are off at " + machine + ", or its router is too old for them";
+    }
+    return view->catalog->stopping ? Refused("the router of " + machine + " stops") : std::nullopt;
+}
+
+Refused DirectPaths::why_full(const std::string& machine) {
+    const Options& options = of_.shared.options;
+    const bool has_place = links_.has(machine) || rendezvous_.status(machine).is_trying;
+    if (has_place ? links_.has(machine) || links_.size() < options.direct_links_max
+                  : links_.size() + rendezvous_.attempts() < options.direct_links_max) {
+        return std::nullopt;
+    }
+    return options.machine + " has as many direct links as limits.direct_links allows";
+}
+
+bool DirectPaths::is_next_hop(const std::string& machine) const {
+    const gossip::LearnedRoute* route = of_.gossip.selected(machine);
+    return route != nullptr && route->hops <= 1;
+}
+
+void DirectPaths::want(const std::string& machine) {
+    if (links_.has(machine) || is_next_hop(machine) || !rendezvous_.is_due(machine, of_.now) ||
+        why_not(machine)) {
+        return;
+    }
+    incarnations_[machine] = of_.gossip.find(machine)->catalog->incarnation;
+    if (const Refused full = why_full(machine)) {
+        rendezvous_.give_up(machine, *full, of_.now);
+    } else {
+        rendezvous_.begin(machine, of_.now);
+    }
+}
+
+// The source of a notice may be forged. So it can cause dials, but no link.
+void DirectPaths::on_notice(const std::string& machine, const DirectNotice& notice) {
+    using Kind = DirectNotice::Kind;
+    const std::optional<gossip::Gossip::MachineView> view = of_.gossip.find(machine);
+    if (!view || view->selected == nullptr || view->catalog == nullptr) {
+        return;
+    }
+    if (notice.kind == Kind::probe || notice.kind == Kind::echo || notice.kind == Kind::marker) {
+        return links_.on_notice(machine, notice, of_.now);
+    }
+    incarnations_[machine] = view->catalog->incarnation;
+    if (notice.kind == Kind::want || notice.kind == Kind::offer) {
+        Refused why = why_not(machine);
+        why = why ? why : why_full(machine);
+        if (why) {
+            return rendezvous_.give_up(machine, *why, of_.now);
+        }
+        if (notice.kind == Kind::want && links_.has(machine)) {
+            return links_.check(machine, of_.now);
+        }
+    }
+    rendezvous_.on_notice(machine, notice, of_.now);
+}
+
+TerminalId DirectPaths::on_connected(const DirectDial& dial, Arrival arrival) {
+    return why_not(dial.machine) || why_full(dial.machine)
+               ? 0
+               : links_.on_connected(dial.machine, std::move(arrival), of_.now);
+}
+
+void DirectPaths::on_hello(Connection& connection, const envelope::Hello& hello) {
+    connection.is_tunnel = connection.is_direct = true;
+    Refused why = why_not(hello.machine_id);
+    why = why ? why : why_full(hello.machine_id);
+    if (why) {
+        close(connection, "forbidden", *why);
+    } else if (links_.on_hello(connection, hello, of_.now)) {
+        incarnations_[hello.machine_id] = of_.gossip.find(hello.machine_id)->catalog->incarnation;
+        rendezvous_.on_linked(hello.machine_id);
+    }
+}
+
+void DirectPaths::on_machine_changed(const std::string& machine) {
+    if (!of_.shared.options.direct_links) {
+        return;
+    }
+    survey_at_ = std::min(survey_at_, of_.now + survey_delay);
+    const auto known = incarnations_.find(machine);
+    if (known == incarnations_.end()) {
+        return;
+    }
+    const std::optional<gossip::Gossip::MachineView> view = of_.gossip.find(machine);
+    if (!view || view->catalog == nullptr || view->catalog->incarnation != known->second) {
+        incarnations_.erase(known);
+        rendezvous_.forget(machine);
+        nearness_.forget(machine);
+        of_.table.set_measured_distance(machine, envelope::infinity);
+        links_.check(machine, of_.now);
+    }
+}
+
+void DirectPaths::reconfigure() {
+    const Options& options = of_.shared.options;
+    of_.table.set_uses_direct_links(options.direct_links);
+    std::size_t kept = 0;
+    for (const DirectLinks::View& view : links_.all()) {
+        const std::string& machine = view.link.machine;
+        const Refused why =
+            of_.gossip.selected(machine) != nullptr ? why_not(machine) : std::nullopt;
+        if (why || !options.direct_links || is_stopped_ || ++kept > options.direct_links_max) {
+            links_.retire(
+                machine, DirectLinks::Ending::routine,
+                why.value_or(is_stopped_ ? "a router stops" : "the deployment has changed"),
+                of_.now);
+        }
+    }
+}
+
+void DirectPaths::stop() {
+    is_stopped_ = true;
+    reconfigure();
+}
+
+// --- The turn
+
+void DirectPaths::survey() {
+    of_.refresh_table();
+    survey_at_ = base::never;
+    for (const std::string& machine :
+         nearness_.review(of_.table, of_.gossip, of_.peering.neighbours(), rendezvous_.own())) {
+        want(machine);
+        if (!why_not(machine)) {
+            survey_at_ = std::min(survey_at_, std::max(rendezvous_.status(machine).retry_at,
+                                                       of_.now + survey_retry_delay));
+        }
+    }
+}
+
+void DirectPaths::turn() {
+    for (const DirectNews& news : of_.forwarder.take_direct_news()) {
+        if (news.notice) {
+            on_notice(news.machine, *news.notice);
+        } else if (demand_.note(news.machine, news.bytes, of_.now)) {
+            want(news.machine);
+        }
+    }
+    for (const auto& [machine, bytes] : of_.streams.take_use()) {
+        if (links_.has(machine)) {
+            links_.note_use(machine, of_.now);
+        } else if (!is_next_hop(machine) && demand_.note(machine, bytes, of_.now)) {
+            want(machine);
+        }
+    }
+    if (survey_at_ <= of_.now) {
+        survey();
+    }
+    rendezvous_.on_deadline(of_.now);
+    links_.on_deadline(of_.now);
+    for (const Rendezvous::Message& message : rendezvous_.take_messages()) {
+        send(message.machine, message.notice);
+    }
+}
+
+// --- What the links do
+
+void DirectPaths::send(const std::string& machine, const DirectNotice& notice) {
+    if (of_.gossip.selected(machine) == nullptr) {
+        return;
+    }
+    const std::string router = envelope::make_address("router", machine);
+    const base::Bytes data = envelope::write_direct_notice(notice);
+    const envelope::ErrorFields error{
+        std::string(DirectNotice::error_code), {}, of_.shared.options.machine, {}};
+    envelope::EnvelopeFields fields;
+    fields.destination = router;
+    fields.error = &error;
+    fields.data = data;
+    of_.refresh_table();
+    of_.forwarder.originate(fields, 0, of_.now);
+}
+
+void DirectPaths::on_phase(const Neighbour& link, DirectLinks::Phase phase) {
+    const bool is_in_use = phase == DirectLinks::Phase::in_use;
+    of_.table.set_direct(link.machine, {link.id, is_in_use});
+    if (!is_in_use) {
+        return of_.streams.on_direct_up(link.machine);
+    }
+    ++up_;
+    const terminal::Terminal& terminal = of_.shared.connections.find(link.terminal)->terminal;
+    nearness_.on_measured(link.machine, terminal.round_trip().least());
+    survey_at_ = of_.now;
+    of_.shared.reports.push_back({base::Report::Level::info,
+                                  "direct link up",
+                                  {{"peer", link.machine}, {"address", terminal.peer_address()}}});
+}
+
+void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std::string& why) {
+    broken_ += link.has_final_ack ? 0 : 1;
+    of_.shared.reports.push_back(
+        {link.streams ? base::Report::Level::info : base::Report::Level::debug,
+         "direct link down",
+         {{"peer", link.machine}, {"why", why}}});
+    if (incarnations_.contains(link.machine)) {
+        rendezvous_.on_unlinked(link.machine, ending, why, of_.now - link.since, of_.now);
+    }
+    if (ending == DirectLinks::Ending::useless) {
+        nearness_.forget(link.machine);
+        of_.table.set_measured_distance(link.machine, envelope::infinity);
+    }
+    of_.table.set_direct(link.machine, {});
+    if (link.streams) {
+        of_.streams.on_way(link.machine, StreamForwarder::WayNews::changed);
+    }
+    of_.forwarder.forget_sender({.service = 0, .link = link.id});
+    of_.forwarder.count_gone(link);
+    of_.forwarder.on_tunnel_down(of_.now);
+    if (link.kept_bytes() > 0) {
+        of_.refresh_table();
+        of_.forwarder.take_back(link, of_.now);
+    }
+}
+
+DirectPaths::Path DirectPaths::path_to(const std::string& machine) const {
+    if (const Neighbour* link = of_.peering.neighbours().direct_to(machine)) {
+        return {link->streams ? "direct" : "trying"};
+    }
+    if (is_next_hop(machine)) {
+        return {"neighbour"};
+    }
+    if (const Refused why = why_not(machine)) {
+        return {"relayed", *why};
+    }
+    const Rendezvous::Status status = rendezvous_.status(machine);
+    if (status.why.empty()) {
+        return status.is_trying ? Path{"trying"}
+                                : Path{"relayed", "the traffic to it is neither steady nor heavy"};
+    }
+    return {status.is_trying ? "trying" : "relayed", status.why,
+            std::max(status.retry_at, of_.now) - of_.now};
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,352 @@
+#include "router/direct/rendezvous.h"
+
+#include <algorithm>
+
+#include "envelope/announce.h"
+
+namespace jetway::router {
+
+using envelope::DirectNotice;
+
+namespace {
+
+// A notice can wait behind the traffic that asks for the link.
+constexpr base::Duration notice_timeout = std::chrono::seconds(10);
+constexpr base::Duration plain_time_min = std::chrono::milliseconds(500);
+constexpr base::Duration plain_time_max = std::chrono::seconds(3);
+constexpr base::Duration attempt_interval_min = std::chrono::seconds(1);
+// A NAT that answers with a reset lets a SYN in only while its own machine's SYN is under way.
+constexpr int punch_redials_max = 50;
+constexpr std::uint64_t punch_redial_ms_max = 10;
+// The pause doubles. It is shorter between two machines that have had a link.
+constexpr base::Duration untried_pause_min = std::chrono::seconds(15);
+constexpr base::Duration untried_pause_max = std::chrono::minutes(10);
+constexpr base::Duration proven_pause_min = std::chrono::seconds(1);
+constexpr base::Duration proven_pause_max = std::chrono::seconds(30);
+constexpr base::Duration stable_link_time = std::chrono::seconds(30);
+
+std::uint64_t whole_ms(base::Duration time) {
+    return static_cast<std::uint64_t>(time / std::chrono::milliseconds(1));
+}
+
+base::Duration wait_of(const DirectNotice& notice, base::Duration most) {
+    return std::chrono::milliseconds(std::min(notice.wait_ms, whole_ms(most)));
+}
+
+}  // namespace
+
+void Rendezvous::set_own(OwnAddresses own) {
+    if (own.offered != own_.offered || (own_.observers.empty() && !own.observers.empty())) {
+        for (auto& [machine, peer] : peers_) {
+            peer.retry_at = {};
+            peer.pause = {};
+        }
+    }
+    own_ = std::move(own);
+}
+
+bool Rendezvous::is_due(const std::string& machine, base::Instant now) const {
+    const auto found = peers_.find(machine);
+    return found == peers_.end() || (!found->second.attempt && now >= found->second.retry_at &&
+                                     may_begin_again(found->second, now));
+}
+
+bool Rendezvous::may_begin_again(const Peer& peer, base::Instant now) const {
+    return !peer.began_at || now - *peer.began_at >= attempt_interval_min;
+}
+
+void Rendezvous::begin(const std::string& machine, base::Instant now) {
+    Peer& peer = peers_[machine];
+    peer.attempt = {.until = now + notice_timeout, .timed_at = now};
+    if (!leads(machine)) {
+        peer.attempt->dial_at = now;
+        return;
+    }
+    ++counters_.attempts;
+    peer.began_at = now;
+    peer.attempt->number = random_.next() | 1U;
+    messages_.push_back({machine,
+                         {.kind = DirectNotice::Kind::offer,
+                          .number = peer.attempt->number,
+                          .addresses = own_.offered}});
+}
+
+Rendezvous::Attempt* Rendezvous::attempt_of(const std::string& machine, std::uint64_t number) {
+    const auto found = peers_.find(machine);
+    if (found == peers_.end()) {
+        return nullptr;
+    }
+    std::optional<Attempt>& attempt = found->second.attempt;
+    return attempt && attempt->number == number ? &*attempt : nullptr;
+}
+
+void Rendezvous::on_notice(const std::string& machine, const DirectNotice& notice,
+                           base::Instant now) {
+    Peer& peer = peers_[machine];
+    if (notice.kind == DirectNotice::Kind::want) {
+        // The follower keeps the pause itself, and may know that it has moved.
+        if (leads(machine) && !peer.attempt && may_begin_again(peer, now)) {
+            begin(machine, now);
+        }
+    } else if (notice.kind == DirectNotice::Kind::offer) {
+        on_offer(machine, notice, now);
+    } else if (notice.kind == DirectNotice::Kind::failed) {
+        if (peer.attempt) {
+            ++counters_.failed;
+            back_off(peer, envelope::as_printable(notice.why, envelope::max_short_text), now);
+            peer.retry_at = now + wait_of(notice, untried_pause_max);
+        }
+    } else if (Attempt* attempt = attempt_of(machine, notice.number)) {
+        on_step(machine, *attempt, notice, now);
+    }
+}
+
+// A leader keeps `attempt_interval_min`, but its offers can arrive closer together.
+void Rendezvous::on_offer(const std::string& machine, const DirectNotice& offer,
+                          base::Instant now) {
+    Peer& peer = peers_[machine];
+    if (leads(machine) || (peer.began_at && now - *peer.began_at < attempt_interval_min / 2)) {
+        return;
+    }
+    ++counters_.attempts;
+    peer.began_at = now;
+    peer.attempt = {.number = offer.number, .phase = Phase::plain, .until = now + notice_timeout};
+    messages_.push_back({machine,
+                         {.kind = DirectNotice::Kind::answer,
+                          .number = offer.number,
+                          .addresses = own_.offered,
+                          .can_punch = can_punch()}});
+    dial_all(machine, offer, now);
+}
+
+void Rendezvous::on_step(const std::string& machine, Attempt& attempt, const DirectNotice& notice,
+                         base::Instant now) {
+    using Kind = DirectNotice::Kind;
+    const bool is_leader = leads(machine);
+    const std::string outside = notice.addresses.empty() ? "" : notice.addresses.front();
+    if (notice.kind == Kind::answer && is_leader && attempt.phase == Phase::asking) {
+        attempt.phase = Phase::plain;
+        attempt.round_trip = now - attempt.timed_at;
+        attempt.until = now + std::clamp(4 * attempt.round_trip, plain_time_min, plain_time_max);
+        attempt.peer_can_punch = notice.can_punch;
+        dial_all(machine, notice, now);
+    } else if (notice.kind == Kind::punch && !is_leader && can_punch() &&
+               attempt.round < rounds_max) {
+        attempt.their_outside = outside;
+        attempt.timed_at = now;
+        observe(machine, attempt, now);
+    } else if (notice.kind == Kind::ready && is_leader && attempt.phase == Phase::waiting) {
+        if (outside.empty()) {
+            attempt.obstacle = envelope::as_printable(notice.why, envelope::max_reason);
+            return on_phase_over(machine, attempt, now);
+        }
+        const base::Duration elapsed = now - attempt.timed_at;
+        attempt.round_trip = elapsed - wait_of(notice, elapsed);
+        attempt.their_outside = outside;
+        attempt.peer_changes_ports = notice.changes_ports;
+        attempt.obstacle.clear();
+        attempt.phase = Phase::punching;
+        attempt.dial_at = now + attempt.round_trip / 2;
+        attempt.until = attempt.dial_at + punch_timeout + 2 * attempt.round_trip;
+        messages_.push_back({machine, {.kind = Kind::sync, .number = attempt.number}});
+    } else if (notice.kind == Kind::sync && !is_leader && attempt.phase == Phase::waiting) {
+        attempt.phase = Phase::punching;
+        attempt.dial_at = now;
+        attempt.until = now + notice_timeout;
+    }
+}
+
+// Begins a round.
+void Rendezvous::observe(const std::string& machine, Attempt& attempt, base::Instant now) {
+    const auto turn = static_cast<std::size_t>(attempt.round++);
+    attempt.phase = Phase::observing;
+    attempt.until = now + notice_timeout;
+    attempt.dial_at = base::never;
+    attempt.redials = 0;
+    dial({.kind = DirectDial::Kind::observe,
+          .machine = machine,
+          .attempt = attempt.number,
+          .address = own_.observers[turn % own_.observers.size()]},
+         now);
+}
+
+void Rendezvous::on_observed(const DirectDial& dial, const base::Result<Observed>& observed,
+                             base::Instant now) {
+    Attempt* attempt = attempt_of(dial.machine, dial.attempt);
+    if (attempt == nullptr || attempt->phase != Phase::observing) {
+        return;
+    }
+    const bool is_leader = leads(dial.machine);
+    const base::Result<base::Address> outside =
+        observed ? base::parse_address(observed->outside, base::Address::Scheme::tls)
+                 : observed.error();
+    DirectNotice notice{.kind = is_leader ? DirectNotice::Kind::punch : DirectNotice::Kind::ready,
+                        .number = attempt->number};
+    if (outside) {
+        attempt->port = observed->port;
+        attempt->changes_ports = notice.changes_ports = outside->port != observed->port;
+        notice.addresses = {outside->text()};
+        notice.wait_ms = is_leader ? 0 : whole_ms(now - attempt->timed_at);
+    } else {
+        attempt->obstacle = notice.why = envelope::as_printable(
+            self_ + " can't learn its outside address: " + outside.error().detail,
+            envelope::max_reason);
+    }
+    if (!outside && is_leader) {
+        return on_phase_over(dial.machine, *attempt, now);
+    }
+    attempt->phase = Phase::waiting;
+    attempt->timed_at = now;
+    attempt->until = now + notice_timeout;
+    messages_.push_back({dial.machine, std::move(notice)});
+}
+
+void Rendezvous::on_dial_failed(const DirectDial& dial, const base::Error& why, base::Instant now) {
+    Attempt* attempt = attempt_of(dial.machine, dial.attempt);
+    if (attempt == nullptr || dial.kind != DirectDial::Kind::punch ||
+        attempt->phase != Phase::punching || attempt->port != dial.from_port) {
+        return;
+    }
+    if (why.code == "proxy") {
+        attempt->obstacle = self_ + " dials through a proxy";
+    } else if (why.code != "ETIMEDOUT" && attempt->redials++ < punch_redials_max) {
+        attempt->dial_at = now + std::chrono::milliseconds(1 + random_.below(punch_redial_ms_max));
+    }
+}
+
+void Rendezvous::dial_all(const std::string& machine, const DirectNotice& notice,
+                          base::Instant now) {
+    for (const std::string& address : notice.addresses) {
+        dial({.machine = machine, .attempt = notice.number, .address = address}, now);
+    }
+}
+
+// The observers are ours: seeds, and members that this router has reached before.
+void Rendezvous::dial(DirectDial dial, base::Instant now) {
+    if (dial.kind != DirectDial::Kind::observe && !may_dial_directly(dial.address, own_)) {
+        ++counters_.refused_addresses;
+    } else if (!dial_rate_.allow(dials_per_second, now)) {
+        ++counters_.limited_dials;
+    } else {
+        dials_.push_back(std::move(dial));
+    }
+}
+
+void Rendezvous::on_phase_over(const std::string& machine, Attempt& attempt, base::Instant now) {
+    if (!leads(machine) || attempt.phase == Phase::asking) {
+        give_up(machine, "the two routers didn't agree on it in time", now);
+    } else if (can_punch() && attempt.peer_can_punch && attempt.round < rounds_max) {
+        observe(machine, attempt, now);
+    } else if (attempt.phase == Phase::plain) {
+        attempt.phase = Phase::last;  // the plain dials still run
+        attempt.until = now + plain_time_max;
+    } else {
+        give_up(machine, why_failed(machine, attempt), now);
+    }
+}
+
+std::string Rendezvous::why_failed(const std::string& machine, const Attempt& attempt) const {
+    const std::string plain = "no address of either machine answered, and ";
+    if (attempt.round == 0) {
+        return plain + (can_punch() ? machine : self_) +
+               " can't open a NAT: it has no listener, or no seed that tells it its outside "
+               "address";
+    }
+    if (!attempt.obstacle.empty()) {
+        return plain + attempt.obstacle;
+    }
+    if (attempt.changes_ports && attempt.peer_changes_ports) {
+        return plain + "the NATs of both choose random ports";
+    }
+    if (attempt.changes_ports || attempt.peer_changes_ports) {
+        return plain + "the NAT of " + (attempt.changes_ports ? self_ : machine) +
+               " chooses random ports";
+    }
+    return plain + "timed dials didn't pass their NATs or firewalls";
+}
+
+void Rendezvous::back_off(Peer& peer, const std::string& why, base::Instant now) {
+    peer.pause = peer.has_worked ? std::clamp(2 * peer.pause, proven_pause_min, proven_pause_max)
+                                 : std::clamp(2 * peer.pause, untried_pause_min, untried_pause_max);
+    peer.retry_at = now + peer.pause;
+    peer.attempt.reset();
+    peer.why = why;
+}
+
+void Rendezvous::give_up(const std::string& machine, const std::string& why, base::Instant now) {
+    Peer& peer = peers_[machine];
+    const std::string text = envelope::as_printable(why, envelope::max_short_text);
+    ++counters_.failed;
+    back_off(peer, text, now);
+    messages_.push_back(
+        {machine,
+         {.kind = DirectNotice::Kind::failed, .why = text, .wait_ms = whole_ms(peer.pause)}});
+}
+
+void Rendezvous::on_linked(const std::string& machine) {
+    Peer& peer = peers_[machine];
+    peer.attempt.reset();
+    peer.why.clear();
+}
+
+void Rendezvous::on_unlinked(const std::string& machine, Ending ending, const std::string& why,
+                             base::Duration lifetime, base::Instant now) {
+    Peer& peer = peers_[machine];
+    peer.has_worked = ending != Ending::useless;
+    if (ending == Ending::routine || lifetime >= stable_link_time) {
+        peer.pause = {};
+    }
+    // The other router may have noticed the end first, and have begun the next attempt.
+    std::optional<Attempt> next = std::move(peer.attempt);
+    back_off(peer, ending == Ending::routine ? "" : why, now);
+    peer.attempt = std::move(next);
+}
+
+void Rendezvous::on_deadline(base::Instant now) {
+    for (auto& [machine, peer] : peers_) {
+        if (!peer.attempt) {
+            continue;
+        }
+        Attempt& attempt = *peer.attempt;
+        if (attempt.dial_at <= now && attempt.phase == Phase::asking) {
+            attempt.dial_at = now + attempt_interval_min;  // the leader may not be ready yet
+            messages_.push_back({machine, {.kind = DirectNotice::Kind::want}});
+        } else if (attempt.dial_at <= now) {
+            attempt.dial_at = base::never;
+            dial({.kind = DirectDial::Kind::punch,
+                  .machine = machine,
+                  .attempt = attempt.number,
+                  .address = attempt.their_outside,
+                  .from_port = attempt.port,
+                  .is_tls_client = leads(machine)},
+                 now);
+        } else if (attempt.until <= now) {
+            on_phase_over(machine, attempt, now);
+        }
+    }
+}
+
+base::Instant Rendezvous::next_deadline() const {
+    base::Instant next = base::never;
+    for (const auto& [machine, peer] : peers_) {
+        if (peer.attempt) {
+            next = std::min({next, peer.attempt->until, peer.attempt->dial_at});
+        }
+    }
+    return next;
+}
+
+Rendezvous::Status Rendezvous::status(const std::string& machine) const {
+    const auto found = peers_.find(machine);
+    if (found == peers_.end()) {
+        return {};
+    }
+    return {found->second.attempt.has_value(), found->second.why, found->second.retry_at};
+}
+
+std::size_t Rendezvous::attempts() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        peers_, [](const auto& one) { return one.second.attempt.has_value(); }));
+}
+
+}  // namespace jetway::router
