@@ -228,7 +228,7 @@ private:
                                milliseconds(250), 0);
                 pass(seconds(15));
                 const router::Neighbour* link = link_of(flow.from, flow.to);
-                return fail(link != nullptr && link->streams
+                return fail(link != nullptr && !link->is_opening
                                 ? machine(flow.from).name + " keeps a slow direct link"
                                 : "");
             }

@@ -83,7 +83,7 @@ std::vector<mounts::MountService> mount_services_of(const router::RouteTable& ta
                      .here = at.self,
                      .announced = offer.up() && !(at.reachable() && entry.avoids(at)),
                      .weight = offer.weight,
-                     .cost = at.cost});
+                     .cost = at.distance});
             }
         }
         all.push_back(std::move(service));

@@ -25,7 +25,10 @@ Answer answer_streams(const RouterState& router, const ControlRequest& /*request
         const StreamUse* known = router.stream_ends->use_of(one.id);
         const StreamUse& use = known != nullptr ? *known : of_router;
         const gossip::LearnedRoute* way = router.gossip.selected(one.machine);
-        const Neighbour* next = way != nullptr ? router.neighbours.find(way->link) : nullptr;
+        const Neighbour* direct = router.neighbours.direct_to(one.machine);
+        const Neighbour* next = direct != nullptr && direct->streams ? direct
+                                : way != nullptr ? router.neighbours.find(way->link)
+                                                 : nullptr;
         rows.add("id", hexadecimal(one.name), "service", use.service, "from", use.owner,
                  "machineId", one.machine, "via", next != nullptr ? next->machine : std::string(),
                  "opened", one.opened_here, "state", one.state, "ageMs",

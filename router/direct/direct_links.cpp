@@ -16,9 +16,9 @@ constexpr base::Duration direct_measure_timeout = std::chrono::seconds(2);
 constexpr base::Duration direct_switch_interval = std::chrono::milliseconds(10);
 constexpr base::Duration direct_watch_interval = std::chrono::seconds(1);
 constexpr base::Duration marker_interval = std::chrono::milliseconds(500);
-// While relays keep earlier envelopes, all new ones wait. That time doubles with each failure.
-constexpr base::Duration backlog_timeout_min = std::chrono::milliseconds(250);
-constexpr int backlog_doublings_max = 4;
+// Heavy senders wait while relays deliver their backlog. After that, all senders wait, but briefly.
+constexpr base::Duration heavy_backlog_timeout = std::chrono::seconds(60);
+constexpr base::Duration backlog_timeout = std::chrono::milliseconds(500);
 constexpr base::Duration race_period = std::chrono::seconds(3);
 constexpr int lost_periods_max = 2;
 constexpr std::uint64_t loaded_period_bytes = 48'000;
@@ -150,7 +150,7 @@ void DirectLinks::on_frame(Connection& connection, base::ByteView body, base::In
         link.has_marker_arrived = link.has_marker_arrived || !notice->is_doubtful;
         if (notice->is_doubtful) {
             link.doubtful_since = std::min(link.doubtful_since, now);
-            link.marker_at = std::min(link.marker_at, now + 2 * direct_switch_interval);
+            link.marker_at = std::min(link.marker_at, now + direct_measure_interval);
         }
         link.review_at = now;
     }
@@ -260,7 +260,7 @@ void DirectLinks::measure(Link& link, Neighbour& neighbour, Connection& connecti
     if (link.race.is_direct_ahead(false, now)) {
         link.phase = Phase::switching;
         link.phase_at = link.marker_at = now;
-        neighbour.streams = true;
+        neighbour.streams = neighbour.is_draining = true;
         listener_.on_phase(neighbour, link.phase);
         return go_on_switching(link, neighbour, connection, now);
     }
@@ -287,27 +287,31 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
                                   base::Instant now) {
     const std::string& machine = neighbour.machine;
     const Neighbour* tunnel = peering_.neighbours().tunnel_to(machine);
+    if (neighbour.is_draining && link.has_marker_arrived &&
+        (tunnel == nullptr || !tunnel->fair_queue.has_flows())) {
+        neighbour.is_draining = link.has_marker_arrived = false;
+        link.marker = ++markers_;
+        link.phase_at = link.marker_at = now;
+        link.doubtful_since = base::never;
+    }
     if ((link.has_marker_arrived && (tunnel == nullptr || tunnel->kept_bytes() == 0)) ||
         !has_sound_route(machine)) {
         link.phase = Phase::in_use;
         link.phase_at = link.period_at = now;
         link.race.begin_period();
-        failed_switches_.erase(machine);
-        neighbour.is_opening = false;
+        neighbour.is_opening = neighbour.is_draining = false;
+        neighbour.heavy_senders.clear();
         connection.terminal.resume(neighbour.session, 0, now);
         neighbour.fair_queue.on_new_connection();
         check(machine, now);
         return listener_.on_phase(neighbour, link.phase);
     }
-    const auto failed = failed_switches_.find(machine);
-    const int failures = failed != failed_switches_.end() ? failed->second : 0;
     const bool has_backlog = !link.has_marker_arrived && link.doubtful_since != base::never &&
-                             now - link.doubtful_since >= backlog_timeout_min * (1 << failures);
-    if (has_backlog || now - link.phase_at >= of_.options.terminal.dead_after) {
-        std::erase_if(failed_switches_,
-                      [this](const auto& one) { return !gossip_.find(one.first); });
-        failed_switches_[machine] = std::min(failures + 1, backlog_doublings_max);
-        return retire(machine, Ending::broken, "earlier envelopes still wait at a relay", now);
+                             now - link.doubtful_since >= backlog_timeout;
+    if (neighbour.is_draining
+            ? now - link.phase_at >= heavy_backlog_timeout
+            : has_backlog || now - link.phase_at >= of_.options.terminal.dead_after) {
+        return retire(machine, Ending::useless, "earlier envelopes still wait at a relay", now);
     }
     link.review_at = now + direct_switch_interval;
     if (!link.has_marker_arrived && now >= link.marker_at) {

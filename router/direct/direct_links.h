@@ -6,6 +6,9 @@
 //                            until a marker has       what has not arrived, and says GOODBYE
 //                            crossed the routed path
 //
+// A switch has two markers. Until the first has arrived, only heavy senders wait, so that their backlog
+// at the relays delays nobody else.
+//
 // A direct link is a Neighbour without routes, like a tunnel. It is never resumed.
 //
 // Promises: both switches lose, repeat and reorder nothing. When the link breaks, its unacknowledged
@@ -125,7 +128,6 @@ private:
     Listener& listener_;
     std::map<std::string, Link, std::less<>> links_;
     std::map<TerminalId, std::string> greeting_;  // we have dialled, and wait for their HELLO
-    std::map<std::string, int> failed_switches_;  // in a row
     std::uint64_t markers_ = 0;
 };
 

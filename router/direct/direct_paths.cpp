@@ -239,7 +239,7 @@ void DirectPaths::on_phase(const Neighbour& link, DirectLinks::Phase phase) {
 void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std::string& why) {
     broken_ += link.has_final_ack ? 0 : 1;
     of_.shared.reports.push_back(
-        {link.streams ? base::Report::Level::info : base::Report::Level::debug,
+        {!link.is_opening ? base::Report::Level::info : base::Report::Level::debug,
          "direct link down",
          {{"peer", link.machine}, {"why", why}}});
     if (incarnations_.contains(link.machine)) {
@@ -264,7 +264,7 @@ void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std:
 
 DirectPaths::Path DirectPaths::path_to(const std::string& machine) const {
     if (const Neighbour* link = of_.peering.neighbours().direct_to(machine)) {
-        return {link->streams ? "direct" : "trying"};
+        return {link->is_opening ? "trying" : "direct"};
     }
     if (is_next_hop(machine)) {
         return {"neighbour"};

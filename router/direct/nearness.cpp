@@ -50,7 +50,8 @@ std::vector<std::string> Nearness::review(RouteTable& table, const gossip::Gossi
         const auto is_near = [&own](const std::string& one) { return looks_near(one, own); };
         if (is_far && candidates < candidates_max && view.catalog != nullptr &&
             view.catalog->direct && has_rival(*view.catalog, table) &&
-            std::ranges::any_of(view.catalog->addresses, is_near)) {
+            (view.catalog->addresses.empty() ||  // a machine that relays nothing announces none
+             std::ranges::any_of(view.catalog->addresses, is_near))) {
             ++candidates;
             if (measured == round_trips_.end()) {
                 unmeasured.emplace_back(view.machine);

@@ -32,7 +32,9 @@ bool is_between_retries(base::Duration down_for) {
 bool chooses_us(const std::string& machine, const MeshView& mesh, std::size_t neighbours) {
     const KnownMachine us{.name = mesh.self, .address = {}};
     std::vector<KnownMachine> others = mesh.members;
-    std::erase_if(others, [&](const KnownMachine& one) { return one.name == machine; });
+    if (std::erase_if(others, [&](const KnownMachine& one) { return one.name == machine; }) == 0) {
+        return false;  // it has left the ring, for example because it relays nothing now
+    }
     others.push_back(us);
     const std::vector<KnownMachine> chosen =
         chosen_neighbours(machine, std::move(others), neighbours);

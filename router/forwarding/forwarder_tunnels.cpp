@@ -10,6 +10,7 @@ namespace {
 constexpr base::Duration demand_note_interval = std::chrono::milliseconds(100);
 constexpr std::size_t noted_body_min = 4'097;  // the shortcut takes none of these
 constexpr std::size_t direct_notice_bytes_max = 4'096;
+constexpr std::size_t heavy_senders_max = 4'096;  // then all senders count
 constexpr std::size_t direct_news_max = 4'096;
 
 }  // namespace
@@ -46,7 +47,17 @@ Neighbour* Forwarder::direct_link_for(Transit& transit, base::Instant now) {
         return nullptr;
     }
     if (machine->direct != 0) {
-        return neighbours_.find(machine->direct);
+        Neighbour* link = neighbours_.find(machine->direct);
+        if (link == nullptr || !link->is_draining ||
+            link->heavy_senders.size() >= heavy_senders_max) {
+            return link;
+        }
+        const std::size_t sender = std::hash<std::string_view>{}(transit.view.source);
+        const std::string_view service = envelope::split_address(transit.view.destination).service;
+        if (transit.body.size() >= noted_body_min || flow_.held(transit.pin, service) != nullptr) {
+            link->heavy_senders.insert(sender);
+        }
+        return link->heavy_senders.contains(sender) ? link : nullptr;
     }
     const bool is_large = transit.body.size() >= noted_body_min;
     if ((is_large || now >= machine->note_at) && direct_news_.size() < direct_news_max &&

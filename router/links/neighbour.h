@@ -13,6 +13,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "gossip/routes.h"
@@ -57,6 +58,9 @@ struct Neighbour {
     bool is_opening = false;          // a tunnel that has sent nothing yet
     bool has_final_ack = false;       // the other end has ignored all that it hasn't acknowledged
     std::uint64_t stream_frames = 0;  // through a tunnel, in both directions
+    // A direct link before its switch takes only the senders that may have a backlog at a relay.
+    bool is_draining = false;
+    std::set<std::size_t> heavy_senders;  // hashes of their addresses
 
     FairQueue fair_queue;
     terminal::Reassembly reassembly;

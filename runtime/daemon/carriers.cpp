@@ -195,7 +195,8 @@ void Carriers::dial(std::size_t link) {
                 !names.empty() && !router::certifies(names, peer, router_.options()) &&
                 hinted_.contains(peer)) {
                 router_.on_dial_failed(
-                    *index, {"certificate", names.front() + " has that address in this network"},
+                    *index,
+                    {"certificate", "dialled to reach " + peer + ", but this is " + names.front()},
                     loop_.now());
                 return;
             }

@@ -31,6 +31,12 @@ class AppliedMesh(JoinedMesh):
             return file.exists() and {row["machine"] for row in json.loads(file.read_text())["addresses"]} - {"hub"}
         until(lambda: all(map(knows_another, machines)), what="stored addresses besides the hub's")
 
+    def is_whole_beside_hub(self):
+        """A machine that has just joined has only its link to the hub."""
+        def links(router):
+            return {row["machineId"] for row in router.ask("neighbours")["neighbours"] if row["state"] == "up"}
+        until(lambda: all(links(router) - {"hub"} for router in self.routers.values()), 20, "links beside the hub's")
+
     def settings(self, machine):
         return [(row["key"], row["value"], row["source"]) for row in self.routers[machine].ask("config")["settings"]]
 

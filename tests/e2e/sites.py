@@ -53,7 +53,7 @@ class Sites:
         return ["ip", "netns", "exec", self.namespace(name)]
 
     def run(self, name, *command, **how):
-        return subprocess.run([*self.inside(name), *command], check=True, text=True, stdout=subprocess.PIPE, **how).stdout
+        return subprocess.check_output([*self.inside(name), *command], text=True, **how)
 
     def public(self, name, delay=0):
         """`delay` is in seconds, one way. Without one, all public machines are on one network."""
@@ -117,7 +117,8 @@ class Sites:
         ends = [in_namespace(self.namespace(name), lambda: tun("wan")),
                 in_namespace(self.namespace("core"), lambda: tun(port))]
         self._ip("core", f"link set {port} up txqueuelen 10000", f"route add {address} dev {port}")
-        self._ip(name, "link set wan up txqueuelen 10000", f"address add {address} dev wan", "route add default dev wan")
+        self._ip(name, "link set wan up txqueuelen 10000", f"address add {address} dev wan",
+                 "route add default dev wan")
         line = subprocess.Popen([sys.executable, pathlib.Path(__file__).with_name("delay_line.py"), *map(str, ends),
                                  str(delay)], pass_fds=ends)
         self._world.stack.callback(line.wait)

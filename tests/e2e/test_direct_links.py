@@ -153,8 +153,9 @@ class DirectLinks(AppliedMesh):
         for machine, router in self.routers.items():
             ways = router.ask("graph", all=True)["ways"]
             self.assertEqual([way for way in ways if way["neighbour"] == "app" != way["machineId"]], [], machine)
+        self.is_whole_beside_hub()
         self.routers.pop("hub").kill()
-        self.is_whole()
+        self.is_whole(deadline=20)
         self.assertLessEqual(len(links()), 2)
         plan = json.loads(self.at("app", "plan", "live", "--json").stdout)
         self.assertEqual(len(plan["machines"]), 4)

@@ -24,7 +24,7 @@ class Members(AppliedMesh):
         laptop.signal(signal.SIGSTOP)
         self.addCleanup(laptop.signal, signal.SIGCONT)
         self.at("app", "doctor", "--timeout", "1s")  # its unanswered questions are no finding later
-        self.is_whole(deadline=30)
+        self.is_whole(deadline=40)
         code, findings = self.findings("app")
         self.assertEqual((code, [finding[:2] for finding in findings if finding[1] == "laptop"]),
                          (0, [("note", "laptop")]), findings)
@@ -50,6 +50,7 @@ class Members(AppliedMesh):
     def test_all_restart_without_the_hub(self):
         self.mesh_with_db("laptop")
         members = ("store", "app", "laptop")
+        self.is_whole_beside_hub()
         self.routers.pop("hub").kill()
         self.is_whole()
         self.have_stored_addresses(*members)

@@ -12,7 +12,7 @@ namespace {
 // The seed m0 is public. m1 and m2 are in one office, and m3 is public, too. With `relays` off, a
 // machine has links only to anchors.
 struct Office {
-    static sim::Topology network(base::Duration delay) {
+    static sim::Topology network(base::Duration delay, std::uint64_t hub_bandwidth) {
         base::Random random(1);
         sim::Topology topology = *sim::make_topology("mesh", 4, random);
         topology.seeds = {0};
@@ -25,6 +25,9 @@ struct Office {
         }
         for (sim::Link& link : topology.links) {
             link.a_dials = link.b_dials = false;
+            link.bandwidth = topology.machines[link.a].site == topology.machines[link.b].site
+                                 ? 0
+                                 : hub_bandwidth;
             link.latency = topology.machines[link.a].site == topology.machines[link.b].site
                                ? std::chrono::microseconds(100)
                                : delay;
@@ -38,7 +41,8 @@ struct Office {
         return options;
     }
 
-    explicit Office(base::Duration delay = milliseconds(1)) : world(network(delay), options(), 1) {
+    explicit Office(base::Duration delay = milliseconds(1), std::uint64_t hub_bandwidth = 0)
+        : world(network(delay, hub_bandwidth), options(), 1) {
         for (const sim::HostId id : {0U, 3U, 2U, 1U}) {
             sim::Host& host = world.host(id);
             host.certificate = {.names = {host.name}, .key = "key of " + host.name};
@@ -137,6 +141,28 @@ TEST_SUITE("router.direct") {
         office.world.resume_reading(sink);
         office.send_for(sender, "sink@m2", seconds(5));
         office.pass(seconds(1));
+        CHECK(office.router(1).direct_paths().counters().up == 1);
+        CHECK(office.ledger.reordered() == "");
+        CHECK(office.delivered_once() == office.ledger.entries().size());
+    }
+
+    TEST_CASE("large envelopes that queue at a slow hub delay the switch, and no other sender") {
+        Office office(milliseconds(1), 500'000);
+        office.service(2, {"sink"});
+        sim::Service& heavy = office.service(1);
+        sim::Service& light = office.service(1);
+        office.service(2, {"other"});
+        office.ledger.expect_delivery();
+        for (int i = 0; i < 20; ++i) {
+            heavy.send_to(office.world, "sink@m2", 200'000);
+        }
+        for (int i = 0; i < 30; ++i) {
+            light.send_to(office.world, "other@m2");
+            const std::size_t number = office.ledger.entries().size();
+            heavy.send_to(office.world, "sink@m2", 10'000);
+            office.pass(milliseconds(500));
+            CHECK(office.ledger.entries().at(number).delivered == 1);
+        }
         CHECK(office.router(1).direct_paths().counters().up == 1);
         CHECK(office.ledger.reordered() == "");
         CHECK(office.delivered_once() == office.ledger.entries().size());
