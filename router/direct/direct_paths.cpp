@@ -82,22 +82,23 @@ void DirectPaths::want(const std::string& machine) {
 
 // The source of a notice may be forged. So it can cause dials, but no link.
 void DirectPaths::on_notice(const std::string& machine, const DirectNotice& notice) {
-    using Kind = DirectNotice::Kind;
+    using Notice = DirectNotice::Kind;
     const std::optional<gossip::Gossip::MachineView> view = of_.gossip.find(machine);
     if (!view || view->selected == nullptr || view->catalog == nullptr) {
         return;
     }
-    if (notice.kind == Kind::probe || notice.kind == Kind::echo || notice.kind == Kind::marker) {
+    if (notice.kind == Notice::probe || notice.kind == Notice::echo ||
+        notice.kind == Notice::marker) {
         return links_.on_notice(machine, notice, of_.now);
     }
     incarnations_[machine] = view->catalog->incarnation;
-    if (notice.kind == Kind::want || notice.kind == Kind::offer) {
+    if (notice.kind == Notice::want || notice.kind == Notice::offer) {
         Refused why = why_not(machine);
         why = why ? why : why_full(machine);
         if (why) {
             return rendezvous_.give_up(machine, *why, of_.now);
         }
-        if (notice.kind == Kind::want && links_.has(machine)) {
+        if (notice.kind == Notice::want && links_.has(machine)) {
             return links_.check(machine, of_.now);
         }
     }

@@ -121,21 +121,21 @@ void Rendezvous::on_offer(const std::string& machine, const DirectNotice& offer,
 
 void Rendezvous::on_step(const std::string& machine, Attempt& attempt, const DirectNotice& notice,
                          base::Instant now) {
-    using Kind = DirectNotice::Kind;
+    using Step = DirectNotice::Kind;
     const bool is_leader = leads(machine);
     const std::string outside = notice.addresses.empty() ? "" : notice.addresses.front();
-    if (notice.kind == Kind::answer && is_leader && attempt.phase == Phase::asking) {
+    if (notice.kind == Step::answer && is_leader && attempt.phase == Phase::asking) {
         attempt.phase = Phase::plain;
         attempt.round_trip = now - attempt.timed_at;
         attempt.until = now + std::clamp(4 * attempt.round_trip, plain_time_min, plain_time_max);
         attempt.peer_can_punch = notice.can_punch;
         dial_all(machine, notice, now);
-    } else if (notice.kind == Kind::punch && !is_leader && can_punch() &&
+    } else if (notice.kind == Step::punch && !is_leader && can_punch() &&
                attempt.round < rounds_max) {
         attempt.their_outside = outside;
         attempt.timed_at = now;
         observe(machine, attempt, now);
-    } else if (notice.kind == Kind::ready && is_leader && attempt.phase == Phase::waiting) {
+    } else if (notice.kind == Step::ready && is_leader && attempt.phase == Phase::waiting) {
         if (outside.empty()) {
             attempt.obstacle = envelope::as_printable(notice.why, envelope::max_reason);
             return on_phase_over(machine, attempt, now);
@@ -148,8 +148,8 @@ void Rendezvous::on_step(const std::string& machine, Attempt& attempt, const Dir
         attempt.phase = Phase::punching;
         attempt.dial_at = now + attempt.round_trip / 2;
         attempt.until = attempt.dial_at + punch_timeout + 2 * attempt.round_trip;
-        messages_.push_back({machine, {.kind = Kind::sync, .number = attempt.number}});
-    } else if (notice.kind == Kind::sync && !is_leader && attempt.phase == Phase::waiting) {
+        messages_.push_back({machine, {.kind = Step::sync, .number = attempt.number}});
+    } else if (notice.kind == Step::sync && !is_leader && attempt.phase == Phase::waiting) {
         attempt.phase = Phase::punching;
         attempt.dial_at = now;
         attempt.until = now + notice_timeout;

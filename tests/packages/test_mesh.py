@@ -52,6 +52,9 @@ class EightMachines(unittest.TestCase):
             wanted = "hello" if name in ("app", "late") else "refused"
             until(lambda: outcome() == wanted, 30, f"{wanted} at {name}", every=0.1)  # noqa: B023
 
+    def doctor(self, name):
+        return self.systems[name].run("jetway", "doctor", check=False).stdout
+
     def test_a_rule_is_applied_once_and_holds_without_the_hub(self):
         self.hub.shell("jetway init --address 198.51.100.1:9001")
         first = [name for name in SITES if name != "late"]
@@ -96,10 +99,11 @@ class EightMachines(unittest.TestCase):
         self.everywhere(others, "systemctl start jetway")
         print(f"without the hub, the mesh was whole {self.is_whole(others):.2f} s after all had restarted")
         self.rule_holds(others)
-        findings = self.systems["shop"].run("jetway", "doctor", check=False).stdout
+        # doctor judges the links of a router once it has had a few seconds to choose them.
+        single_relay = "second: these sites reach each other only through this machine"
+        findings = until(lambda: single_relay in (text := self.doctor("shop")) and text, 30, single_relay, every=0.5)
         self.assertIn("hub: this member can't be reached", findings)
         self.assertIn("These services went with it: web", findings)
-        self.assertIn("second: these sites reach each other only through this machine", findings)
         self.assertNotIn("the link to", findings)
 
 
