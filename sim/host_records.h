@@ -1,4 +1,4 @@
-// What the daemon does with a router's records, for a simulated machine: it gives the router keys,
+// This class does the daemon's work on records for a simulated machine. It gives the router keys,
 // keeps the mesh configuration and the members for the next router, and applies that configuration.
 #pragma once
 

@@ -8,7 +8,7 @@
 
 namespace jetway::router {
 
-// What the daemon knows about this machine's place in the network.
+// The daemon tells the router these facts about this machine's place in the network.
 struct OwnAddresses {
     std::vector<std::string> offered{};    // where others may try to dial it, the best first
     std::vector<std::string> observers{};  // routers that can tell it its address outside its NAT

@@ -105,7 +105,7 @@ void StoredState::restore_members(const std::string& path) {
     if (!stored) {
         return;
     }
-    // Nobody knows what happened while this router was off, so that time doesn't count as missing.
+    // This router saw no member while it was off, so that time doesn't count as missing.
     const base::Instant now = carriers_.loop().now();
     carriers_.router().records(now).restore(stored->members, now);
     std::vector<KnownMachine> reached;

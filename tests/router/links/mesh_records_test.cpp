@@ -1,4 +1,4 @@
-// What a router takes from a neighbour's RECORDS: the mesh configuration, signed policies, members.
+// A router takes the mesh configuration, signed policies and members from a neighbour's RECORDS.
 #include <doctest/doctest.h>
 
 #include "envelope/digest.h"
