@@ -147,6 +147,16 @@ std::vector<Probe> Dialable::take_probes(const MeshView& mesh,
             probes.push_back({machine.address, machine.name});
         }
     }
+    // If all neighbours have dialled first, this router would have no address to store.
+    if (probes.empty() && now >= next_probes_at_ && anchors(seeds).size() == seeds.size()) {
+        for (const KnownMachine& machine : mesh.chosen) {
+            if (mesh.neighbours.contains(machine.name) && !is_among(seeds, machine.name) &&
+                take_attempt(machine, now)) {
+                probes.push_back({machine.address, machine.name});
+                break;
+            }
+        }
+    }
     if (!probes.empty()) {
         next_probes_at_ = now + round_interval;
     }

@@ -32,7 +32,8 @@ public:
     void forget_old(const MeshView& mesh, bool has_seed,
                     const std::function<bool(const std::string&)>& has_left, base::Instant now);
 
-    // Private addresses are probed only while the router `needs_anchors`.
+    // Private addresses are probed only while the router `needs_anchors`. The exception is that of a
+    // chosen neighbour, as long as no member besides the seeds has answered.
     std::vector<Probe> take_probes(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
                                    bool needs_anchors, base::Instant now);
     // The seeds, and after them the members that answer, the best first.

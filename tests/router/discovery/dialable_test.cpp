@@ -52,6 +52,14 @@ TEST_SUITE("discovery.dialable") {
         CHECK(probe({}, false).empty());
     }
 
+    TEST_CASE_FIXTURE(MachineBehindNat, "a neighbour that has dialled first gets stored, too") {
+        seeds.push_back(members[3]);
+        mesh.chosen = {members[2], members[0], members[1]};
+        mesh.neighbours = {"a-near", "b-far", "hub"};
+        CHECK(probe({"a-near", "b-far"}, false, 3'600) == Probed{"a-near"});
+        CHECK(dialable.stored() == std::vector{members[0]});
+    }
+
     TEST_CASE_FIXTURE(MachineBehindNat, "another network is a better anchor than our own") {
         CHECK(probe({"a-near", "b-far"}, true) == Probed{"second", "b-far", "a-near"});
         CHECK(dialable.anchors(seeds) == std::vector{members[2], members[1], members[0]});
