@@ -28,6 +28,7 @@ LONG = bool(os.environ.get("JETWAY_LONG"))
 ADDRESSES = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3", "d": "10.0.0.4"}
 WIRES = [("a", "b"), ("b", "c"), ("a", "d"), ("d", "c")]
 PATIENCE = 4  # seconds
+CURL_RESET = (7, 55, 56)  # its exit codes for a reset while it connects, sends or receives
 POSTGRES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), default=pathlib.Path("/usr/lib/postgresql"))
 
 # Each service, and its port on machine c. Machine a listens on the same port, so programs need no options.

@@ -3,6 +3,7 @@
 import json
 import unittest
 
+from square import CURL_RESET
 from web_mesh import GOOD, OTHER, WebMesh
 
 MAIL = f'{{name: mail, address: "tcp://127.0.0.1:{GOOD}", ports: [{GOOD}, {OTHER}, 9], capabilities: [tls, imap]}}'
@@ -25,7 +26,7 @@ class Addresses(WebMesh):
             for port in (GOOD, OTHER):
                 self.assertEqual(self.curl(f"http://mail:{port}/", family), {f"c:{port}": 1})
             for closed in ("http://mail:8500/", f"http://relay:{OTHER}/"):
-                self.assertIn(self.at("a", "curl", "-s", family, closed).returncode, (7, 56))
+                self.assertIn(self.at("a", "curl", "-s", family, closed).returncode, CURL_RESET)
 
     def test_other_machines_cant_use_the_ipv6_addresses(self):
         address = self.at("a", "dig", "+short", "AAAA", "mail.mesh.internal").stdout.strip()

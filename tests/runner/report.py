@@ -8,6 +8,7 @@ from counts import Counts
 
 MISSING = ": missing: "  # in the reason for a skip, if a tool is not installed or a download has failed
 SHOWN_LINES = 300
+REASON_WIDTH = 300  # the summary repeats the first failed assertion of each job
 PASSED_NODE_TEST = re.compile(r"^ *# Subtest: .*\n *ok \d+ .*\n +---\n(?: +\w+: .*\n)* +\.\.\.\n", re.MULTILINE)
 
 
@@ -34,6 +35,7 @@ class Report:
         self.log_folder, self.in_ci = log_folder, in_ci
         self.totals = collections.defaultdict(lambda: Counts(0))
         self.failed_jobs = []
+        self.reasons = {}
 
     def add(self, outcome):
         job, counts = outcome.job, judge(outcome, self.in_ci)
@@ -55,13 +57,15 @@ class Report:
         log.parent.mkdir(parents=True, exist_ok=True)
         output = assertions_first(outcome.output)
         log.write_text(output)
+        if output.startswith("FAILED "):
+            self.reasons[outcome.job.name] = [f"    | {line[:REASON_WIDTH]}" for line in output.splitlines()[:2]]
         print(excerpt(output))
         why = f"exit code {outcome.exit_code}" if outcome.exit_code else "it ran no test, or a tool is missing"
         print(f"    {why}; the whole output is in {log}")
 
     def summary(self):
         tests = self.totals["tests"]
-        lines = [f"FAILED {name}" for name in self.failed_jobs]
+        lines = [line for name in self.failed_jobs for line in (f"FAILED {name}", *self.reasons.get(name, []))]
         for unit, total in self.totals.items():
             if total is not tests:
                 lines.append(f"{unit}: {total.passed} of {total.passed + total.failed} ok")

@@ -233,6 +233,13 @@ class Bookkeeping(WithFolder):
         self.assertIsNone(next_job([short], [alone], 2))
         self.assertIsNone(next_job([short], [short, long], 2))
 
+    def test_the_summary_repeats_the_first_failed_assertion(self):
+        report = Report(self.folder, in_ci=False)
+        output = "log\nFAILED test_a\nTraceback (most recent call last):\n  here\nKeyError: 1\n0 passed, 1 failed\n"
+        with contextlib.redirect_stdout(io.StringIO()):
+            report.add(Outcome(Job("sample", [], counts.python), 1, output, 1))
+        self.assertEqual(report.summary().splitlines()[:3], ["FAILED sample", "    | FAILED test_a", "    | KeyError: 1"])
+
     def test_seeds_and_builds_are_not_counted_as_tests(self):
         report = Report(self.folder, in_ci=False)
         with contextlib.redirect_stdout(io.StringIO()):
