@@ -20,7 +20,6 @@ LONG_JOBS = {
     "tests/programs/test_programs.py": 70,
     "tests/e2e/test_websocket.py": 70,
     "tests/programs/test_ingress.py": 60,
-    "tests/faults/test_discovery.py": 50,
     "tests/faults/test_direct_nat.py": 50,
     "tests/e2e/test_admin.py": 40,
     "tests/e2e/test_calls.py": 40,
@@ -37,7 +36,7 @@ LONG_JOBS = {
     "tests/compat/test_surface.py": 25,
     "clients/python/tests/test_clients.py": 40,
 }
-ALONE = {"tests/attacks/test_all_at_once.py"}
+ALONE = {"tests/attacks/test_all_at_once.py", "tests/faults/test_discovery.py"}  # each fills two cores
 ALONE_IN_LONG_RUN = {
     "tests/faults/test_crowd.py",
     "tests/faults/test_slow_service.py",
