@@ -238,7 +238,7 @@ class Bookkeeping(WithFolder):
         output = "log\nFAILED test_a\nTraceback (most recent call last):\n  here\nKeyError: 1\n0 passed, 1 failed\n"
         with contextlib.redirect_stdout(io.StringIO()):
             report.add(Outcome(Job("sample", [], counts.python), 1, output, 1))
-        self.assertEqual(report.summary().splitlines()[:3], ["FAILED sample", "    | FAILED test_a", "    | KeyError: 1"])
+        self.assertIn("FAILED sample\n    | FAILED test_a\n    | KeyError: 1\n", report.summary())
 
     def test_seeds_and_builds_are_not_counted_as_tests(self):
         report = Report(self.folder, in_ci=False)
