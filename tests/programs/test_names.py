@@ -37,7 +37,6 @@ class Names(Square):
             sshd.wait()
             sshd = self.at_a("own-sshd", 22, *self.sshd("0.0.0.0"))  # while doors are open
         other = subprocess.run([*self.net.inside("a"), "curl", "--silent", "http://web:81/"], check=False)
-        # Depending on when curl looks, the connection has failed (7) or was reset (56).
         self.assertIn(other.returncode, CURL_RESET, "at another port, the connection breaks")
 
     def test_psql_with_a_database_of_its_own(self):
