@@ -304,7 +304,10 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
         return;
     }
     Machine& machine = found->second;
-    const auto replaces = [&] { return !machine.catalog || newer(catalog, *machine.catalog); };
+    const auto replaces = [&] {
+        return !machine.catalog || newer(catalog, *machine.catalog) ||
+               (!transit_ && !machine.is_catalog_announced());
+    };
     if (!replaces() || (filter(link, catalog, now) && !replaces())) {
         return;
     }

@@ -50,6 +50,10 @@ bool Machine::announced_by_anyone() const {
                        [](const Exchange& e) { return e.heard_route != 0; });
 }
 
+bool Machine::is_catalog_announced() const {
+    return std::ranges::find(exchanges, catalog_id, &Exchange::heard_catalog) != exchanges.end();
+}
+
 void Link::request(const std::string& machine, PendingRequest request) {
     PendingRequest& pending = requests[machine];
     pending.sequence = std::max(pending.sequence, request.sequence);

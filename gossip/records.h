@@ -75,6 +75,7 @@ struct Machine {
     Exchange& at(LinkId link);  // creates it if there is none
     void forget(LinkId link);
     bool announced_by_anyone() const;
+    bool is_catalog_announced() const;  // by any neighbour
 };
 
 using Machines = std::map<std::string, Machine, std::less<>>;

@@ -64,6 +64,13 @@ void Gossip::settle(Record& record, base::Instant now) {
         erase_if_unused(record);
         return;
     }
+    // A machine may restart with an earlier clock. Without transit, it never hears of our catalog
+    // and can't overtake it. So the catalog that the neighbours have counts, also if it is older.
+    if (!transit_ && machine.catalog && !machine.is_catalog_announced()) {
+        for (const Exchange& exchange : machine.exchanges) {
+            links_.at(exchange.link).want_full |= exchange.heard_catalog.digest != 0;
+        }
+    }
     if (machine.forgetting || !machine.routes.starves()) {
         machine.forgetting = false;
         machine.asks = 0;

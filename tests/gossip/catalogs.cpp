@@ -402,6 +402,25 @@ TEST_SUITE("gossip.own_machine") {
         CHECK(sent[0].catalogs[0].incarnation == 502);
     }
 
+    TEST_CASE("without transit, an older catalog counts once no neighbour has the newer one") {
+        for (const bool relays : {true, false}) {
+            Table t;
+            t.gossip.set_transit(relays, t.now);
+            t.meet(1, "b");
+            t.meet(2, "c");
+            const auto service_of_m = [&t] {
+                return t.gossip.find("m")->catalog->services[0].service.name;
+            };
+            for (const LinkId link : {1U, 2U}) {
+                t.say(link, {{"m", 1, 1, 1}}, {}, {Table::catalog("m", 500, 7, "former")});
+            }
+            t.say(1, {}, {}, {Table::catalog("m", 400, 1, "restarted")});
+            CHECK(service_of_m() == "former");
+            t.say(2, {}, {}, {Table::catalog("m", 400, 1, "restarted")});
+            CHECK(service_of_m() == (relays ? "former" : "restarted"));
+        }
+    }
+
     TEST_CASE("a machine overtakes a false catalog that has its own numbers") {
         Table t;
         t.serve("bank");

@@ -23,7 +23,7 @@ TEST_SUITE("sim.run") {
     TEST_CASE("meshes that have found mistakes before") {
         for (const std::uint64_t seed : std::vector<std::uint64_t>{
                  162, 261, 79602473435156U, 184719405623815U, 900002747U, 900003489U,
-                 128284659745289U, 700000195U, 800003720U, 910002304U, 910003324U}) {
+                 128284659745289U, 700000195U, 800003720U, 910002304U, 910003324U, 920008386U}) {
             CHECK(run(seed, {}).violation == "");
         }
     }
