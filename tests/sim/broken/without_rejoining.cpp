@@ -4,7 +4,9 @@
 
 TEST_SUITE("sim.checker") {
     TEST_CASE("if a settled router ignores the seed, the simulator finds a split mesh") {
-        const std::string found = jetway::sim::testing::first_violation(3'000, "the mesh is split");
+        // Every eighth run has a mesh with seeds.
+        const std::string found =
+            jetway::sim::testing::first_violation(3'000, "the mesh is split", {}, 8);
         CHECK_MESSAGE(!found.empty(), found);
     }
 }
