@@ -11,9 +11,9 @@ namespace jetway::envelope {
 
 namespace {
 
-constexpr std::array<std::string_view, 12> direct_kinds = {"want",  "offer",  "answer",  "punch",
-                                                           "ready", "sync",   "failed",  "probe",
-                                                           "echo",  "marker", "arrived", "stop"};
+constexpr std::array<std::string_view, 13> direct_kinds = {
+    "want",  "offer", "answer", "punch",   "ready", "sync",   "failed",
+    "probe", "echo",  "marker", "arrived", "stop",  "stopped"};
 
 bool read_direct_addresses(Cursor& cursor, std::vector<std::string>& addresses) {
     std::uint32_t count = 0;

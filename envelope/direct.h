@@ -12,7 +12,7 @@
 namespace jetway::envelope {
 
 struct DirectNotice {
-    // `arrived` and `stop` are DIRECT frames on the link. The others take the routed path, as the
+    // `arrived`, `stop` and `stopped` are DIRECT frames on the link. The others take the routed path, as the
     // data of error envelopes with this code.
     static constexpr std::string_view error_code = "direct";
     static constexpr std::size_t addresses_max = 5;
@@ -30,6 +30,7 @@ struct DirectNotice {
         marker,
         arrived,
         stop,
+        stopped,
     };
 
     Kind kind = Kind::want;

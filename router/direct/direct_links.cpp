@@ -140,11 +140,12 @@ void DirectLinks::on_frame(Connection& connection, base::ByteView body, base::In
     }
     Link& link = links_.at(neighbour->machine);
     if (notice->kind == DirectNotice::Kind::stop) {
+        // Closing now would drop our own final ACK if it waits behind large envelopes.
         neighbour->has_final_ack = true;
-        if (link.phase != Phase::retiring) {
-            link.ending = notice->is_useless ? Ending::useless : Ending::routine;
-            link.why = envelope::as_printable(notice->why, envelope::max_reason);
-        }
+        retire(neighbour->machine, notice->is_useless ? Ending::useless : Ending::routine,
+               envelope::as_printable(notice->why, envelope::max_reason), now);
+        send_frame(connection, {.kind = DirectNotice::Kind::stopped}, now);
+    } else if (notice->kind == DirectNotice::Kind::stopped && neighbour->has_final_ack) {
         listener_.close(connection, retired_code, link.why);
     } else if (notice->kind == DirectNotice::Kind::arrived && notice->number == link.marker) {
         link.has_marker_arrived = link.has_marker_arrived || !notice->is_doubtful;
@@ -393,8 +394,7 @@ void DirectLinks::on_ended(const Connection& connection) {
     const auto ended = links_.extract(neighbour->machine);
     const Link& link = ended.mapped();
     const terminal::Terminal& terminal = connection.terminal;
-    const bool is_orderly = terminal.closing_code() == retired_code;
-    neighbour->has_final_ack = neighbour->has_final_ack || is_orderly;
+    const bool is_orderly = neighbour->has_final_ack;
     of_.traffic.ended(*neighbour);
     listener_.on_down(
         peering_.neighbours().remove(link.id), is_orderly ? link.ending : Ending::broken,
