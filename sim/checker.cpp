@@ -269,6 +269,10 @@ void Checker::on_envelope(World& world, HostId host, std::optional<HostId> from,
         return;
     }
     ++journey.came[host];
+    // A job that a pool has returned leaves its first router again, with all its hops. That is no loop.
+    if (*from == journey.origin && frame.hops + 1 == world.host(*from).options.hop_limit) {
+        journey.routers.clear();
+    }
     const std::uint32_t machine = number_of_machine(frame.pin);
     const auto way_of = [&](HostId of) {
         const bool known = of < next_hops_.size() && machine < next_hops_[of].changes.size();

@@ -221,7 +221,9 @@ private:
     // A path that discovery doesn't dial gets so slow that the routed one is better.
     void slow_down_a_link() {
         for (const Flow& flow : flows_) {
-            if (needs_punch(flow) && link_of(flow.from, flow.to) != nullptr) {
+            // A link that carries nothing has too few PINGs to notice it so soon.
+            if (needs_punch(flow) && is_allowed(flow.destination, flow.from) &&
+                link_of(flow.from, flow.to) != nullptr) {
                 world_.story("the path between " + machine(flow.from).name + " and " +
                              machine(flow.to).name + " gets slow");
                 world_.degrade(world_.topology().link_between(flow.from, flow.to),
@@ -335,6 +337,13 @@ private:
         }
         fail(load_.are_over() ? load_.programs.wrong() : "a byte stream has not ended");
         pass(router::DirectLinks::idle_timeout + seconds(5));
+        for (HostId id = 0; id < world_.hosts(); ++id) {
+            if (world_.host(id).router->direct_paths().links().size() > 0) {
+                // The last traffic can cause an attempt after a long backoff.
+                pass(router::DirectLinks::idle_timeout + seconds(5));
+                break;
+            }
+        }
         for (HostId id = 0; id < world_.hosts(); ++id) {
             const router::Router& router = *world_.host(id).router;
             fail(router.direct_paths().links().size() > 0
