@@ -14,6 +14,7 @@ struct TcpStatistics {
     std::uint32_t retransmitted = 0;
     Duration round_trip{};
     Duration round_trip_min{};
+    bool has_peer_closed = false;  // also if its last bytes aren't read yet
 };
 
 // A handshake gets this on top of its timeout, for TLS, an upgrade, inner TLS and some losses.

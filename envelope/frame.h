@@ -47,7 +47,8 @@ inline constexpr std::uint8_t possible_duplicate = 4;
 inline constexpr std::uint8_t dry = 8;
 inline constexpr std::uint8_t sampled = 16;
 inline constexpr std::uint8_t all = 31;
-// Only on a direct link, and never passed on: the frame would otherwise have taken a tunnel.
+// The frame begins at its sender and ends at its receiver, and would otherwise have taken a tunnel.
+// It counts only on a direct link or a private link, and is never passed on.
 inline constexpr std::uint8_t is_protected = 32;
 }  // namespace flag
 

@@ -17,11 +17,11 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 25> hello_keys = {
-    "protocol",     "role",    "machineId", "incarnation",  "services", "token",   "session",
-    "received",     "address", "limits",    "catalogParts", "streams",  "carries", "connect",
-    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",   "accept",
-    "jobs",         "direct",  "observed",  "idleMs"};
+constexpr std::array<std::string_view, 27> hello_keys = {
+    "protocol",     "role",    "machineId", "incarnation",  "services", "token",    "session",
+    "received",     "address", "limits",    "catalogParts", "streams",  "carries",  "connect",
+    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",    "accept",
+    "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -141,6 +141,12 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "idleMs") {
         return cursor.read_unsigned(hello.idle_ms);
+    }
+    if (key == "dialPort") {
+        return cursor.read_unsigned(hello.dial_port);
+    }
+    if (key == "ownFrames") {
+        return cursor.read_boolean(hello.own_frames);
     }
     if (key == "accept") {
         return read_short_text(cursor, hello.accept);
@@ -286,7 +292,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U) +
                (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U) +
                (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
-               (hello.idle_ms == 0 ? 0U : 1U));
+               (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
+               (hello.own_frames ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -345,6 +352,12 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.idle_ms != 0) {
         packer.text("idleMs").number(hello.idle_ms);
+    }
+    if (hello.dial_port != 0) {
+        packer.text("dialPort").number(hello.dial_port);
+    }
+    if (hello.own_frames) {
+        packer.text("ownFrames").boolean(true);
     }
     if (!hello.accept.empty()) {
         packer.text("accept").text(hello.accept);

@@ -50,6 +50,8 @@ struct Hello {
     bool direct = false;          // this connection shall be a direct link
     std::string observed{};       // in the answer to an introduction: where it came from
     std::uint64_t idle_ms = 0;    // this router's proposal for the PINGs of an idle link
+    std::uint64_t dial_port = 0;  // the dialler's TCP port, as the sender sees it
+    bool own_frames = false;  // this router sees mutual TLS, and knows flag::is_protected on links
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

@@ -8,7 +8,7 @@
 
 namespace jetway::envelope {
 
-// It knows only the keys `source`, `destination`, `id`, `inReplyTo` and `timeoutMs`, with addresses
+// It knows only the keys `source`, `destination`, `replyTo`, `id`, `inReplyTo` and `timeoutMs`, with addresses
 // of up to 255 bytes and numbers as ids, and `data` as the last key.
 class UsualEnvelopeReader {
 public:
@@ -110,7 +110,10 @@ private:
         if (take_key("\251inReplyTo")) {
             return read_number(view.in_reply_to);
         }
-        return take_key("\251timeoutMs") && read_timeout(body, view);
+        if (take_key("\251timeoutMs")) {
+            return read_timeout(body, view);
+        }
+        return take_key("\247replyTo") && read_address(view.reply_to);
     }
 
     const std::uint8_t* at_;

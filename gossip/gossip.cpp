@@ -17,6 +17,9 @@ Gossip::Gossip(Options options, std::string machine, std::uint64_t incarnation)
 void Gossip::begin_call(base::Instant now) {
     started_ = started_.value_or(now);
     now_ = now;
+    if (now >= timer_at_) {
+        pace_.on_timer(now - std::exchange(timer_at_, base::never));
+    }
     ++call_;
     changed_.clear();
 }
@@ -252,7 +255,7 @@ void Gossip::on_deadline(base::Instant now) {
     while (const std::string_view* machine = due_.due(now)) {
         on_machine_due(*machines_.find(*machine), now);
     }
-    if (own_number_.on_deadline(now)) {
+    if (own_number_.on_deadline(now, overload_pause(now))) {
         offer_changed(*own_);
     }
     overtake(now);
@@ -274,34 +277,36 @@ base::Instant Gossip::next_deadline() const {
 
 // --- views
 
-Gossip::MachineView Gossip::view(const Record& record) const {
+Gossip::MachineView Gossip::view(const Record& record, RouteOrder order) const {
     if (&record == own_) {
         make_own_catalog();
     }
     const MachineRoutes& routes = record.second.routes;
-    routes.sort([this](LinkId a, LinkId b) { return before(a, b); });
+    if (order == RouteOrder::sorted) {
+        routes.sort([this](LinkId a, LinkId b) { return before(a, b); });
+    }
     const LearnedRoute* selected = routes.selected();
     return MachineView{record.first, routes.all(), selected, record.second.catalog,
                        selected == nullptr && !routes.all().empty()};
 }
 
-std::vector<Gossip::MachineView> Gossip::machines() const {
+std::vector<Gossip::MachineView> Gossip::machines(RouteOrder order) const {
     std::vector<MachineView> views;
     views.reserve(machines_.size());
     for (const Record& record : machines_) {
         if (&record == own_ || !record.second.routes.all().empty()) {
-            views.push_back(view(record));
+            views.push_back(view(record, order));
         }
     }
     return views;
 }
 
-std::optional<Gossip::MachineView> Gossip::find(std::string_view machine) const {
+std::optional<Gossip::MachineView> Gossip::find(std::string_view machine, RouteOrder order) const {
     const auto found = machines_.find(machine);
     if (found == machines_.end() || (&*found != own_ && found->second.routes.all().empty())) {
         return std::nullopt;
     }
-    return view(*found);
+    return view(*found, order);
 }
 
 std::vector<Gossip::LinkView> Gossip::links() const {

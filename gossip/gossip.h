@@ -37,6 +37,7 @@
 #include "envelope/announce.h"
 #include "gossip/options.h"
 #include "gossip/own_machine.h"
+#include "gossip/pace.h"
 #include "gossip/records.h"
 #include "gossip/routes.h"
 #include "gossip/rules.h"
@@ -54,6 +55,9 @@ struct Accepts {
     std::uint32_t max_frame = 0;  // the longest frame that it accepts, in bytes; 0 if unknown
     base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
 };
+
+// A hub has a route to each machine over each link, and sorting them takes long.
+enum class RouteOrder : std::uint8_t { sorted, selected_first };
 
 struct Counters {
     std::uint64_t announces_received = 0;
@@ -142,7 +146,7 @@ public:
 
     // Grows with every change of a route or a catalog.
     std::uint64_t table_version() const { return version_; }
-    // Grows only when a selected route changes, since forwarding uses no others.
+    // Grows only when the link, cost or hops of a selected route change. Forwarding uses no more.
     std::uint64_t selected_version() const { return selected_version_; }
     // The machines whose selected route or catalog may have changed in the last call of on_… or
     // set_…; each is listed once. The next such call clears the list.
@@ -160,7 +164,7 @@ public:
     };
     // Our own machine and all that have a route, sorted by name. The views are valid until the next
     // call of on_….
-    std::vector<MachineView> machines() const;
+    std::vector<MachineView> machines(RouteOrder order = RouteOrder::sorted) const;
     // Calls visit(machine, route) for every machine with a selected route, sorted by name.
     template <typename Visit>
     void for_each_selected(Visit&& visit) const {
@@ -175,7 +179,8 @@ public:
         const auto found = machines_.find(machine);
         return found != machines_.end() ? found->second.routes.selected() : nullptr;
     }
-    std::optional<MachineView> find(std::string_view machine) const;
+    std::optional<MachineView> find(std::string_view machine,
+                                    RouteOrder order = RouteOrder::sorted) const;
 
     struct LinkView {
         LinkId link;
@@ -188,6 +193,9 @@ public:
     };
     std::vector<LinkView> links() const;  // sorted by LinkId
     const Counters& counters() const { return counters_; }
+    // The pause between announcements that overload causes. It is usually 0.
+    base::Duration overload_pause(base::Instant now) const { return pace_.pause(now); }
+    bool is_overloaded(base::Instant now) const { return pace_.is_overloaded(now); }
 
     // A number far above every honest clock, in milliseconds. It grows with time.
     std::uint64_t latest_incarnation(base::Instant now) const;
@@ -239,6 +247,7 @@ private:
     void set_due(Record& record, base::Instant due);
     void on_machine_due(Record& record, base::Instant now);
     void ask(Record& record, base::Instant now);
+    base::Duration request_interval() const;
     void forget_catalog(Record& record);
     bool erase_if_unused(Record& record);
     void offer_changed(Record& record);
@@ -256,7 +265,7 @@ private:
     base::Duration heartbeat_interval(const Link& link) const;
     void drop_link(LinkId id, base::Instant now);
     bool before(LinkId a, LinkId b) const;
-    MachineView view(const Record& record) const;
+    MachineView view(const Record& record, RouteOrder order) const;
 
     // send.cpp: writes announcements.
     static bool lacks_catalog(const Machine& machine, const Exchange& exchange);
@@ -292,6 +301,8 @@ private:
     std::vector<Report> reports_;
     Counters counters_;
     base::Instant now_{};
+    Pace pace_;
+    base::Instant timer_at_ = base::never;  // next_deadline(), as take_outgoing() has left it
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;

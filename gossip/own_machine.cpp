@@ -1,11 +1,13 @@
 #include "gossip/own_machine.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace jetway::gossip {
 
 namespace {
 
+constexpr int pauses_between_raises = 4;
 constexpr base::Duration first_wait = std::chrono::milliseconds(100);
 constexpr base::Duration longest_wait = std::chrono::seconds(10);
 constexpr base::Duration quiet = std::chrono::seconds(60);  // after this, it starts anew
@@ -39,17 +41,17 @@ bool Overtaker::may_report(base::Instant now) {
     return may;
 }
 
-bool OwnMachine::request(std::uint64_t sequence, base::Instant now) {
+bool OwnMachine::request(std::uint64_t sequence, base::Instant now, base::Duration pause) {
     wanted_ = std::max(wanted_, sequence);
-    return on_deadline(now);
+    return on_deadline(now, pause);
 }
 
-bool OwnMachine::on_deadline(base::Instant now) {
+bool OwnMachine::on_deadline(base::Instant now, base::Duration pause) {
     if (wanted_ <= sequence_ || now < raise_at_) {
         return false;
     }
     sequence_ = wanted_;
-    raise_at_ = now + raise_interval;
+    raise_at_ = now + std::max(raise_interval, pauses_between_raises * pause);
     return true;
 }
 

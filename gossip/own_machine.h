@@ -54,9 +54,10 @@ public:
     std::uint64_t sequence() const { return sequence_; }
 
     // A neighbour asks for at least `sequence`. Returns true if the number grew at once; otherwise
-    // it grows at due().
-    bool request(std::uint64_t sequence, base::Instant now);
-    bool on_deadline(base::Instant now);  // returns true if the number grew
+    // it grows at due(). A new number reaches every router, so it is rarer with Pace's `pause`.
+    bool request(std::uint64_t sequence, base::Instant now, base::Duration pause = {});
+    // Returns true if the number grew.
+    bool on_deadline(base::Instant now, base::Duration pause = {});
     base::Instant due() const;
 
     void jump_past(std::uint64_t sequence) { sequence_ = std::max(sequence_, sequence + 1); }

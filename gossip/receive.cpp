@@ -407,7 +407,7 @@ void Gossip::hear_request(LinkId id, Link& link, const envelope::SequenceRequest
         mark_changed(id, link, *found, true);
     } else if (!ours) {
         pass_on(id, *found, request, now);
-    } else if (!withdrawn_ && own_number_.request(request.sequence, now)) {
+    } else if (!withdrawn_ && own_number_.request(request.sequence, now, overload_pause(now))) {
         offer_changed(*own_);
     }
 }

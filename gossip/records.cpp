@@ -43,6 +43,9 @@ void Machine::forget(LinkId link) {
     if (found != exchanges.end() && found->link == link) {
         exchanges.erase(found);
     }
+    if (4 * exchanges.size() < exchanges.capacity()) {  // a seed has many links for a while
+        exchanges.shrink_to_fit();
+    }
 }
 
 bool Machine::announced_by_anyone() const {

@@ -96,6 +96,9 @@ bool MachineRoutes::drop(LinkId link) {
         return false;
     }
     routes_.erase(found);
+    if (4 * routes_.size() < routes_.capacity()) {
+        routes_.shrink_to_fit();
+    }
     return true;
 }
 

@@ -116,6 +116,8 @@ std::vector<Gossip::Outgoing> Gossip::take_outgoing(const std::function<bool(Lin
             write_link(id, link, out);
         }
     }
+    const base::Instant next = next_deadline();
+    timer_at_ = next > now_ ? next : base::never;
     return out;
 }
 
@@ -137,6 +139,9 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
         writer.heartbeat();
     }
     const bool has_requests = !link.requests.empty();
+    if (has_requests || !link.changed.empty()) {
+        pace_.on_changes_sent(known_machines(), now_);
+    }
     write_requests(link, writer);
     write_routes(id, link, writer);
     link.filling = link.filling && !link.changed.empty();
@@ -148,7 +153,7 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
         counters_.bytes_announced += body->size();
         out.push_back({id, std::move(*body), has_requests});
         if (link.changed.empty() && link.catalogs_at > now_ && link.requests.empty()) {
-            link.burst_at = now_ + options_.min_interval;
+            link.burst_at = now_ + std::max(options_.min_interval, overload_pause(now_));
         }
     }
 }

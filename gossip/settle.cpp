@@ -1,6 +1,7 @@
 // The part of Gossip that acts on what was received: it selects the route to each machine that
 // changed, asks for newer sequence numbers, and forgets machines.
 #include <algorithm>
+#include <tuple>
 
 #include "base/ensure.h"
 #include "gossip/gossip.h"
@@ -44,17 +45,21 @@ void Gossip::settle(Record& record, base::Instant now) {
     ensure(&record != own_, "no route to our own machine is ever chosen");
     machine.touched = false;
     ++version_;
-    note_changed(record);
-    const auto selected_link = [&machine] {
+    // Most announcements change only a sequence number, or a route that isn't selected.
+    const auto way = [&machine] {
         const LearnedRoute* selected = machine.routes.selected();
-        return selected != nullptr ? selected->link : LinkId{0};
+        return std::tuple(selected != nullptr ? selected->link : LinkId{0},
+                          machine.routes.offer().cost, machine.routes.offer().hops);
     };
-    const LinkId former = selected_link();
+    const auto former = way();
     if (machine.routes.select([this](LinkId a, LinkId b) { return before(a, b); })) {
         offer_changed(record);
+    }
+    if (way() != former) {
         ++selected_version_;
-    } else if (selected_link() != former) {
-        ++selected_version_;
+    }
+    if (way() != former || machine.routes.selected() == nullptr) {
+        note_changed(record);
     }
     if (!machine.announced_by_anyone()) {
         forget_catalog(record);
@@ -82,12 +87,18 @@ void Gossip::settle(Record& record, base::Instant now) {
     if (machine.routes.starves()) {
         if (machine.routes.starves_badly()) {
             ask(record, now);
-            set_due(record, std::min(machine.due, now + request_repeat));
+            set_due(record, std::min(machine.due, now + request_interval()));
         } else if (machine.due == base::never) {
             // There is a better route that isn't feasible. Usually the newer number is on its way.
-            set_due(record, now + request_repeat);
+            set_due(record, now + request_interval());
         }
     }
+}
+
+// Under overload, a request and its answer wait at each router on their way.
+base::Duration Gossip::request_interval() const {
+    constexpr int pauses_for_an_answer = 6;
+    return std::max(request_repeat, pauses_for_an_answer * overload_pause(now_));
 }
 
 void Gossip::set_due(Record& record, base::Instant due) {
@@ -110,10 +121,10 @@ void Gossip::on_machine_due(Record& record, base::Instant now) {
     // Without a sound route we keep asking fast. For a better route than the present one we ask less
     // and less, since the neighbour that announces it may be lying.
     if (machine.routes.starves_badly()) {
-        set_due(record, now + request_repeat);
+        set_due(record, now + request_interval());
     } else {
         machine.asks = std::min<std::uint8_t>(most_doublings, machine.asks + 1U);
-        set_due(record, now + request_repeat * (1U << machine.asks));
+        set_due(record, now + request_interval() * (1U << machine.asks));
     }
 }
 

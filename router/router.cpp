@@ -12,7 +12,7 @@ using Level = base::Report::Level;
 
 namespace {
 
-// If nobody needs the route table, this many changes wait until they are applied.
+// If nobody needs the route table, this many changed machines and services wait.
 constexpr std::uint64_t most_changes = 4'096;
 
 }  // namespace
@@ -277,6 +277,12 @@ void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     records_.exchange().compare(neighbour);
 }
 
+// Handshakes are the largest cost when a large mesh starts, and second connections are half of them.
+bool Router::defers_second_connections() const {
+    constexpr std::size_t machines_min = 64;
+    return gossip_.known_machines() >= machines_min && gossip_.is_overloaded(now_);
+}
+
 void Router::on_link_resumed(const Neighbour& neighbour) {
     gossip_.on_link_resumed(neighbour.id, now_);
     forwarder_.on_link_resumed(neighbour, now_);
@@ -403,16 +409,15 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 }
 
 void Router::on_stream_frame(const Connection& connection, const envelope::Frame& frame) {
-    if (!connection.is_tunnel) {
-        if (streams_.on_frame(connection, frame, now_)) {
-            stream_transport_.on_link_frame(frame);
+    const bool is_protected = connection.has_protected(frame);
+    if (connection.is_tunnel && !connection.is_direct) {
+        if (const Neighbour* tunnel = tunnels_.on_stream_frame(connection)) {
+            stream_transport_.on_tunnel_frame(tunnel->machine, frame);
         }
-    } else if (connection.is_direct) {
-        if (frame.pin == options_.machine && streams_.on_frame(connection, frame, now_)) {
-            stream_transport_.on_direct_frame(connection.terminal.peer_machine(), frame);
-        }
-    } else if (const Neighbour* tunnel = tunnels_.on_stream_frame(connection)) {
-        stream_transport_.on_tunnel_frame(tunnel->machine, frame);
+    } else if ((frame.pin == options_.machine || !(connection.is_direct || is_protected)) &&
+               streams_.on_frame(connection, frame, now_)) {
+        is_protected ? stream_transport_.on_tunnel_frame(connection.terminal.peer_machine(), frame)
+                     : stream_transport_.on_link_frame(frame);
     }
 }
 
@@ -456,7 +461,8 @@ void Router::record(const Cause& cause) {
         records_.on_machine_changed(machine, now_);
         direct_paths_.on_machine_changed(machine);
         stream_transport_.on_way(machine, streams_.note_changed(machine));
-        const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+        const std::optional<gossip::Gossip::MachineView> view =
+            gossip_.find(machine, gossip::RouteOrder::selected_first);
         const MachineEntry* before = table_.machine(machine);
         const bool stops = (view && view->selected != nullptr && view->catalog != nullptr &&
                             view->catalog->stopping) ||
@@ -622,7 +628,7 @@ void Router::end_turn(base::Instant now) {
     peering_.send_acks(now);
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || !peering_.suspects().empty() ||
         peering_.neighbours().has_tunnels() || forwarder_.returning().needs_update(gossip_, now) ||
-        table_.behind(gossip_, services_) > most_changes) {
+        table_.backlog(services_) > most_changes) {
         refresh();
     }
     forwarder_.flow_turn(now);
@@ -693,6 +699,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     options.incarnation = options_.incarnation;
     options.history = options_.history;
     std::swap(options_, options);
+    forwarder_.on_options_changed();
     gossip_.set_options(options_.gossip, now);
     set_gossip_rules();
     connections_.for_each([this](Connection& connection) {

@@ -178,6 +178,11 @@ public:
     std::optional<std::size_t> link_to(std::string_view peer) const {
         return peering_.dials().to(peer);
     }
+    // True if the link to that machine has a connection on which no HELLO has come yet.
+    bool awaits_hello(std::string_view peer) const {
+        const std::optional<std::size_t> link = link_to(peer);
+        return link && peering_.dials().dialled(*link) != 0;
+    }
     // Changes only the links. Those that stay keep their connections.
     void set_links(std::vector<ConfiguredLink> links, base::Instant now);
     // Tells the mesh where other routers can dial this machine.
@@ -337,6 +342,7 @@ private:
 
     void close(Connection& connection, std::string_view code, std::string_view message) override;
     void on_link_up(const Neighbour& neighbour, std::uint16_t cost) override;
+    bool defers_second_connections() const override;
     void on_link_resumed(const Neighbour& neighbour) override;
     void on_link_quality(const Neighbour& neighbour) override;
     void on_streams_replaced(const Neighbour& neighbour) override;

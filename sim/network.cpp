@@ -102,7 +102,11 @@ void World::flush(HostId id, TerminalId terminal) {
     output_hash_ = output_hash_ * 31 + std::hash<std::string_view>{}(base::as_text(bytes));
     if ((observer_->sniffing() || tap_) && !connection.broken) {
         way.sent.feed(bytes, nullptr, [&](const envelope::Frame& frame) {
-            if (tap_ && connection.link && !connection.is_direct) {
+            const Host& receiver = *hosts_[connection.ends[to].host];
+            const bool has_tls_of_its_ends = !host.certificate.key.empty() &&
+                                             frame.pin == receiver.name &&
+                                             (frame.flags & envelope::flag::is_protected) != 0;
+            if (tap_ && connection.link && !connection.is_direct && !has_tls_of_its_ends) {
                 tap_(frame);
             }
             if (frame.kind == envelope::Kind::envelope) {

@@ -46,6 +46,10 @@ public:
         StreamLoad load(world, plan_.access, outcome_.seed);
         std::string leak;
         if (plan_.access.is_on()) {
+            for (HostId id = 0; outcome_.seed % 2 == 0 && id < world.hosts(); ++id) {
+                Host& host = world.host(id);  // with TLS on its links, neighbours need no tunnel
+                host.certificate = {.names = {host.name}, .key = "key of " + host.name};
+            }
             world.tap_links([&](const envelope::Frame& frame) {
                 leak = leak.empty() ? plan_.access.wrong_on_link(frame, ledger_) : leak;
             });
@@ -73,6 +77,7 @@ public:
             servers.begin(begin, faults_end);
         }
         schedule(world, faults, faults_begin, faults_end);
+        schedule_overload(world, faults_begin, faults_end);
         const base::Instant traffic_begin = rides_out ? begin + links_up() : begin;
         schedule_traffic(world, services, traffic_begin, faults_end + seconds(1));
         schedule_policies(world, begin, faults_end + seconds(1));
@@ -300,6 +305,19 @@ private:
             const Fault fault = plan_.kinds[random_.below(plan_.kinds.size())];
             world.at(from + base::Duration(random_.below(span)),
                      [fault, until, &faults] { faults.inject(fault, until); });
+        }
+    }
+
+    // In half of the runs with pauses, most routers are short of CPU while the faults last.
+    void schedule_overload(World& world, base::Instant from, base::Instant until) const {
+        base::Random random(outcome_.seed * 3);
+        if (!plan_.has(Fault::pause) || plan_.rides_out() || random.below(2) == 0) {
+            return;
+        }
+        for (HostId id = 0; id < world.hosts(); ++id) {
+            const base::Duration wait = milliseconds(100 * random.below(4));
+            world.at(from, [&world, id, wait] { world.host(id).cpu_wait_max = wait; });
+            world.at(until, [&world, id] { world.host(id).cpu_wait_max = {}; });
         }
     }
 

@@ -63,7 +63,8 @@ void World::tick_discovery(HostId id) {
         host.router->set_links(host.membership->all_links(), now_);
         turn(id);
     }
-    at_router(id, now_ + discovery::Membership::tick, [this, id] { tick_discovery(id); });
+    at_router(id, now_ + discovery::Membership::tick + host.router->gossip().overload_pause(now_),
+              [this, id] { tick_discovery(id); });
 }
 
 // Connects as TCP does: a SYN that is lost is repeated after `retry`, which doubles.

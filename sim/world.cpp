@@ -76,7 +76,7 @@ HostId World::add_twin(HostId twin, HostId at) {
         {.a = id, .b = at, .cost_at_a = 1, .cost_at_b = 1, .a_dials = true, .b_dials = false});
     states_.emplace_back();
     by_link_.emplace_back();
-    add_host(host(twin).name);
+    add_host(host(twin).name).certificate = host(twin).certificate;
     configure(id);
     return id;
 }
@@ -449,6 +449,15 @@ void World::turn(HostId id) {
     }
     arm(id);
     observer_->on_turn(*this, id);
+    // What is due at this moment still belongs to the same turn of the daemon's loop.
+    if (host.cpu_wait_max > base::Duration{} && !std::exchange(host.yields_cpu, true)) {
+        at(now_, [this, &host] {
+            const auto most = static_cast<std::uint64_t>(host.cpu_wait_max.count());
+            host.yields_cpu = false;
+            host.paused_until =
+                std::max(host.paused_until, now_ + base::Duration(random_.below(most + 1)));
+        });
+    }
 }
 
 void World::take_streams(HostId id, const router::Router::Effects& effects) {

@@ -82,6 +82,8 @@ struct Host {
     std::unique_ptr<TunnelSockets> tunnels;  // null, too
     std::uint32_t life = 0;                  // counts the starts
     base::Instant paused_until{};            // the machine does nothing until then
+    base::Duration cpu_wait_max{};           // after a turn, it waits up to so long for a CPU
+    bool yields_cpu = false;                 // that wait is about to begin
     base::Instant armed = base::never;       // when its next deadline event is
     std::map<TerminalId, ConnectionId> connections;
     std::set<TerminalId> paused;  // services from which the router doesn't read
@@ -103,7 +105,8 @@ struct Host {
                 .encrypted = !certificate.key.empty(),
                 .certified = certificate.names,
                 .certificate_key = certificate.key,
-                .certified_since = certificate.not_before};
+                .certified_since = certificate.not_before,
+                .dial_port = 1};
     }
 };
 

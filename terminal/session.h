@@ -26,7 +26,7 @@ class LinkSession {
 public:
     static constexpr std::size_t id_size = 16;  // random bytes
     // An ACK is due after this many frames or bytes, or this long after the first of them.
-    static constexpr std::uint64_t ack_frames = 64;
+    static constexpr std::uint64_t ack_frames = 512;
     static constexpr std::size_t ack_bytes = 256U << 10U;
     static constexpr base::Duration ack_delay = std::chrono::milliseconds(20);
 

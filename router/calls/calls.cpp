@@ -13,14 +13,13 @@ constexpr std::string_view cancelled_code = "cancelled";
 
 // --- Requests and answers
 
-void Calls::on_request(const Transit& transit, const Destination& to, const Decision& decision,
-                       base::Instant now) {
-    const envelope::EnvelopeView& view = transit.view;
+void Calls::on_request(const envelope::EnvelopeView& view, const Destination& to,
+                       const Decision& decision, base::Instant now) {
     const services::Policy& policy = *to.service->policy;
     const bool goes = decision.outcome == Decision::Outcome::delivered ||
                       decision.outcome == Decision::Outcome::forwarded;
     if (!goes || !policy.counts_requests() || view.id.empty() || view.is_answer() ||
-        to.address.everywhere() || transit.dry() || view.answer_to().empty()) {
+        to.address.everywhere() || view.answer_to().empty()) {
         return;
     }
     const bool first = decision.machine != nullptr;  // this router bound it
@@ -32,7 +31,9 @@ void Calls::on_request(const Transit& transit, const Destination& to, const Deci
     if (first && !balance.breakers.empty()) {
         balance.breakers.took(breaker_of(decision.machine->name), now);
     }
-    balance.breakers_here.took(decision.terminal, now);
+    if (!balance.breakers_here.empty()) {
+        balance.breakers_here.took(decision.terminal, now);
+    }
     // The caller's own router tells it that the time is over.
     const bool tells = policy.timeout > base::Duration{} && first && to_here;
     if (is_pool && !tells) {
@@ -47,7 +48,7 @@ void Calls::on_request(const Transit& transit, const Destination& to, const Deci
     if (!view.stream.empty()) {  // its timeout is only for the handler to begin
         late = InFlight::Late::given_up;
     }
-    const Pick* pick = decision.picks != nullptr ? &decision.picks->front() : nullptr;
+    const services::Candidate* chosen = decision.chosen();
     in_flight_.began(view.answer_to(), view.id, now + timeout,
                      {.service = to.service->balancing,
                       .machine = first ? decision.machine->name : std::string(),
@@ -55,7 +56,7 @@ void Calls::on_request(const Transit& transit, const Destination& to, const Deci
                       .caller = comes_back && !is_pool ? services::caller_number(view.source) : 0,
                       .began = now,
                       .late = late,
-                      .version = pick != nullptr ? pick->among[pick->chosen].version : 0,
+                      .version = chosen != nullptr ? chosen->version : 0,
                       .is_streamed = !view.stream.empty()});
 }
 

@@ -12,6 +12,7 @@
 
 #include "envelope/call.h"
 #include "envelope/request_key.h"
+#include "router/calls/in_flight.h"
 #include "router/calls/service_meters.h"
 #include "router/calls/tracer.h"
 #include "router/calls/worker_pools.h"
@@ -45,8 +46,8 @@ public:
     bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
                        base::Instant now);
     // Call it before the envelope is sent: a refusal, which counts as an answer, can come at once.
-    void on_request(const Transit& transit, const Destination& to, const Decision& decision,
-                    base::Instant now);
+    void on_request(const envelope::EnvelopeView& view, const Destination& to,
+                    const Decision& decision, base::Instant now);
     void on_delivered(const ServiceEntry& service, const envelope::EnvelopeView& view,
                       std::string_view answer_to, std::size_t size, base::Instant now) {
         ServiceMeter& meter = *meters_.of(service);
@@ -63,7 +64,10 @@ public:
 
     // Call it for each answer that begins or ends at this router.
     void on_answer(const Transit& answer, base::Instant now);
-    // The same for the answer of a service here, while has_open_requests() is false.
+    // While pools() is empty, these two do the same. The second is only for a service here.
+    void on_passing_answer(const envelope::EnvelopeView& view, base::Instant now) {
+        in_flight_.note_answer(view, now);
+    }
     void on_plain_answer(std::uint64_t request, std::string_view source, base::ByteView error,
                          std::size_t size, base::Instant now) {
         meters_.on_answer(request, source, size, !error.empty(), now);
@@ -71,7 +75,6 @@ public:
             end_span_of(request, error, now);
         }
     }
-    bool has_open_requests() const { return !in_flight_.empty() || !pools_.empty(); }
 
     // A client no longer wants the answer to a request.
     void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/calls/in_flight.h"
+
 namespace jetway::router {
 
 namespace {
@@ -86,8 +88,8 @@ bool RunningJobs::on_answer(const Transit& answer, base::Instant now) {
         {view.destination, view.in_reply_to}, answer.origin == Origin::service ? answer.from : 0);
     if (job && job->worker != 0) {
         using Outcome = WorkerBreakers::Outcome;
-        breakers_.on_outcome(*job, InFlight::is_failure(view) ? Outcome::failed : Outcome::good,
-                             now);
+        breakers_.on_outcome(
+            *job, InFlight::is_failure(view.error) ? Outcome::failed : Outcome::good, now);
     }
     return job.has_value();
 }

@@ -40,6 +40,7 @@ struct Arrival {
     std::string certificate_key{};         // these two are for PeerCertificate
     std::int64_t certified_since = 0;
     std::string own_address{};  // of a connection to another router
+    std::uint16_t dial_port = 0;  // the dialler's TCP port, as this end sees it; 0 if unknown
 
     PeerCertificate certificate() const { return {certified, certificate_key, certified_since}; }
 };

@@ -99,9 +99,16 @@ struct Connection {
     // Only for routers.
     bool is_tunnel = false;  // or a direct link
     bool is_direct = false;
+    bool is_private = false;  // see Neighbour
+    // True if the frame is protected, and so must be from the router at the other end itself.
+    bool has_protected(const envelope::Frame& frame) const {
+        return (frame.flags & envelope::flag::is_protected) != 0 ? is_tunnel || is_private
+                                                                 : is_tunnel && !is_direct;
+    }
     RateLimit refused_records;
     std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
     std::uint64_t round_trips_seen = 0;
+    bool is_unproxied = false;  // both ends see the same port, so TCP's round trip is the link's
     std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence
 
     // Only for services and clients.

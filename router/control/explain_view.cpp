@@ -97,8 +97,8 @@ std::string left_out(const Destination& to, const Decision& decision, const Rout
     const services::Policy& policy = *service.policy;
     bool able = false;
     bool blocked = policy.breaker.on();
-    bool same_version = (policy.split.empty() && to.wanted.version == 0) ||
-                        decision.picks == nullptr || decision.picks->empty();
+    bool same_version =
+        (policy.split.empty() && to.wanted.version == 0) || decision.chosen() == nullptr;
     for (const Offer& offer : service.offers) {
         if (table.machine_at(offer.machine).name != machine || !offer.up() ||
             offer.takes == Takes::nothing) {
@@ -109,8 +109,7 @@ std::string left_out(const Destination& to, const Decision& decision, const Rout
                                   ? service.connecting->breakers.blocks(offer.reach->id, now)
                                   : service.balancing->breakers.blocks(breaker_of(machine), now));
         if (!same_version) {
-            const Pick& pick = decision.picks->front();
-            same_version = pick.among[pick.chosen].version == offer.version;
+            same_version = decision.chosen()->version == offer.version;
         }
     }
     return !able          ? "without the capability"
@@ -126,7 +125,7 @@ std::string not_chosen(const ServiceEntry& service, const Decision& decision,
         case services::Policy::Kind::nearest:
             return cost > least ? "farther" : "not its turn";
         case services::Policy::Kind::least_conn:
-            if (decision.picks != nullptr && decision.machine != nullptr &&
+            if (decision.chosen() != nullptr && decision.machine != nullptr &&
                 service.balancing != nullptr) {
                 const Loads& loads = service.balancing->loads;
                 return loads.of(machine) > loads.of(std::string_view(decision.machine->name))

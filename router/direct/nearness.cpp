@@ -35,7 +35,8 @@ std::vector<std::string> Nearness::review(RouteTable& table, const gossip::Gossi
                                           const OwnAddresses& own) const {
     std::vector<std::string> unmeasured;
     std::size_t candidates = 0;
-    for (const gossip::Gossip::MachineView& view : gossip.machines()) {
+    for (const gossip::Gossip::MachineView& view :
+         gossip.machines(gossip::RouteOrder::selected_first)) {
         const bool is_far = view.selected != nullptr && leaves_network(*view.selected, neighbours);
         const auto measured = round_trips_.find(view.machine);
         if (measured != round_trips_.end()) {

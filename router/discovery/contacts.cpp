@@ -138,6 +138,10 @@ bool Contacts::is_due(const Contact& contact, const MeshView& mesh, base::Instan
     if (contact.is_seed && !contact.probed_at) {
         return true;
     }
+    if (mesh.handshaking.contains(contact.machine.address) ||
+        (contact.met_at && now - *contact.met_at < probe_interval_min)) {
+        return false;
+    }
     const base::Instant probed_at = contact.probed_at.value_or(base::Instant());
     if (mesh.reachable.contains(contact.machine.name)) {
         // Another machine may have taken the seed's address.
@@ -161,6 +165,7 @@ std::vector<Probe> Contacts::take_probes(const MeshView& mesh, base::Instant now
         if (mesh.reachable.contains(contact.machine.name)) {
             contact.reached_at = now;
             contact.attempts = 0;
+            contact.met_at.reset();
         }
         if (probes.size() < probes_per_call_max && is_due(contact, mesh, now)) {
             contact.probed_at = now;
@@ -189,10 +194,11 @@ void Contacts::add_listed(std::vector<Probe>& probes, const MeshView& mesh, base
     }
 }
 
-void Contacts::on_probed(const Probe& probe, const std::string& machine) {
+void Contacts::on_probed(const Probe& probe, const std::string& machine, base::Instant now) {
     for (Contact& contact : contacts_) {
         if (contact.machine.address == probe.address) {
             contact.is_probing = false;
+            contact.met_at = machine.empty() ? std::nullopt : std::optional(now);
             if (contact.is_seed && !machine.empty()) {
                 contact.machine.name = machine;
             }

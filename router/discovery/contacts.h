@@ -42,7 +42,7 @@ public:
 
     // The probes to start now. Answer each with on_probed(); `machine` is empty if it has failed.
     std::vector<Probe> take_probes(const MeshView& mesh, base::Instant now);
-    void on_probed(const Probe& probe, const std::string& machine);
+    void on_probed(const Probe& probe, const std::string& machine, base::Instant now = {});
 
     // The other seeds that have answered once and that the mesh reaches, sorted by name.
     std::vector<KnownMachine> reachable_seeds(const MeshView& mesh) const;
@@ -60,8 +60,9 @@ private:
         bool is_seed = false;
         std::optional<base::Instant> linked_at{};  // when it was last our neighbour, if lately
         std::optional<base::Instant> probed_at{};
-        base::Instant reached_at{};  // when the mesh last reached it
-        unsigned attempts = 0;       // probes since then
+        std::optional<base::Instant> met_at{};  // when it answered, and its link was dialled
+        base::Instant reached_at{};             // when the mesh last reached it
+        unsigned attempts = 0;                  // probes since then
         bool is_probing = false;
     };
 

@@ -8,6 +8,7 @@ namespace jetway::discovery {
 namespace {
 
 constexpr base::Duration anchor_delay = std::chrono::seconds(1);
+constexpr base::Duration busy_anchor_delay = std::chrono::seconds(10);
 constexpr std::size_t anchors_tried_max = 6;
 constexpr base::Duration bridge_timeout = std::chrono::seconds(5);
 // In this time the other machines bring up their chosen links and anchors, too.
@@ -72,13 +73,20 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
     bool is_complete = !mesh.chosen.empty();
     needs_anchors_ = mesh.chosen.empty();
     for (const KnownMachine& machine : mesh.chosen) {
+        if (mesh.is_growing && !links_.contains(machine.name)) {
+            is_complete = false;
+            continue;
+        }
         // A seed in a cloud may announce a private address. The one that has answered is better.
         const auto seed = std::find_if(seeds.begin(), seeds.end(),
                                        [&](const auto& one) { return one.name == machine.name; });
         Link& link = need(seed != seeds.end() ? *seed : machine, mesh, now);
         if (!mesh.neighbours.contains(machine.name)) {
             is_complete = false;
-            needs_anchors_ = needs_anchors_ || now - link.up_at >= anchor_delay;
+            const bool is_busy = mesh.handshaking.contains(link.address) &&
+                                 mesh.neighbours.size() > mesh.suspects.size();
+            needs_anchors_ =
+                needs_anchors_ || now - link.up_at >= (is_busy ? busy_anchor_delay : anchor_delay);
             link.is_paused = is_between_retries(now - link.up_at);
         } else if (mesh.suspects.contains(machine.name)) {
             is_complete = false;
@@ -87,7 +95,10 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
             link.sound_at = now;
         }
     }
-    if (!is_complete) {
+    // The links of other machines come up late under overload, so spare links wait for its end.
+    // Dropping them causes load again, but that must not hold up the other drops.
+    awaits_calm_ = mesh.is_overloaded && (awaits_calm_ || !is_complete);
+    if (!is_complete || awaits_calm_) {
         incomplete_at_ = now;
     }
     if (needs_anchors_) {
@@ -117,7 +128,9 @@ void LinkChoice::need_anchors(const std::vector<KnownMachine>& seeds, const Mesh
 bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& mesh,
                        std::size_t neighbours, base::Instant now) {
     if (!mesh.neighbours.contains(machine)) {
-        return link.needed_at == now || (link.is_new_bridge && now - link.up_at < bridge_timeout);
+        return link.needed_at == now ||
+               (link.is_new_bridge &&
+                (now - link.up_at < bridge_timeout || mesh.handshaking.contains(link.address)));
     }
     link.up_at = now;
     if (std::exchange(link.is_new_bridge, false)) {

@@ -7,7 +7,7 @@
 //     spare     was one of these. It is dropped when all chosen links have been up for a while
 //
 // A chosen link that doesn't come up is dialled less and less often: the machine is probably behind
-// NAT, and the mesh reaches it anyway.
+// NAT, and the mesh reaches it anyway. While the mesh grows fast (growth.h), no chosen link is added.
 //
 // Promise: if dropping a spare link cuts its machine off, the link comes back and stays.
 #pragma once
@@ -59,6 +59,7 @@ private:
     std::map<std::string, Link> links_;
     std::vector<Dropped> dropped_;
     std::deque<std::string> indispensable_;
+    bool awaits_calm_ = false;
     bool needs_anchors_ = false;
     base::Instant incomplete_at_{};  // when a chosen link was last down
 };

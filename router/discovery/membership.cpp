@@ -11,6 +11,7 @@ namespace {
 
 // When a link goes, routes can be missing for a moment. New links for that would never come to rest.
 constexpr base::Duration route_loss_grace = std::chrono::milliseconds(600);
+constexpr int pauses_for_a_route = 20;  // more time under overload
 
 bool leads_to(const std::vector<router::ConfiguredLink>& links, std::string_view machine) {
     return std::any_of(links.begin(), links.end(),
@@ -23,6 +24,9 @@ void Membership::set_options(Options options) {
     options_ = std::move(options);
     contacts_.set_seeds(options_.seeds);
     mesh_version_.reset();
+    for (auto& [name, machine] : machines_) {
+        machine.catalog = nullptr;
+    }
 }
 
 void Membership::set_listed(std::vector<KnownMachine> machines) {
@@ -48,7 +52,7 @@ void Membership::on_resolved(const std::string& seed, std::vector<std::string> a
 }
 
 bool Membership::on_probed(const Probe& probe, const std::string& machine, base::Instant now) {
-    contacts_.on_probed(probe, machine);
+    contacts_.on_probed(probe, machine, now);
     // Private addresses repeat, so another machine than the expected one may be of another mesh.
     const bool is_expected = probe.expected.empty() ? !machine.empty() : probe.expected == machine;
     if (!is_expected) {
@@ -63,22 +67,33 @@ bool Membership::on_probed(const Probe& probe, const std::string& machine, base:
                            : leaf_choice_.add_bridge({machine, probe.address}, now);
 }
 
-void Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
+// Returns true if a machine has come, or has another address.
+bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
     for (auto& [name, machine] : machines_) {
         machine.lost_at = machine.lost_at.value_or(now);
     }
-    for (const auto& view : gossip.machines()) {
-        Machine& machine = machines_[std::string(view.machine)];
+    bool has_changed = false;
+    for (const auto& view : gossip.machines(gossip::RouteOrder::selected_first)) {
+        const auto [entry, is_new] = machines_.try_emplace(std::string(view.machine));
+        if (is_new) {
+            growth_.on_joined(now);
+            has_changed = true;
+        }
+        Machine& machine = entry->second;
         machine.lost_at.reset();
-        if (view.catalog == nullptr) {
+        if (view.catalog == nullptr || view.catalog == machine.catalog) {
             continue;
         }
+        machine.catalog = view.catalog;
         const std::vector<std::string>& addresses = view.catalog->addresses;
-        const auto address = std::find_if(addresses.begin(), addresses.end(),
-                                          [&](const auto& one) { return can_dial(one); });
+        const auto found = std::find_if(addresses.begin(), addresses.end(),
+                                        [&](const auto& one) { return can_dial(one); });
         // The ring closes around a router that announces its end, before its links go.
-        machine.address = address == addresses.end() || view.catalog->stopping ? "" : *address;
+        std::string address = found == addresses.end() || view.catalog->stopping ? "" : *found;
+        has_changed = has_changed || address != machine.address;
+        machine.address = std::move(address);
     }
+    return has_changed;
 }
 
 void Membership::read_mesh(const router::Router& router, base::Instant now) {
@@ -97,14 +112,20 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
         is_cut_off = is_cut_off && one.is_suspect;
     });
     const std::uint64_t version = router.gossip().table_version();
-    const bool has_news = std::exchange(mesh_version_, version) != version;
-    if (has_news) {
-        read_gossip(router.gossip(), now);
+    const std::optional<std::uint64_t> read_version = std::exchange(mesh_version_, version);
+    const bool has_news = read_version != version && read_gossip(router.gossip(), now);
+    const base::Duration grace =
+        route_loss_grace + pauses_for_a_route * router.gossip().overload_pause(now);
+    std::size_t gone = 0;
+    if (read_version != version || has_lost_machines_) {
+        gone = std::erase_if(machines_, [now, grace](const auto& one) {
+            return one.second.lost_at && now - *one.second.lost_at >= grace;
+        });
+        has_lost_machines_ = std::ranges::any_of(
+            machines_, [](const auto& one) { return one.second.lost_at.has_value(); });
     }
-    const std::size_t gone = std::erase_if(machines_, [now](const auto& one) {
-        return one.second.lost_at && now - *one.second.lost_at >= route_loss_grace;
-    });
-    if (!has_news && gone == 0) {
+    const bool was_cut_off = std::exchange(is_cut_off_, is_cut_off);
+    if (read_version && !has_news && gone == 0 && !is_cut_off && !was_cut_off) {
         return;
     }
     mesh_.self = router.options().machine;
@@ -147,8 +168,17 @@ void Membership::follow_dialable(const router::Router& router,
     }
 }
 
-Membership::Effects Membership::update(const router::Router& router, base::Instant now) {
+Membership::Effects Membership::update(const router::Router& router, base::Instant now,
+                                       std::set<std::string> handshaking) {
     read_mesh(router, now);
+    mesh_.is_growing = growth_.is_fast(now) && mesh_.neighbours.size() > mesh_.suspects.size();
+    mesh_.is_overloaded = router.gossip().is_overloaded(now);
+    mesh_.handshaking = std::move(handshaking);
+    for (const KnownMachine& machine : links_) {
+        if (router.awaits_hello(machine.name)) {
+            mesh_.handshaking.insert(machine.address);
+        }
+    }
     const std::vector<KnownMachine> seeds = contacts_.reachable_seeds(mesh_);
     anchors_ = dialable_.anchors(seeds);
     follow_dialable(router, {anchors_.begin() + std::ssize(seeds), anchors_.end()}, now);

@@ -17,6 +17,7 @@
 
 #include "router/discovery/contacts.h"
 #include "router/discovery/dialable.h"
+#include "router/discovery/growth.h"
 #include "router/discovery/leaf_choice.h"
 #include "router/discovery/link_choice.h"
 #include "router/router.h"
@@ -55,7 +56,9 @@ public:
         bool links_changed = false;  // give all_links() to the router
         bool reached_changed = false;
     };
-    Effects update(const router::Router& router, base::Instant now);
+    // `handshaking`: see MeshView. The router itself knows the links that only lack their HELLO.
+    Effects update(const router::Router& router, base::Instant now,
+                   std::set<std::string> handshaking = {});
 
     // The links that were chosen here.
     const std::vector<KnownMachine>& links() const { return links_; }
@@ -70,9 +73,10 @@ private:
     struct Machine {
         std::string address{};  // empty if it isn't on the ring
         std::optional<base::Instant> lost_at{};
+        std::shared_ptr<const envelope::Catalog> catalog{};  // which `address` is from
     };
 
-    void read_gossip(const gossip::Gossip& gossip, base::Instant now);
+    bool read_gossip(const gossip::Gossip& gossip, base::Instant now);
     void read_mesh(const router::Router& router, base::Instant now);
     void follow_dialable(const router::Router& router, const std::vector<KnownMachine>& anchors,
                          base::Instant now);
@@ -81,6 +85,9 @@ private:
     Options options_;
     std::map<std::string, Machine> machines_;
     MeshView mesh_;
+    Growth growth_;
+    bool has_lost_machines_ = false;  // in `machines_`
+    bool is_cut_off_ = false;         // all links are suspect
     std::optional<std::uint64_t> mesh_version_;
     Contacts contacts_;
     Dialable dialable_;

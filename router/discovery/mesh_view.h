@@ -17,6 +17,11 @@ struct MeshView {
     std::vector<KnownMachine> chosen{};   // the members that the ring tells us to dial
     std::set<std::string> suspects{};     // the neighbours that have fallen silent
     std::set<std::string> busy{};         // those that haven't acknowledged all envelopes
+    // The addresses that have accepted a dial or a probe, and whose handshake goes on. The router
+    // there is probably short of CPU, and a second attempt would make that worse.
+    std::set<std::string> handshaking{};
+    bool is_growing = false;     // many machines are joining, so `chosen` won't last
+    bool is_overloaded = false;  // this router is short of CPU, and routes keep changing
 };
 
 }  // namespace jetway::discovery

@@ -83,6 +83,13 @@ Refused AccessCheck::check(Transit& transit, const Destination& to, const Decisi
         transit.is_protected = false;
         return std::nullopt;
     }
+    const Refused why = apply_rules(transit, to, decision);
+    return why ? why : follow_call(transit, to, decision);
+}
+
+Refused AccessCheck::apply_rules(Transit& transit, const Destination& to,
+                                 const Decision& decision) const {
+    const envelope::EnvelopeView& view = transit.view;
     for (const std::string_view service :
          {target_of(to), to.address.service, envelope::split_address(view.source).service,
           envelope::split_address(view.reply_to).service}) {
@@ -93,11 +100,12 @@ Refused AccessCheck::check(Transit& transit, const Destination& to, const Decisi
             transit.is_protected = true;
         }
     }
-    if (transit.is_protected) {
-        if (Refused why = why_not_send(transit, to, decision)) {
-            return why;
-        }
-    }
+    return transit.is_protected ? why_not_send(transit, to, decision) : std::nullopt;
+}
+
+Refused AccessCheck::follow_call(const Transit& transit, const Destination& to,
+                                 const Decision& decision) {
+    const envelope::EnvelopeView& view = transit.view;
     if (!view.is_answer()) {
         note_request(transit, to, decision);
         return std::nullopt;

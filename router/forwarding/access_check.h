@@ -2,7 +2,7 @@
 //
 // An envelope is protected if its destination, its source or its address for answers is. Then:
 //
-//   from this machine   it may leave only through a tunnel, to a machine that may offer the service
+//   from this machine   it may leave only through a tunnel or a private link, to a machine that may offer the service
 //   from a tunnel       the machine there must be allowed to call the service, and the `replyTo`
 //   from a link         it is refused, since any relay could have written it
 #pragma once
@@ -25,6 +25,11 @@ public:
 
     // Returns the reason for a refusal. Otherwise it sets `is_protected` if that is needed.
     Refused check(Transit& transit, const Destination& to, const Decision& decision);
+
+    // The two halves of check(). The first depends only on the rules, on `trust` and `is_protected`,
+    // on the addresses, and on the chosen machine. The second matches answers with requests.
+    Refused apply_rules(Transit& transit, const Destination& to, const Decision& decision) const;
+    Refused follow_call(const Transit& transit, const Destination& to, const Decision& decision);
 
     // False if the sender of the envelope must not cause an error or a report to this address.
     bool may_answer(const Transit& transit, std::string_view address) const;

@@ -58,6 +58,11 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_reply_to(Transit& transit
     return check_answer_address(transit);
 }
 
+bool AddressCheck::is_good_reply_to(std::string_view address) {
+    return envelope::valid_address(address) && !envelope::split_address(address).everywhere() &&
+           !is_router(address);
+}
+
 std::optional<AddressCheck::Wrong> AddressCheck::check_answer_address(Transit& transit) {
     const envelope::EnvelopeView& view = transit.view;
     if (!is_router(view.answer_to())) {

@@ -37,6 +37,9 @@ public:
     // For any envelope, because its first router may be an older version, or lie.
     std::optional<Wrong> check_answer_address(Transit& transit);
 
+    // True if an envelope that has an id passes both checks with this `replyTo`.
+    static bool is_good_reply_to(std::string_view address);
+
 private:
     const Options& options_;
     const RouteTable& table_;

@@ -130,10 +130,9 @@ Decision Decider::among_machines(const Destination& to, std::string_view text, b
     }
     const ServiceEntry& service = *to.service;
     const MachineEntry* chosen = nullptr;
-    std::unique_ptr<Picks> picks;
+    Pick pick;
     if (needs_candidates(to)) {
-        picks = std::make_unique<Picks>();
-        chosen = by_policy(to, not_here, *picks);
+        chosen = by_policy(to, not_here, pick);
     } else if (!service.nearest.empty()) {
         const std::uint32_t turn = service.turn + turns++;
         chosen = &table_.machine_at(service.nearest[turn % service.nearest.size()]);
@@ -161,11 +160,8 @@ Decision Decider::among_machines(const Destination& to, std::string_view text, b
     }
     Decision decision = chosen->self ? here(to, text, !not_here, turns) : on_the_way(chosen, text);
     decision.turns = std::max(decision.turns, turns);
-    if (picks != nullptr && decision.picks != nullptr) {
-        picks->insert(picks->end(), decision.picks->begin(), decision.picks->end());
-    }
-    if (picks != nullptr) {
-        decision.picks = std::move(picks);
+    if (decision.pick.chooser == nullptr) {
+        decision.pick = pick;
     }
     if (!decision.bound) {
         decision.bound = true;
@@ -192,56 +188,54 @@ std::string_view Decider::caller_of(const services::Policy& policy) const {
 
 // Leaves out held instances if there are others. A sticky policy doesn't do that: its envelopes
 // wait for the instance that their key belongs to.
-const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Picks& picks) const {
+const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pick& pick) const {
     const ServiceEntry& service = *to.service;
     const services::Policy& policy = *service.policy;
-    const ServiceBalance& state = *service.balancing;
-    Pick pick{.chooser = &service.balancing->among, .among = service.instances, .chosen = 0};
-    for (std::size_t i = 0; i < pick.among.size(); ++i) {
+    ServiceBalance& state = *service.balancing;
+    std::vector<services::Candidate>& among = state.candidates = service.instances;
+    for (std::size_t i = 0; i < among.size(); ++i) {
         const ServiceEntry::Place& place = service.places[i];
         const MachineEntry& machine = table_.machine_at(place.machine);
-        pick.among[i].usable =
-            !(not_here && machine.self) && to.wanted.can(pick.among[i].capabilities);
+        among[i].usable = !(not_here && machine.self) && to.wanted.can(among[i].capabilities);
         if (policy.counts_requests()) {
             // Only that machine's router knows how its requests are spread over its instances.
             constexpr std::uint64_t scale = 1'024;
             const std::uint64_t load = state.loads.of(machine.name);
-            pick.among[i].load =
+            among[i].load =
                 policy.kind == services::Policy::Kind::fastest
                     ? state.speeds.expected(breaker_of(machine.name), load / place.beside, now_)
                     : load * scale / place.beside;
-            pick.among[i].usable = pick.among[i].usable &&
-                                   !policy.breaker.is_full(load / place.beside) &&
-                                   !state.breakers.blocks(breaker_of(machine.name), now_);
+            among[i].usable =
+                among[i].usable && !policy.breaker.is_full(load / place.beside) &&
+                (state.breakers.empty() || !state.breakers.blocks(breaker_of(machine.name), now_));
         }
     }
-    leave_out_suspect(pick.among);
+    leave_out_suspect(among);
     bool any_open = false;
-    for (std::size_t i = 0; !flow_.empty() && !any_open && i < pick.among.size(); ++i) {
-        any_open = pick.among[i].usable &&
+    for (std::size_t i = 0; !flow_.empty() && !any_open && i < among.size(); ++i) {
+        any_open = among[i].usable &&
                    !flow_.held_at(table_.machine_at(service.places[i].machine), service);
     }
     if (any_open && policy.kind != services::Policy::Kind::sticky) {
-        for (std::size_t i = 0; i < pick.among.size(); ++i) {
+        for (std::size_t i = 0; i < among.size(); ++i) {
             const MachineEntry& machine = table_.machine_at(service.places[i].machine);
-            pick.among[i].usable = pick.among[i].usable && !flow_.held_at(machine, service);
+            among[i].usable = among[i].usable && !flow_.held_at(machine, service);
         }
     }
-    policy.split.narrow(pick.among, caller_of(policy), to.wanted.version);
-    const std::optional<std::size_t> chosen = pick.chooser->peek(pick.among, key_of(policy));
+    policy.split.narrow(among, caller_of(policy), to.wanted.version);
+    const std::optional<std::size_t> chosen = state.among.peek(among, key_of(policy));
     if (!chosen) {
         return nullptr;
     }
-    pick.chosen = *chosen;
-    picks.push_back(std::move(pick));
+    pick = {&state.among, among, *chosen};
     return &table_.machine_at(service.places[*chosen].machine);
 }
 
-TerminalId Decider::by_policy_here(const Destination& to, Picks& picks) const {
+TerminalId Decider::by_policy_here(const Destination& to, Pick& pick) const {
     const ServiceEntry& service = *to.service;
     const services::Policy& policy = *service.policy;
-    const ServiceBalance& state = *service.balancing;
-    Pick pick{.chooser = &service.balancing->here, .among = service.instances_here, .chosen = 0};
+    ServiceBalance& state = *service.balancing;
+    std::vector<services::Candidate>& among = state.candidates_here = service.instances_here;
     const auto taker = [&](std::size_t i) { return connections_.find(service.here[i]); };
     const auto is_up = [&](std::size_t i) {
         return taker(i) != nullptr && taker(i)->terminal.up();
@@ -251,26 +245,25 @@ TerminalId Decider::by_policy_here(const Destination& to, Picks& picks) const {
                (policy.kind == services::Policy::Kind::sticky || !flow_.congested(service.here[i]));
     };
     bool any_open = false;
-    for (std::size_t i = 0; i < pick.among.size(); ++i) {
+    for (std::size_t i = 0; i < among.size(); ++i) {
         const std::uint64_t load = state.loads.of(service.here[i]);
-        pick.among[i].load = policy.kind == services::Policy::Kind::fastest
-                                 ? state.speeds.expected(service.here[i], load, now_)
-                                 : load;
-        pick.among[i].usable = is_up(i) && to.wanted.can(pick.among[i].capabilities) &&
-                               !policy.breaker.is_full(load) &&
-                               !state.breakers_here.blocks(service.here[i], now_);
-        any_open = any_open || (pick.among[i].usable && is_open(i));
+        among[i].load = policy.kind == services::Policy::Kind::fastest
+                            ? state.speeds.expected(service.here[i], load, now_)
+                            : load;
+        among[i].usable =
+            is_up(i) && to.wanted.can(among[i].capabilities) && !policy.breaker.is_full(load) &&
+            (state.breakers_here.empty() || !state.breakers_here.blocks(service.here[i], now_));
+        any_open = any_open || (among[i].usable && is_open(i));
     }
-    for (std::size_t i = 0; any_open && i < pick.among.size(); ++i) {
-        pick.among[i].usable = pick.among[i].usable && is_open(i);
+    for (std::size_t i = 0; any_open && i < among.size(); ++i) {
+        among[i].usable = among[i].usable && is_open(i);
     }
-    policy.split.narrow(pick.among, caller_of(policy), to.wanted.version);
-    const std::optional<std::size_t> chosen = pick.chooser->peek(pick.among, key_of(policy));
+    policy.split.narrow(among, caller_of(policy), to.wanted.version);
+    const std::optional<std::size_t> chosen = state.here.peek(among, key_of(policy));
     if (!chosen) {
         return 0;
     }
-    pick.chosen = *chosen;
-    picks.push_back(std::move(pick));
+    pick = {&state.here, among, *chosen};
     return service.here[*chosen];
 }
 
@@ -313,10 +306,10 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
     const std::string_view name = to.address.service;
     const ServiceEntry* service = to.service;
     if (service != nullptr && needs_candidates(to) && !service->here.empty()) {
-        auto picks = std::make_unique<Picks>();
-        if (const TerminalId terminal = by_policy_here(to, *picks)) {
+        Pick pick;
+        if (const TerminalId terminal = by_policy_here(to, pick)) {
             Decision decision = delivered(terminal, turns);
-            decision.picks = std::move(picks);
+            decision.pick_here = pick;
             return decision;
         }
     } else if (service != nullptr && !service->here.empty()) {
@@ -370,9 +363,8 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
     if (named && (to.machine == nullptr || (!to.machine->reachable() && !to.machine->awaited))) {
         return refused(Refusal::no_route, not_reached);
     }
-    auto picks = std::make_unique<Picks>(1);
-    Pick& pick = picks->front();
-    std::vector<std::uint32_t> offers;  // those of `pick.among`
+    std::vector<services::Candidate> among;
+    std::vector<std::uint32_t> offers;  // those of `among`
     bool listed = false;
     bool any_reachable = false;
     for (std::uint32_t i = 0; to.service != nullptr && i < to.service->offers.size(); ++i) {
@@ -388,12 +380,12 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
             std::find(tried.begin(), tried.end(), offer.reach->id) == tried.end()) {
             any_reachable = any_reachable || at.reachable();
             offers.push_back(i);
-            pick.among.push_back({.id = offer.reach->id,
-                                  .weight = offer.weight,
-                                  .cost = at.distance,
-                                  .load = to.service->connecting->streams(offer.reach->id),
-                                  .usable = at.reachable(),
-                                  .version = offer.version});
+            among.push_back({.id = offer.reach->id,
+                             .weight = offer.weight,
+                             .cost = at.distance,
+                             .load = to.service->connecting->streams(offer.reach->id),
+                             .usable = at.reachable(),
+                             .version = offer.version});
         }
     }
     if (!listed) {
@@ -404,7 +396,7 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
     }
     const services::Policy& policy = *to.service->policy;
     const services::Breakers& breakers = to.service->connecting->breakers;
-    for (services::Candidate& candidate : pick.among) {
+    for (services::Candidate& candidate : among) {
         const std::uint64_t open = candidate.load;
         const bool is_full = policy.breaker.connections > 0 && open >= policy.breaker.connections;
         // Only HAProxy names an instance. It keeps idle connections, and applies both itself.
@@ -415,20 +407,20 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
             candidate.load = to.service->connecting->speeds.expected(candidate.id, open, now_);
         }
     }
-    leave_out_suspect(pick.among);
-    policy.split.narrow(pick.among, caller_of(policy), to.wanted.version);
-    pick.chooser = &to.service->connecting->chooser;
-    const std::optional<std::size_t> chosen = pick.chooser->peek(pick.among, key_of(policy));
+    leave_out_suspect(among);
+    policy.split.narrow(among, caller_of(policy), to.wanted.version);
+    ConnectBalance& state = *to.service->connecting;
+    const std::optional<std::size_t> chosen = state.chooser.peek(among, key_of(policy));
     if (!chosen) {
         return refused(Refusal::no_instance, breakers_open);
     }
-    pick.chosen = *chosen;
+    state.candidates = std::move(among);
     Decision decision;
     decision.outcome = Outcome::connected;
-    decision.offer = offers[pick.chosen];
+    decision.offer = offers[*chosen];
     decision.machine = &table_.machine_at(to.service->offers[decision.offer].machine);
     decision.link = decision.machine->next;
-    decision.picks = std::move(picks);
+    decision.pick = {&state.chooser, state.candidates, *chosen};
     return decision;
 }
 

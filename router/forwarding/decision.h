@@ -3,7 +3,6 @@
 // `explain` says what really happens.
 #pragma once
 
-#include <memory>
 #include <string_view>
 
 #include "router/connections/connection.h"
@@ -34,7 +33,15 @@ struct Decision {
     Refusal refusal = Refusal::no_route;
     std::uint32_t offer = 0;  // for `connected`: its index in the service's offers
     std::string_view message;
-    std::unique_ptr<Picks> picks;  // the chosen instances; null if the policy is `nearest`
+    // The instance among those of the mesh, and among those here. The policy `nearest` has neither.
+    Pick pick{};
+    Pick pick_here{};
+
+    // The first of these two; nullptr if there is none.
+    const services::Candidate* chosen() const {
+        const Pick& first = pick.chooser != nullptr ? pick : pick_here;
+        return first.chooser != nullptr ? &first.among[first.chosen] : nullptr;
+    }
 };
 
 class Decider {
@@ -74,8 +81,8 @@ private:
     base::Instant now_;
 
     // For services that have `balancing`. They return nullptr or 0 if no instance can be chosen.
-    const MachineEntry* by_policy(const Destination& to, bool not_here, Picks& picks) const;
-    TerminalId by_policy_here(const Destination& to, Picks& picks) const;
+    const MachineEntry* by_policy(const Destination& to, bool not_here, Pick& pick) const;
+    TerminalId by_policy_here(const Destination& to, Pick& pick) const;
     std::string_view key_of(const services::Policy& policy) const;
     std::string_view caller_of(const services::Policy& policy) const;
     const MachineEntry* open_machine(const ServiceEntry& service, std::uint32_t turn,

@@ -62,10 +62,9 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
             ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
             begin_span(tracer(), transit, nullptr, options_.terminal.max_frame, sampled, now);
         }
-        from.is_tunnel
-            ? from_tunnel(from, transit, !from.is_direct || (frame.flags & flag::is_protected) != 0,
-                          now)
-            : from_router(transit, now);
+        const bool is_protected = from.has_protected(frame);
+        from.is_tunnel || is_protected ? from_tunnel(from, transit, is_protected, now)
+                                       : from_router(transit, now);
     } else {
         from.forwarding.last_envelope = now;
         transit.flags &= flag::trace;  // only routers may set the other flags
@@ -297,17 +296,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
         !is_supported(transit, to, decision, now)) {
         return;
     }
-    if (decision.turns > 0) {
-        to.service->turn += decision.turns;
-    }
-    if (decision.picks != nullptr) {
-        for (const Pick& pick : *decision.picks) {
-            pick.chooser->took(pick.among, pick.chosen);
-        }
-    }
-    if (to.service != nullptr && to.service->balancing != nullptr) {
-        calls_.on_request(transit, to, decision, now);
-    }
+    note_choice(transit.view, to, decision, transit.dry(), now);
     if (decision.machine != nullptr) {
         transit.pin = decision.machine->name;
         transit.flags |= decision.bound ? flag::reroutable : std::uint8_t{0};
@@ -384,9 +373,11 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     Neighbour* const direct = options_.direct_links && transit.trust == Trust::local
                                   ? direct_link_for(transit, now)
                                   : nullptr;
-    Neighbour* next = direct != nullptr      ? direct
-                      : transit.is_protected ? tunnel_for(transit, now)
-                                             : neighbours_.find(to);
+    Neighbour* next = direct != nullptr ? direct : neighbours_.find(to);
+    if (transit.is_protected && direct == nullptr) {
+        next = protected_way(next, transit.pin);
+        next = next != nullptr ? next : tunnel_for(transit, now);
+    }
     if (next == nullptr && transit.is_protected) {
         return;
     }
@@ -401,8 +392,7 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (next != nullptr && (!flow_.empty() || next->fair_queue.has_flows())) {
         check_marker(transit, *next);
     }
-    const std::uint8_t protection =
-        direct != nullptr && transit.is_protected ? flag::is_protected : 0;
+    const std::uint8_t protection = transit.is_protected ? next->protection() : 0;
     const envelope::Header header{.kind = Kind::envelope,
                                   .flags = static_cast<std::uint8_t>(transit.flags | protection),
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),

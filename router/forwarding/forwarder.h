@@ -125,6 +125,7 @@ public:
     // Call it whenever the route table has changed. It tries again to send the envelopes that wait
     // for a route.
     void on_table_changed(base::Instant now);
+    void on_options_changed() { destinations_.forget(); }
     const RouteTable& table() const { return destinations_.table(); }
 
     // Tells what would happen if a service here sent an envelope to `destination` now. It assumes
@@ -233,6 +234,20 @@ private:
     }
     void carry_out(Transit& transit, const Destination& to, const Decision& decision,
                    base::Instant now);
+    // Lets the service's policy go on to its next choice, and count the request.
+    void note_choice(const envelope::EnvelopeView& view, const Destination& to,
+                     const Decision& decision, bool is_dry, base::Instant now) {
+        if (decision.turns > 0) {
+            to.service->turn += decision.turns;
+        }
+        if (to.service != nullptr && to.service->balancing != nullptr) {
+            decision.pick.carry_out();
+            decision.pick_here.carry_out();
+            if (!is_dry && to.service->policy->counts_requests()) {
+                calls_.on_request(view, to, decision, now);
+            }
+        }
+    }
     bool is_supported(const Transit& transit, const Destination& to, const Decision& decision,
                       base::Instant now);
     void forward(Transit& transit, LinkId to, base::Instant now);
@@ -248,18 +263,35 @@ private:
 
     // forwarder_shortcut.cpp
     struct Shortcut;
+    struct Way;
+    bool shortcut_from_view(Connection& from, const envelope::Frame& frame,
+                            const envelope::EnvelopeView& view, base::Instant now);
+    template <bool HasExtras>
     bool shortcut_from_service(Connection& from, const envelope::Frame& frame,
-                               const envelope::EnvelopeView& view, base::Instant now);
-    bool shortcut_to_here(const envelope::Frame& frame, const envelope::EnvelopeView& view,
+                               const envelope::EnvelopeView& view, const Destinations::Slot& to,
+                               base::Instant now);
+    template <bool HasExtras>
+    bool shortcut_to_here(const Connection& from, const envelope::Frame& frame,
+                          const envelope::EnvelopeView& view, const Destinations::Slot& to,
                           base::Instant now);
     bool shortcut_onward(const envelope::Frame& frame, base::Instant now);
     bool shortcut_with_other_keys(Connection& from, const envelope::Frame& frame,
                                   base::Instant now);
-    const Destinations::Slot* plain_destination(const envelope::EnvelopeView& view) const;
-    bool forward_quickly(Shortcut frame, const MachineEntry& machine, LinkId link,
+    bool ask_policy(const envelope::EnvelopeView& view, const Destinations::Slot& to, bool is_first,
+                    base::Instant now);
+    bool is_admitted(const envelope::EnvelopeView& view, const Destinations::Slot& to, Way& way);
+    bool check_addresses(const envelope::EnvelopeView& view, const Destinations::Slot& to,
+                         const Way& way);
+    bool follow_call(const envelope::EnvelopeView& view, const Destinations::Slot& to,
+                     const Way& way);
+    void note_passed(const envelope::EnvelopeView& view, const Destinations::Slot& to,
+                     base::Instant now);
+    bool forward_quickly(Shortcut frame, const MachineEntry& machine, Neighbour* next,
                          base::Instant now);
+    Connection* taker_for(const Destinations::Slot& to, bool has_policy, std::uint32_t turns);
+    template <bool HasExtras>
     bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
-                         const Destinations::Slot& to, std::uint32_t turns, base::Instant now);
+                         const Destinations::Slot& to, Connection& taker, base::Instant now);
 
     // forwarder_events.cpp
     void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
@@ -282,6 +314,15 @@ private:
     bool take_direct_notice(const Transit& transit);
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
                      base::Instant now);
+    // Where this router's own protected envelope goes: `next`, an open tunnel, or nullptr. An
+    // envelope doesn't overtake those that are still in a tunnel.
+    Neighbour* protected_way(Neighbour* next, std::string_view machine) {
+        Neighbour* tunnel = neighbours_.has_tunnels() ? neighbours_.tunnel_to(machine) : nullptr;
+        return next != nullptr && next->is_private_to(machine) &&
+                       (tunnel == nullptr || tunnel->kept_bytes() == 0)
+                   ? next
+                   : tunnel;
+    }
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
 
     // forwarder_handover.cpp
@@ -328,6 +369,7 @@ private:
     AccessCheck access_;
     Calls calls_;
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
+    Decision by_policy_;       // for the envelope that is on the shortcut
     Tunnels* tunnels_ = nullptr;
     std::vector<DirectNews> direct_news_;
     std::function<base::Instant()> clock_;

@@ -8,7 +8,9 @@ namespace {
 Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     Transit transit;
     transit.origin = Origin::router;
-    transit.trust = Trust::link;
+    // Only this router's own envelopes leave with that flag.
+    transit.is_protected = (frame.flags & envelope::flag::is_protected) != 0;
+    transit.trust = transit.is_protected ? Trust::local : Trust::link;
     transit.flags = frame.flags & envelope::flag::all;
     transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent
     transit.pin = frame.pin;
@@ -84,7 +86,6 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
         Transit transit = returned_transit(envelope.frame(), now);
         if (from.is_direct) {
             transit.trust = Trust::local;
-            transit.is_protected = (envelope.flags & envelope::flag::is_protected) != 0;
             transit.was_held = true;  // it is older than the envelopes that are held
         } else if (from.is_tunnel) {
             transit.trust = Trust::local;

@@ -1,5 +1,6 @@
-// The part of Forwarder for the usual envelope: small, untraced, to a destination without a policy,
-// while nothing is congested. It takes a third of the instructions of the general path.
+// The part of Forwarder for the usual envelope: small and untraced, while nothing is congested. It
+// takes a third of the instructions of the general path. It has no rules of its own: it asks Decider
+// for a policy's choice, and remembers the verdict of AccessCheck with the destination.
 //
 // Promises: it either does exactly what the general path would do, or changes nothing. The test
 // suite sim.shortcut runs the same meshes with and without it.
@@ -11,6 +12,7 @@ namespace jetway::router {
 namespace {
 
 constexpr std::size_t shortcut_body_max = 4096;
+constexpr std::uint8_t usual_flags = envelope::flag::reroutable | envelope::flag::is_protected;
 static_assert(2 * shortcut_body_max <= FairQueue::large);
 
 template <typename Id>
@@ -23,6 +25,20 @@ Id in_turn(const std::vector<Id>& all, std::uint32_t turn) {
                                                     const Destinations::Slot& to) {
     const Connection* client = connections.find_client(std::uint64_t{to.client});
     return client != nullptr ? client->terminal.id() : 0;
+}
+
+// Its empty parts point into `body`. For null pointers, the compiler would call memset().
+envelope::EnvelopeView empty_view(base::ByteView body) {
+    const base::ByteView no_bytes = body.first(0);
+    const std::string_view no_text = base::as_text(no_bytes);
+    return {no_text,  no_text,  no_text, no_text, no_bytes, no_bytes, no_bytes,
+            no_bytes, no_bytes, 0,       0,       0,        0};
+}
+
+// The functions that aren't inlined get such a copy, so that the view itself stays in registers.
+envelope::EnvelopeView with_source(envelope::EnvelopeView view, std::string_view source) {
+    view.source = source;
+    return view;
 }
 
 }  // namespace
@@ -39,12 +55,128 @@ struct Forwarder::Shortcut {
     }
 };
 
-inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machine, LinkId link,
+// The two ends of an envelope's way through this router.
+struct Forwarder::Way {
+    const Connection& from;
+    std::string_view source;
+    const MachineEntry* machine;  // null if it comes from a router
+    const Connection* taker;      // null if it goes to another machine
+    bool is_protected;
+
+    Trust trust() const {
+        return machine != nullptr ? Trust::local : is_protected ? Trust::tunnel : Trust::link;
+    }
+    // Different for all ways in that the checks can tell apart, and never 0.
+    std::uint64_t key() const {
+        return machine != nullptr ? 1 + std::uint64_t{is_protected}
+               : is_protected     ? 4 + std::uint64_t{from.terminal.id()}
+                                  : 3;
+    }
+    Transit transit(const envelope::EnvelopeView& view) const {
+        Transit made{.from = from.terminal.id(),
+                     .pin = {},
+                     .body = {},
+                     .view = view,
+                     .trust = trust(),
+                     .is_protected = is_protected};
+        return made;
+    }
+    Decision decision() const {
+        return {.outcome =
+                    taker != nullptr ? Decision::Outcome::delivered : Decision::Outcome::forwarded,
+                .terminal = taker != nullptr ? taker->terminal.id() : 0,
+                .machine = machine,
+                .message = {}};
+    }
+};
+
+[[gnu::noinline]] bool Forwarder::ask_policy(const envelope::EnvelopeView& view,
+                                             const Destinations::Slot& to, bool is_first,
+                                             base::Instant now) {
+    if (!view.headers.empty() && !to.service->policy->rules.empty()) {
+        return false;
+    }
+    const Decider policy = decider(view, now);
+    by_policy_ = is_first ? policy.at_first(to.destination(), to.text)
+                          : policy.here(to.destination(), to.text, false, 0);
+    return by_policy_.outcome == Decision::Outcome::delivered ||
+           by_policy_.outcome == Decision::Outcome::forwarded;
+}
+
+[[gnu::noinline]] void Forwarder::note_passed(const envelope::EnvelopeView& view,
+                                              const Destinations::Slot& to, base::Instant now) {
+    calls_.on_passing_answer(view, now);
+    if (to.has_policy) {
+        note_choice(view, to.destination(), by_policy_, false, now);
+    }
+}
+
+[[gnu::noinline]] bool Forwarder::check_addresses(const envelope::EnvelopeView& view,
+                                                  const Destinations::Slot& to, const Way& way) {
+    Transit transit = way.transit(view);
+    if ((!view.reply_to.empty() && !AddressCheck::is_good_reply_to(view.reply_to)) ||
+        (way.trust() == Trust::tunnel &&
+         envelope::split_address(view.source).machine != way.from.terminal.peer_machine()) ||
+        access_.apply_rules(transit, to.destination(), way.decision())) {
+        return false;
+    }
+    Destinations::Slot::Checked& checked = to.checked;
+    checked.source = view.source;
+    checked.reply_to = view.reply_to;
+    checked.way = way.key();
+    checked.machine = way.machine;
+    checked.is_protected = transit.is_protected;
+    checked.is_open = checked.is_open || !transit.is_protected;
+    checked.noted_at = 0;
+    return true;
+}
+
+// It may run twice for one envelope, here and on the general path. That has the same result.
+[[gnu::noinline]] bool Forwarder::follow_call(const envelope::EnvelopeView& view,
+                                              const Destinations::Slot& to, const Way& way) {
+    if (way.is_protected && way.taker != nullptr && !view.is_answer()) {
+        to.checked.noted_at = way.taker->terminal.id();
+    }
+    return !access_.follow_call(way.transit(view), to.destination(), way.decision());
+}
+
+// Returns false if the envelope needs the general path. Otherwise it sets `way.is_protected`.
+inline bool Forwarder::is_admitted(const envelope::EnvelopeView& view, const Destinations::Slot& to,
+                                   Way& way) {
+    const bool has_rules = way.is_protected || !options_.access.empty();
+    if (!has_rules && view.reply_to.empty()) {
+        return true;
+    }
+    if (!view.reply_to.empty() && view.id.empty() && !view.is_answer()) {
+        return false;  // it gets an id
+    }
+    const Destinations::Slot::Checked& checked = to.checked;
+    const bool is_checked = checked.way == way.key() &&
+                            (checked.machine == way.machine || !checked.is_protected) &&
+                            base::is_same_text(checked.source, way.source) &&
+                            base::is_same_text(checked.reply_to, view.reply_to);
+    // No rule is about a client, so many of them can take turns without a check.
+    if (is_checked || !checked.is_open || way.is_protected || !view.reply_to.empty() ||
+        !way.source.starts_with(envelope::client_prefix)) {
+        if (!is_checked && !check_addresses(with_source(view, way.source), to, Way(way))) {
+            return false;
+        }
+        way.is_protected = checked.is_protected;
+    }
+    const bool may_be_call =
+        view.is_answer() ? way.taker != nullptr && way.taker->forwarding.has_called_protected
+                         : (way.is_protected && way.taker != nullptr &&
+                            way.taker->terminal.id() != checked.noted_at) ||
+                               (!view.id.empty() && way.machine != nullptr &&
+                                (way.is_protected || way.from.forwarding.has_called_protected));
+    return !has_rules || !may_be_call || follow_call(with_source(view, way.source), to, Way(way));
+}
+
+inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machine, Neighbour* next,
                                        base::Instant now) {
-    Neighbour* next = machine.is_sound() ? neighbours_.find(link) : nullptr;
     frame.header.pin = machine.name;
     const std::size_t size = frame.size();
-    if (next == nullptr || frame.header.hops <= 1 ||
+    if (next == nullptr || !machine.is_sound() || frame.header.hops <= 1 ||
         (next->max_frame != 0 && size > next->max_frame)) {
         return false;
     }
@@ -60,63 +192,61 @@ inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machi
     return true;
 }
 
-// `turns`: see Decider::here.
-inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
-                                       const Destinations::Slot& to, std::uint32_t turns,
-                                       base::Instant now) {
+// `turns`: see Decider::here. Returns nullptr if the envelope needs the general path.
+inline Connection* Forwarder::taker_for(const Destinations::Slot& to, bool has_policy,
+                                        std::uint32_t turns) {
     const bool has_instance = to.service != nullptr && !to.service->here.empty();
-    const TerminalId id = has_instance ? in_turn(to.service->here, to.service->turn + turns)
+    const TerminalId id = has_policy     ? by_policy_.terminal
+                          : has_instance ? in_turn(to.service->here, to.service->turn + turns)
                           : connections_.has_renamed_clients() ? terminal_of(connections_, to)
                                                                : to.client;
     Connection* taker = connections_.find(id);
-    if (taker == nullptr || taker->unhealthy || !transmitter_.has_room(*taker, frame.size()) ||
-        !duplicates_.empty() ||
-        (!has_instance && !base::is_same_text(taker->client, {to.text.data(), to.service_size}))) {
+    return taker == nullptr || taker->unhealthy || !duplicates_.empty() ||
+                   (!has_instance &&
+                    !base::is_same_text(taker->client, {to.text.data(), to.service_size}))
+               ? nullptr
+               : taker;
+}
+
+template <bool HasExtras>
+inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
+                                       const Destinations::Slot& to, Connection& taker,
+                                       base::Instant now) {
+    if (!transmitter_.has_room(taker, frame.size())) {
         return false;
     }
-    if (has_instance) {
-        ++to.service->turn;
-        taker->forwarding.work.on_delivered(view, now);
+    const std::string_view source = view.source.empty() ? frame.added_source : view.source;
+    if (to.service != nullptr && !to.service->here.empty()) {
+        to.service->turn += HasExtras && to.has_policy ? 0 : 1;
+        taker.forwarding.work.on_delivered(view, now);
         calls_.on_delivered(*to.service, view,
-                            view.source.empty() ? frame.added_source : view.source,
+                            HasExtras && !view.reply_to.empty() ? view.reply_to : source,
                             frame.head.size() + frame.rest.size(), now);
     }
-    taker->terminal.send_small(frame.header, frame.head, frame.rest, now, nullptr);
-    connections_.list_for_write(*taker);
-    taker->forwarding.last_envelope = now;
-    taker->forwarding.open_requests.on_delivered(view);
-    if (answer_watch_.watches(id)) {
-        envelope::EnvelopeView seen = view;  // a copy, so that `view` stays in registers
-        seen.source = seen.source.empty() ? frame.added_source : seen.source;
-        answer_watch_.on_delivered(seen, now);
+    taker.terminal.send_small(frame.header, frame.head, frame.rest, now, nullptr);
+    connections_.list_for_write(taker);
+    taker.forwarding.last_envelope = now;
+    taker.forwarding.open_requests.on_delivered(view);
+    if (answer_watch_.watches(taker.terminal.id())) {
+        answer_watch_.on_delivered(with_source(view, source), now);
     }
-    ++taker->forwarding.envelopes_out;
+    ++taker.forwarding.envelopes_out;
     ++counters_.delivered;
     return true;
 }
 
-// Returns nullptr if the envelope needs the general path.
-inline const Destinations::Slot* Forwarder::plain_destination(
-    const envelope::EnvelopeView& view) const {
-    if (!view.in_reply_to.empty() && calls_.has_open_requests()) {
-        return nullptr;
-    }
-    const Destinations::Slot* to = destinations_.remembered(view.destination);
-    return to != nullptr && to->is_plain ? to : nullptr;
-}
-
+template <bool HasExtras>
 inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::Frame& frame,
                                              const envelope::EnvelopeView& view,
-                                             base::Instant now) {
+                                             const Destinations::Slot& to, base::Instant now) {
+    const bool has_policy = HasExtras && to.has_policy;
     ForwardingState& state = from.forwarding;
-    if ((frame.flags & envelope::flag::trace) != 0 || !state.protected_callers.empty() ||
+    if ((frame.flags & envelope::flag::trace) != 0 ||
         (state.envelopes_in + 1) % AnswerWatch::every == 0 ||
         state.envelopes_in + 1 >= state.next_sampled) {
         return false;
     }
-    const Destinations::Slot* to = plain_destination(view);
-    if (to == nullptr ||
-        (from.rules != nullptr && from.rules->send && to->text != state.allowed_destination)) {
+    if (from.rules != nullptr && from.rules->send && to.text != state.allowed_destination) {
         return false;
     }
     Shortcut out{
@@ -131,26 +261,52 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     } else if (view.source.empty() || !base::is_same_text(view.source, state.own_source)) {
         return false;
     }
-    const MachineEntry* machine = to->machine;
+    const std::string_view source = view.source.empty() ? out.added_source : view.source;
+    const MachineEntry* machine = to.machine;
     const bool is_bound = machine == nullptr;
-    if (is_bound) {
-        if (to->service == nullptr || to->service->nearest.empty()) {
-            return false;
-        }
-        machine = &table().machine_at(in_turn(to->service->nearest, to->service->turn));
-        out.header.flags = envelope::flag::reroutable;
-    } else if (machine->stopping) {
+    if (!is_bound && machine->stopping) {
         return false;
     }
-    if (machine->self) {
-        if (!deliver_quickly(out, view, *to, is_bound ? 1 : 0, now)) {
+    if (has_policy) {
+        if (!ask_policy(with_source(view, source), to, true, now)) {
+            return false;
+        }
+        machine = by_policy_.machine;
+    } else if (is_bound) {
+        if (to.service == nullptr || to.service->nearest.empty()) {
+            return false;
+        }
+        machine = &table().machine_at(in_turn(to.service->nearest, to.service->turn));
+    }
+    out.header.flags = is_bound ? envelope::flag::reroutable : 0;
+    Connection* taker = machine->self ? taker_for(to, has_policy, is_bound ? 1 : 0) : nullptr;
+    Way way{from, source, machine, taker,
+            HasExtras && !state.protected_callers.empty() && view.is_answer() &&
+                state.protected_callers.contains(view.destination)};
+    if ((machine->self ? taker == nullptr : now >= machine->note_at) ||
+        (HasExtras && !is_admitted(view, to, way))) {
+        return false;
+    }
+    if (taker != nullptr) {
+        if (!deliver_quickly<HasExtras>(out, view, to, *taker, now)) {
             return false;
         }
         passage_.count_hops(options_.hop_limit, options_.hop_limit);
-    } else if (now >= machine->note_at || !forward_quickly(out, *machine, machine->own_next, now)) {
-        return false;
-    } else if (is_bound) {
-        ++to->service->turn;
+    } else {
+        Neighbour* next = neighbours_.find(machine->own_next);
+        if (way.is_protected) {
+            next = machine->direct != 0 ? next : protected_way(next, machine->name);
+            out.header.flags |= next != nullptr ? next->protection() : std::uint8_t{0};
+        }
+        if (!forward_quickly(out, *machine, next, now)) {
+            return false;
+        }
+        if (is_bound && !has_policy) {
+            ++to.service->turn;
+        }
+    }
+    if (has_policy || (HasExtras && !view.in_reply_to.empty() && !in_flight().empty())) {
+        note_passed(with_source(view, source), to, now);
     }
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
@@ -162,22 +318,56 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     return true;
 }
 
-inline bool Forwarder::shortcut_to_here(const envelope::Frame& frame,
-                                        const envelope::EnvelopeView& view, base::Instant now) {
-    const Destinations::Slot* to = plain_destination(view);
-    const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
-    if (to == nullptr || (view.source.starts_with('r') && view.source.starts_with("router")) ||
-        !deliver_quickly(out, view, *to, 0, now)) {
+template <bool HasExtras>
+inline bool Forwarder::shortcut_to_here(const Connection& from, const envelope::Frame& frame,
+                                        const envelope::EnvelopeView& view,
+                                        const Destinations::Slot& to, base::Instant now) {
+    const bool has_policy = HasExtras && to.has_policy;
+    if ((view.source.starts_with('r') && view.source.starts_with("router")) ||
+        (has_policy && !ask_policy(with_source(view, view.source), to, false, now))) {
         return false;
+    }
+    Connection* taker = taker_for(to, has_policy, 0);
+    Way way{from, view.source, nullptr, taker, HasExtras && from.has_protected(frame)};
+    const std::uint8_t flags = way.is_protected ? 0 : frame.flags & envelope::flag::reroutable;
+    const Shortcut out{{.flags = flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
+    if (taker == nullptr || (HasExtras && !is_admitted(view, to, way)) ||
+        !deliver_quickly<HasExtras>(out, view, to, *taker, now)) {
+        return false;
+    }
+    if (has_policy || (HasExtras && !view.in_reply_to.empty() && !in_flight().empty())) {
+        note_passed(with_source(view, view.source), to, now);
     }
     passage_.count_hops(options_.hop_limit, frame.hops);
     return true;
 }
 
+// Rules, policies and `replyTo` are the extras. The compiler makes a second copy without them, so
+// that they cost other envelopes nothing.
+inline bool Forwarder::shortcut_from_view(Connection& from, const envelope::Frame& frame,
+                                          const envelope::EnvelopeView& view, base::Instant now) {
+    const Destinations::Slot* to = destinations_.remembered(view.destination);
+    const bool is_answer = !view.in_reply_to.empty();
+    if (to == nullptr || (is_answer && !calls_.pools().empty())) {
+        return false;
+    }
+    const bool is_from_router = from.terminal.is_router();
+    if (to->is_plain && options_.access.empty() && view.reply_to.empty() &&
+        (!is_answer || in_flight().empty()) &&
+        (is_from_router ? !from.has_protected(frame) : from.forwarding.protected_callers.empty())) {
+        return is_from_router ? shortcut_to_here<false>(from, frame, view, *to, now)
+                              : shortcut_from_service<false>(from, frame, view, *to, now);
+    }
+    return (to->is_plain || to->has_policy) &&
+           (is_from_router ? shortcut_to_here<true>(from, frame, view, *to, now)
+                           : shortcut_from_service<true>(from, frame, view, *to, now));
+}
+
 inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Instant now) {
     const MachineEntry* machine = table().machine(frame.pin);
     const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
-    if (machine == nullptr || !forward_quickly(out, *machine, machine->next, now)) {
+    if (machine == nullptr ||
+        !forward_quickly(out, *machine, neighbours_.find(machine->next), now)) {
         return false;
     }
     passage_.last_transit = now;
@@ -188,14 +378,12 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
 [[gnu::flatten, gnu::noinline]] bool Forwarder::shortcut_with_other_keys(
     Connection& from, const envelope::Frame& frame, base::Instant now) {
     envelope::EnvelopeView view;
-    if (envelope::read_envelope(frame.body, view) != nullptr || !view.reply_to.empty() ||
-        !view.stream.empty() ||
+    if (envelope::read_envelope(frame.body, view) != nullptr || !view.stream.empty() ||
         (tracer().is_on() &&
          tracing::read_sampled(envelope::find_header(view.headers, tracing::header_name)))) {
         return false;
     }
-    return from.terminal.is_router() ? shortcut_to_here(frame, view, now)
-                                     : shortcut_from_service(from, frame, view, now);
+    return shortcut_from_view(from, frame, view, now);
 }
 
 // `flatten`, because the compiler takes code behind so many conditions for rare.
@@ -203,20 +391,19 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
                                                          const envelope::Frame& frame,
                                                          base::Instant now) {
     const bool is_from_router = from.terminal.is_router();
-    if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts ||
-        from.is_tunnel != from.is_direct || !flow_.empty() || !options_.access.empty() ||
-        (is_from_router && (frame.flags & ~envelope::flag::reroutable) != 0)) {
+    if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts || !flow_.empty() ||
+        (is_from_router && (frame.flags & ~usual_flags) != 0)) {
         return false;
     }
     bool is_done = false;
     if (is_from_router && !base::is_same_text(frame.pin, options_.machine)) {
-        is_done = !from.is_direct && shortcut_onward(frame, now);
-    } else if (envelope::EnvelopeView view;
+        is_done = !from.is_tunnel && (frame.flags & envelope::flag::is_protected) == 0 &&
+                  shortcut_onward(frame, now);
+    } else if (envelope::EnvelopeView view = empty_view(frame.body);
                !envelope::UsualEnvelopeReader::read(frame.body, view)) {
         is_done = shortcut_with_other_keys(from, frame, now);
     } else {
-        is_done = is_from_router ? shortcut_to_here(frame, view, now)
-                                 : shortcut_from_service(from, frame, view, now);
+        is_done = shortcut_from_view(from, frame, view, now);
     }
     if (is_done) {
         ++counters_.received;

@@ -111,7 +111,7 @@ bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decis
     return !why;
 }
 
-// Refuses the envelope, and returns nullptr, if there is no tunnel. It never takes a link instead.
+// Refuses the envelope, and returns nullptr, if there is no tunnel. It never takes an open link instead.
 Neighbour* Forwarder::tunnel_for(Transit& transit, base::Instant now) {
     const base::Result<Neighbour*> tunnel =
         tunnels_ != nullptr ? tunnels_->to(transit.pin, now)

@@ -27,7 +27,7 @@ StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::Byte
         }
     }
     const Neighbour* next = direct_to(machine);
-    next = next != nullptr || is_protected ? next : next_to(machine);
+    next = next != nullptr || (is_protected && !has_private_way(machine)) ? next : next_to(machine);
     const Outgoing frame{.machine = machine,
                          .hops = options_.hop_limit,
                          .head = head,
@@ -42,6 +42,11 @@ StreamForwarder::Sent StreamForwarder::send(std::string_view machine, base::Byte
         counters->sent.add(frame.size());
     }
     return Sent::yes;
+}
+
+bool StreamForwarder::has_private_way(std::string_view machine) const {
+    const Neighbour* next = next_to(machine);
+    return direct_to(machine) != nullptr || (next != nullptr && next->is_private_to(machine));
 }
 
 bool StreamForwarder::on_frame(const Connection& from, const envelope::Frame& frame,
@@ -117,7 +122,8 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
         return Refusal::too_large;
     }
     Connection* carrier = connections_.find(next->stream_terminal);
-    if (carrier == nullptr || !carrier->terminal.up() || is_given_up(carrier->terminal, now)) {
+    if (carrier == nullptr || !carrier->terminal.up() || is_given_up(carrier->terminal, now) ||
+        (frame.flags != 0 && !carrier->is_private)) {
         // Envelopes use this connection. Below its low mark, nobody who sends them has to hold.
         carrier = connections_.find(next->terminal);
         most = std::min(most, options_.terminal.low_mark());
@@ -160,7 +166,8 @@ StreamForwarder::WayNews StreamForwarder::note_changed(std::string_view machine)
         return WayNews::none;
     }
     Way way;
-    if (const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+    if (const std::optional<gossip::Gossip::MachineView> view =
+            gossip_.find(machine, gossip::RouteOrder::selected_first);
         view && view->selected != nullptr) {
         way = {view->selected->link, view->catalog != nullptr ? view->catalog->incarnation : 0,
                gossip::is_suspect(view->selected->cost)};

@@ -47,7 +47,7 @@ public:
     using Sent = envelope::StreamSent;
     // Sends a frame to another machine. Its body is `head`, which is copied, and then `data`, which
     // `*owner` owns. Without an owner, `data` is copied, too. Answers `full` while there is still
-    // room for frames that come from neighbours. A protected frame needs direct_to().
+    // room for frames that come from neighbours. A protected frame needs has_private_way().
     Sent send(std::string_view machine, base::ByteView head, base::ByteView data,
               const std::shared_ptr<base::Bytes>* owner, base::Instant now,
               bool is_protected = false);
@@ -57,6 +57,9 @@ public:
         const Neighbour* link = neighbours_.direct_to(machine);
         return link != nullptr && link->streams ? link : nullptr;
     }
+
+    // True if protected frames to that machine need no tunnel.
+    bool has_private_way(std::string_view machine) const;
 
     bool has_sound_route(std::string_view machine) const {
         const gossip::LearnedRoute* route = gossip_.selected(machine);

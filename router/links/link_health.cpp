@@ -79,15 +79,15 @@ void Peering::measure(Neighbour& neighbour, Connection& connection, base::Instan
         }
     }
     neighbour.quality.on_traffic(bytes, queued >= FairQueue::large, now);
+    const base::TcpStatistics tcp =
+        sample_tcp_ ? sample_tcp_(connection.terminal.id()) : base::TcpStatistics{};
     if (connection.terminal.id() == neighbour.terminal) {
         neighbour.round_trip = round_trip.smoothed();
-        neighbour.quality.on_round_trip(round_trip.last());
+        neighbour.quality.on_round_trip(round_trip.last(),
+                                        connection.is_unproxied ? tcp : base::TcpStatistics{});
     }
-    if (sample_tcp_) {
-        const base::TcpStatistics sample = sample_tcp_(connection.terminal.id());
-        neighbour.quality.on_tcp(connection.tcp.value_or(sample), sample);
-        connection.tcp = sample;
-    }
+    neighbour.quality.on_tcp(connection.tcp.value_or(tcp), tcp);
+    connection.tcp = tcp;
 }
 
 void Peering::review(Neighbour& neighbour, base::Instant now) {

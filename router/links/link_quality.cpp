@@ -11,6 +11,7 @@ constexpr double tolerated_loss = 0.03;
 constexpr double lossy_excess = 4;                // retransmissions
 constexpr double excess_step = lossy_excess / 2;  // so that one burst decides nothing
 constexpr base::Duration empty_queue_delay = std::chrono::milliseconds(3);
+constexpr base::Duration delayed_ack_max = std::chrono::milliseconds(50);  // Linux waits 40 ms
 
 }  // namespace
 
@@ -26,7 +27,11 @@ void LinkQuality::on_traffic(std::uint64_t bytes, bool has_queue, base::Instant 
     is_loaded_ = is_loaded_ || has_queue;
 }
 
-void LinkQuality::on_round_trip(base::Duration sample) {
+void LinkQuality::on_round_trip(base::Duration sample, const base::TcpStatistics& path) {
+    if (path.round_trip > base::Duration{}) {
+        // The minimum takes minutes to rise, and the mean includes ACKs that a busy peer delays.
+        sample = std::min(sample, std::max(path.round_trip_min, path.round_trip - delayed_ack_max));
+    }
     if (sample <= delay_) {
         set_delay(sample);
     } else if (!is_loaded_ || !is_measured_) {  // the first PING leaves before any traffic

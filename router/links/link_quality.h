@@ -22,7 +22,9 @@ public:
     // Call it before the samples of this moment. `bytes` counts all traffic of the link's
     // connections so far. `has_queue` is true if we have sent much that hasn't arrived.
     void on_traffic(std::uint64_t bytes, bool has_queue, base::Instant now);
-    void on_round_trip(base::Duration sample);
+    // `sample` is from a PING, so it includes the time that both routers waited for a CPU. The
+    // kernel's round trip doesn't. Leave `path` out if TCP may end at a proxy.
+    void on_round_trip(base::Duration sample, const base::TcpStatistics& path = {});
     // Two samples of one connection.
     void on_tcp(const base::TcpStatistics& before, const base::TcpStatistics& now);
 

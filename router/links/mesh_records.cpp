@@ -244,7 +244,8 @@ void MeshRecords::on_machine_changed(const std::string& machine, base::Instant n
     if (!keeps_members() || machine == of_.options.machine) {
         return;
     }
-    const std::optional<gossip::Gossip::MachineView> view = gossip_.find(machine);
+    const std::optional<gossip::Gossip::MachineView> view =
+        gossip_.find(machine, gossip::RouteOrder::selected_first);
     has_new_members_ |= view && view->selected != nullptr
                             ? roster_.on_reached(machine, view->catalog, now)
                             : roster_.on_lost(machine, now);

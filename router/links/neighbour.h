@@ -51,6 +51,12 @@ struct Neighbour {
     bool listed_for_ack = false;
     bool takes_records = false;     // it understands RECORDS
     PeerCertificate certificate{};  // of its last connection
+    // Both routers see mutual TLS with each other. So their own protected frames need no tunnel.
+    bool is_private = false;
+
+    bool is_private_to(std::string_view end) const {
+        return is_private && base::is_same_text(machine, end);
+    }
 
     // A tunnel to any machine has the same session, queues and holds as a link: see tunnels.h.
     bool is_tunnel = false;
@@ -78,6 +84,10 @@ struct Neighbour {
     LinkQuality quality;
     std::uint16_t penalty = 0;  // 0 if `quality` doesn't apply
 
+    // The flag of a protected frame. A tunnel needs none.
+    std::uint8_t protection() const {
+        return is_tunnel && !is_direct ? 0 : envelope::flag::is_protected;
+    }
     bool suspended() const { return terminal == 0; }
     std::string_view state_name() const {
         return is_suspect ? "suspect" : suspended() ? "suspended" : "up";

@@ -30,6 +30,11 @@ bool same_link(const ConfiguredLink& a, const ConfiguredLink& b) {
     return a.name == b.name && a.peer == b.peer && a.cost == b.cost;
 }
 
+// why_forbidden() has checked the certificate of an encrypted connection.
+bool is_private(const Connection& connection, const envelope::Hello& hello) {
+    return connection.arrival.encrypted && hello.own_frames;
+}
+
 bool contains(const std::vector<std::string>& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
 }
@@ -108,12 +113,15 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     of_.limits.on_dialled(*connection);
     envelope::Hello hello = our_hello(of_.options);
     hello.dialled_for = configured.peer;
+    hello.dial_port = connection->arrival.dial_port;
+    hello.own_frames = connection->arrival.encrypted;
     Dialled& dialled = dialled_[id] = {.link = link, .for_streams = for_streams};
     if (for_streams) {
         offer_streams(*neighbour, *connection, hello);
     } else {
         dials_.set_dialled(link, id);
-        const bool known = neighbour != nullptr && neighbour->session.numbered();
+        const bool known = neighbour != nullptr && neighbour->session.numbered() &&
+                           (!neighbour->is_private || hello.own_frames);
         hello.session = known ? neighbour->session.id() : new_session();
         hello.received = known ? neighbour->session.received() : 0;
         dialled.session = hello.session;
@@ -310,13 +318,19 @@ void Peering::welcome(Neighbour& neighbour, Connection& connection, const envelo
         neighbour.terminal = connection.terminal.id();
         neighbour.since = now;
         neighbour.certificate = connection.arrival.certificate();
+        neighbour.is_private = is_private(connection, hello);
     }
+    connection.is_private = is_private(connection, hello);
     connection.neighbour = neighbour.id;
+    connection.is_unproxied =
+        hello.dial_port != 0 && hello.dial_port == connection.arrival.dial_port;
     connection.terminal.accept(neighbour.name + (hello.for_streams ? "-streams" : ""), hello);
     of_.limits.on_greeted(connection, neighbour);
     if (!connection.terminal.dialled()) {
         envelope::Hello ours = our_hello(of_.options);
         ours.for_streams = hello.for_streams;
+        ours.dial_port = connection.arrival.dial_port;
+        ours.own_frames = connection.arrival.encrypted;
         ours.session = neighbour.session.id();
         ours.received = neighbour.session.received();
         connection.terminal.say_hello(ours, now);
@@ -341,7 +355,7 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
     neighbour.takes_records = hello.records;
     welcome(neighbour, connection, hello, now);
     ++of_.traffic.link(neighbour.machine).up;
-    dials_.set_up(neighbour.machine, false, lacks_streams(neighbour) ? now : base::never);
+    dials_.set_up(neighbour.machine, false, second_connection_due(neighbour, now));
     listener_.on_link_up(neighbour, link ? dials_.configured()[*link].cost : std::uint16_t{1});
     of_.connections.arm(connection);
     report(Level::info, "link up",
@@ -359,12 +373,14 @@ base::Bytes Peering::session_for(const Connection& connection, const envelope::H
 
 // --- A link outlives its connections
 
-// True if that HELLO resumes the neighbour's session.
+// True if that HELLO resumes the neighbour's session. A private link may have protected frames to
+// send again, so only a private connection resumes it.
 bool Peering::resumes(const Neighbour& neighbour, const Connection& connection,
                       const envelope::Hello& hello) {
     const bool same = neighbour.session.numbered() && hello.session == neighbour.session.id() &&
                       hello.incarnation == neighbour.incarnation &&
-                      neighbour.session.can_resume(hello.received);
+                      neighbour.session.can_resume(hello.received) &&
+                      (!neighbour.is_private || is_private(connection, hello));
     // If we dialled, our HELLO said how many frames we had received. That number is still right
     // only if no other connection has carried the link since then.
     const Dialled* ours = dial_of(connection);

@@ -56,6 +56,8 @@ public:
         virtual void on_link_resumed(const Neighbour& neighbour) = 0;
         // `is_suspect` or `penalty` has changed.
         virtual void on_link_quality(const Neighbour&) {}
+        // True if the handshake for a new link's second connection should wait for a calmer time.
+        virtual bool defers_second_connections() const { return false; }
         // A new second connection is up. The frames on the one before may be lost.
         virtual void on_streams_replaced(const Neighbour&) {}
         // `neighbour` still has the envelopes that were not acknowledged. `by_deployment` is true if
@@ -222,6 +224,7 @@ private:
     void settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now);
     // stream_connections.cpp
     bool lacks_streams(const Neighbour& neighbour) const;
+    base::Instant second_connection_due(const Neighbour& neighbour, base::Instant now);
     void offer_streams(Neighbour& neighbour, Connection& connection, envelope::Hello& hello);
     void accept_for_streams(Connection& connection, const envelope::Hello& hello,
                             base::Instant now);

@@ -20,6 +20,19 @@ bool Peering::lacks_streams(const Neighbour& neighbour) const {
            (neighbour.stream_terminal == 0 || is_silent(neighbour.stream_terminal));
 }
 
+// For a new link. Until then, streams share the link's own connection.
+base::Instant Peering::second_connection_due(const Neighbour& neighbour, base::Instant now) {
+    constexpr std::uint64_t deferral_min_ms = 30'000;
+    constexpr std::uint64_t deferral_spread_ms = 90'000;
+    if (!lacks_streams(neighbour)) {
+        return base::never;
+    }
+    return listener_.defers_second_connections()
+               ? now +
+                     std::chrono::milliseconds(deferral_min_ms + random_.below(deferral_spread_ms))
+               : now;
+}
+
 // Completes our HELLO on a second connection that we dialled. The session says which link it is for.
 void Peering::offer_streams(Neighbour& neighbour, Connection& connection, envelope::Hello& hello) {
     hello.for_streams = true;

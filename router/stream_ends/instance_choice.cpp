@@ -65,8 +65,7 @@ base::Result<ChosenInstance> InstanceChoice::choose(std::string_view destination
         return base::Error{std::string(refusal_code(Refusal::no_instance)),
                            "too many instances were tried: see `retry` in its policy"};
     }
-    const Pick& pick = decision.picks->front();
-    pick.chooser->took(pick.among, pick.chosen);
+    decision.pick.carry_out();
     const Offer& offer = service.offers[decision.offer];
     service.connecting->breakers.took(offer.reach->id, now);
     return ChosenInstance{.service = service.name,

@@ -43,7 +43,7 @@ streams::Carrier::Sent StreamTransport::Carrier::send(std::string_view machine, 
         of.local_.push_back({message, is_protected});
         return Sent::yes;
     }
-    if (!is_protected || of.links_.direct_to(machine) != nullptr) {
+    if (!is_protected || of.links_.has_private_way(machine)) {
         return of.links_.send(machine, head, bytes, owner, of.now_, is_protected);
     }
     return of.gossip_.selected(machine) != nullptr
@@ -58,14 +58,6 @@ void StreamTransport::on_tunnel_frame(std::string_view machine, const envelope::
         protected_.on_message(frame.body, frame.owner, now_);
     } else {
         ++forged_;
-    }
-}
-
-void StreamTransport::on_direct_frame(std::string_view machine, const envelope::Frame& frame) {
-    if ((frame.flags & envelope::flag::is_protected) != 0) {
-        on_tunnel_frame(machine, frame);
-    } else {
-        on_link_frame(frame);
     }
 }
 
@@ -85,7 +77,7 @@ void StreamTransport::on_way(std::string_view machine, StreamForwarder::WayNews 
 }
 
 void StreamTransport::on_tunnel_down(std::string_view machine, const base::Error* failure) {
-    if (links_.direct_to(machine) != nullptr) {
+    if (links_.has_private_way(machine)) {
         return;
     }
     if (failure != nullptr) {

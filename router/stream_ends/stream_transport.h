@@ -1,8 +1,8 @@
 // StreamTransport: carries the messages of this router's byte streams: over links, through tunnels,
 // over direct links, or to this machine itself.
 //
-// Protected streams have a streams::Streams of their own, whose messages travel only through tunnels
-// and direct links. So nothing that a relay sends can reach them.
+// Protected streams have a streams::Streams of their own, whose messages travel only through tunnels,
+// direct links and private links. So nothing that a relay sends can reach them.
 #pragma once
 
 #include <deque>
@@ -31,10 +31,8 @@ public:
     void on_link_frame(const envelope::Frame& frame) {
         open_.on_message(frame.body, frame.owner, now_);
     }
-    // `machine` is at the tunnel's other end.
+    // `machine` is at the other end of the tunnel, the direct link or the private link.
     void on_tunnel_frame(std::string_view machine, const envelope::Frame& frame);
-    // The same for a direct link, which carries both kinds of streams.
-    void on_direct_frame(std::string_view machine, const envelope::Frame& frame);
     void on_direct_up(std::string_view machine);
     // Notes bytes of a program, to or from a machine. take_use() returns them by machine.
     void note_use(const std::string& machine, std::size_t bytes) {

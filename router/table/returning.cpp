@@ -15,7 +15,7 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
         if (before != nullptr && before->self) {
             continue;
         }
-        const auto after = gossip.find(name);
+        const auto after = gossip.find(name, gossip::RouteOrder::selected_first);
         const bool is_lost = before != nullptr && before->reachable() &&
                              before->catalog != nullptr && (!after || after->selected == nullptr);
         if (is_lost && before->stopping) {

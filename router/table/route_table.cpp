@@ -189,7 +189,7 @@ std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip
     gossip_version_ = gossip.table_version();
     services_version_ = services.version();
     for (const std::string& machine : std::exchange(changed_, {})) {
-        set_machine(machine, gossip.find(machine));
+        set_machine(machine, gossip.find(machine, gossip::RouteOrder::selected_first));
     }
     deployment_ = &services.deployment();
     if (std::exchange(policy_rules_version_, services.policy_rules_version()) !=
@@ -647,10 +647,16 @@ Destination Destinations::remember(std::string_view text) {
             std::from_chars(name.data() + envelope::client_prefix.size(), name.data() + name.size(),
                             slot.client);
         }
-        slot.is_plain = found.wanted.capability == 0 && name != "router" && name != "echo" &&
-                        (found.service == nullptr || found.service->balancing == nullptr) &&
-                        (found.machine != nullptr ||
-                         (name.size() == text.size() && !envelope::reserved_name(name)));
+        const bool is_ordinary = found.wanted.capability == 0 && name != "router" &&
+                                 name != "echo" &&
+                                 (found.machine != nullptr ||
+                                  (name.size() == text.size() && !envelope::reserved_name(name)));
+        slot.is_plain =
+            is_ordinary && (found.service == nullptr || found.service->balancing == nullptr);
+        slot.has_policy = is_ordinary && !slot.is_plain &&
+                          found.service->policy->kind != services::Policy::Kind::pool;
+        slot.checked.way = 0;
+        slot.checked.is_open = false;
     }
     return found;
 }

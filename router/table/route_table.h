@@ -195,6 +195,10 @@ public:
                          const services::LocalServices& services) const {
         return gossip.table_version() - gossip_version_ + services.version() - services_version_;
     }
+    // The same, but all changes of one machine count once. It bounds the memory that they take.
+    std::uint64_t backlog(const services::LocalServices& services) const {
+        return changed_.size() + services.version() - services_version_;
+    }
     // Takes over these changes. Returns the services that they concern, as finish() does.
     std::vector<const ServiceEntry*> update(const gossip::Gossip& gossip,
                                             services::LocalServices& services);
@@ -337,7 +341,7 @@ public:
     explicit Destinations(const RouteTable& table) : table_(table) {}
 
     const RouteTable& table() const { return table_; }
-    // Call it whenever the table has changed.
+    // Call it whenever the table or the access rules have changed.
     void forget();
 
     struct Slot {
@@ -348,7 +352,30 @@ public:
         services::Wanted wanted{};
         // It names a service without a policy, a client, or anything on another machine.
         bool is_plain = false;
-        TerminalId client = 0;  // of `client-N`
+        bool has_policy = false;  // it would be plain but for a policy, which isn't `pool`
+        TerminalId client = 0;    // of `client-N`
+
+        // The latest envelope to here that has passed the checks of its addresses.
+        struct Checked {
+            std::string source;
+            std::string reply_to;
+            std::uint64_t way = 0;  // how it came; 0 if there was none
+            const MachineEntry* machine = nullptr;
+            bool is_protected = false;
+            bool is_open =
+                false;  // one without protection has passed, so no rule is about this slot
+            TerminalId noted_at = 0;  // the instance that knows its sender as a protected caller
+        };
+        mutable Checked checked;
+
+        Destination destination() const {
+            const std::string_view whole = text;
+            return {.address = {.service = whole.substr(0, service_size),
+                                .machine = whole.substr(std::min(service_size + 1, whole.size()))},
+                    .service = service,
+                    .machine = machine,
+                    .wanted = wanted};
+        }
     };
     // What find() has remembered, or nullptr.
     const Slot* remembered(std::string_view text) const {

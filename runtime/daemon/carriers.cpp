@@ -7,6 +7,8 @@ namespace jetway::daemon {
 
 namespace {
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
+constexpr base::Duration slow_handshake_time = std::chrono::seconds(12);
+constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
 }  // namespace
 
 Carrier::Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::string peer,
@@ -163,6 +165,23 @@ void Carriers::report_tls(const std::string& peer, const base::Error& why) {
     }
 }
 
+bool Carriers::is_handshaking(const std::string& peer) const {
+    const auto dial = dials_.find(peer);
+    return dial != dials_.end() && dial->second->has_connected();
+}
+
+void Carriers::note_slow(const transport::Target& target) {
+    const base::Instant now = loop_.now();
+    std::erase_if(slow_until_, [now](const auto& one) { return one.second <= now; });
+    slow_until_[target.text()] = now + slow_peer_ttl;
+}
+
+base::Duration Carriers::extra_time(const transport::Target& target) const {
+    const auto slow = slow_until_.find(target.text());
+    return slow != slow_until_.end() && loop_.now() < slow->second ? slow_handshake_time
+                                                                   : base::Duration{};
+}
+
 void Carriers::dial(std::size_t link) {
     const std::string peer = router_.options().links[link].peer;
     const auto target = targets_.find(peer);
@@ -175,8 +194,11 @@ void Carriers::dial(std::size_t link) {
                             .machine = peer,
                             .inner_tls = transport::InnerTls::offered,
                             .any_name = hinted_.contains(peer)},
-        dial_timeout,
-        [this, peer](base::Result<std::unique_ptr<io::Stream>> stream) {
+        dial_timeout + extra_time(target->second),
+        [this, peer, to = target->second](base::Result<std::unique_ptr<io::Stream>> stream) {
+            if (!stream && is_handshaking(peer)) {
+                note_slow(to);
+            }
             const auto mine = dials_.find(peer);
             if (mine != dials_.end()) {
                 dialled_.push_back(std::move(mine->second));

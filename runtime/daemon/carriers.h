@@ -86,6 +86,13 @@ public:
     void set_target(const std::string& peer, std::optional<transport::Target> target,
                     bool is_hint = false);
 
+    // True while the dial of that link is in its handshakes.
+    bool is_handshaking(const std::string& peer) const;
+    // A router that is short of CPU finishes no handshake if all its callers give up and call again.
+    // So after one has timed out, dials to that address get more time for a while.
+    void note_slow(const transport::Target& target);
+    base::Duration extra_time(const transport::Target& target) const;
+
     // Sets the certificates for neighbours that are dialled from now on.
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
     // Ends the connections to other routers that would be refused now: by the CAs of set_tls(), or
@@ -168,6 +175,7 @@ private:
     std::map<std::string, transport::Target, std::less<>> targets_;
     std::set<std::string> hinted_;  // the peers whose targets are hints
     std::map<std::string, std::unique_ptr<transport::Dialler>, std::less<>> dials_;  // by peer
+    std::map<std::string, base::Instant> slow_until_;                                // by address
     std::vector<std::unique_ptr<Carrier>> ended_;               // until the end of the turn
     std::vector<std::unique_ptr<transport::Dialler>> dialled_;  // until the end of the turn
     Hook before_effects_;

@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "base/address.h"
 #include "runtime/io/certificate.h"
 
 namespace jetway::daemon {
@@ -20,6 +21,9 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     if (by != router::Entry::local_listener) {
         arrival.round_trip = stream.tcp_statistics().round_trip;
         arrival.own_address = stream.local_name();
+        const auto dialler = base::parse_address(
+            by == router::Entry::dialled ? arrival.own_address : arrival.peer_address);
+        arrival.dial_port = dialler ? dialler->port : std::uint16_t{0};
     }
     return arrival;
 }

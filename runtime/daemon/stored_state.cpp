@@ -12,6 +12,7 @@ namespace jetway::daemon {
 
 namespace {
 
+constexpr base::Duration overloaded_members_interval = std::chrono::seconds(10);
 constexpr std::size_t state_file_bytes_max = std::size_t{256} << 20U;
 // Saving takes at most about a twentieth of the router's time.
 constexpr int pause_per_save_time = 20;
@@ -168,11 +169,11 @@ void StoredState::on_change() {
 
 void StoredState::freeze_decisions() {
     has_new_members_ = true;  // their services may have changed
-    save();
+    save(true);
     is_frozen_ = true;
 }
 
-void StoredState::save() {
+void StoredState::save(bool is_stopping) {
     const router::Router& router = carriers_.router();
     const base::Instant began = carriers_.loop().fresh_now();
     if (!decisions_.path.empty() && !is_frozen_) {
@@ -191,8 +192,13 @@ void StoredState::save() {
         }
         save(revocations_, config::revocations_text(all), false);
     }
-    if (!members_.path.empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
+    // Under overload, members seem to come and go, and each change would rewrite the whole file.
+    if (has_new_members_ && !is_stopping && router.gossip().is_overloaded(began) &&
+        began < members_saved_at_ + overloaded_members_interval) {
+        timer_.set(members_saved_at_ + overloaded_members_interval);
+    } else if (!members_.path.empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
         save_members();
+        members_saved_at_ = began;
     }
     next_save_ = began + pause_per_save_time * (carriers_.loop().fresh_now() - began);
 }

@@ -57,7 +57,7 @@ private:
                        const StateFolders& certificates);
     void restore_members(const std::string& path);
     void save_members();
-    void save();
+    void save(bool is_stopping = false);
     void save(File& file, std::string text, bool is_empty);
 
     Carriers& carriers_;
@@ -68,6 +68,7 @@ private:
     File revocations_;
     File members_;
     bool has_new_members_ = false;
+    base::Instant members_saved_at_{};
     std::size_t revocations_saved_ = 0;
     bool has_started_ = false;
     bool is_frozen_ = false;

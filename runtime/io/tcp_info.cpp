@@ -9,6 +9,7 @@
 namespace jetway::io {
 
 base::TcpStatistics tcp_statistics_of(int descriptor) {
+    constexpr std::uint8_t state_close_wait = 8;  // only the C library's header has the name
     tcp_info info{};
     socklen_t length = sizeof(info);
     if (::getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) {
@@ -17,7 +18,8 @@ base::TcpStatistics tcp_statistics_of(int descriptor) {
     return {.segments = info.tcpi_data_segs_out,
             .retransmitted = info.tcpi_total_retrans,
             .round_trip = std::chrono::microseconds(info.tcpi_rtt),
-            .round_trip_min = std::chrono::microseconds(info.tcpi_min_rtt)};
+            .round_trip_min = std::chrono::microseconds(info.tcpi_min_rtt),
+            .has_peer_closed = info.tcpi_state == state_close_wait};
 }
 
 }  // namespace jetway::io

@@ -190,6 +190,11 @@ base::Error TlsStream::failure(int status) {
 }
 
 void TlsStream::handshake() {
+    // A busy server finds the ClientHello of clients that have given up. It saves their key exchange.
+    if (SSL_in_before(ssl_) == 1 && !input_.empty() && input_[0] == SSL3_RT_HANDSHAKE &&
+        below_->tcp_statistics().has_peer_closed) {
+        return on_closed({"EOF", {}});
+    }
     ERR_clear_error();
     const int result = SSL_do_handshake(ssl_);
     if (result == 1) {
@@ -231,10 +236,25 @@ void TlsStream::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>
     if (on_handshake_) {
         handshake();
     } else {
+        review_buffers();
         decrypt();
     }
     if (*alive) {
         hold_input();
+    }
+}
+
+// OpenSSL frees its two buffers after each use, which saves 34 KiB for an idle connection. A busy one
+// keeps them.
+void TlsStream::review_buffers() {
+    constexpr std::uint32_t busy_reads_per_second = 200;
+    ++reads_;
+    if (loop_.now() >= reads_counted_until_) {
+        const bool is_busy = std::exchange(reads_, 0) >= busy_reads_per_second &&
+                             loop_.now() < reads_counted_until_ + std::chrono::seconds(1);
+        SSL_ctrl(ssl_, is_busy ? SSL_CTRL_CLEAR_MODE : SSL_CTRL_MODE, SSL_MODE_RELEASE_BUFFERS,
+                 nullptr);
+        reads_counted_until_ = loop_.now() + std::chrono::seconds(1);
     }
 }
 

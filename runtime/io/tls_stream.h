@@ -92,6 +92,7 @@ private:
     void handshake();
     void established();
     void refuse(const base::Error& why);
+    void review_buffers();
     void decrypt();
     void resume();
     void hold_input();
@@ -121,6 +122,8 @@ private:
     std::optional<base::Error> ended_;   // reported when the stream is read again
     std::optional<base::Error> doomed_;  // reported in the next turn
     Timer resume_;
+    std::uint32_t reads_ = 0;
+    base::Instant reads_counted_until_{};
 
     // Writing.
     bool writing_ = false;

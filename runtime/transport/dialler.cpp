@@ -1,5 +1,7 @@
 #include "runtime/transport/dialler.h"
 
+#include <algorithm>
+
 namespace jetway::transport {
 
 namespace {
@@ -85,6 +87,12 @@ Dialler::Dialler(io::Loop& loop, Target to, const Security& security, base::Dura
 
 Dialler::~Dialler() = default;
 
+bool Dialler::has_connected() const {
+    return has_timed_out_connected_ || std::ranges::any_of(attempts_, [](const auto& one) {
+               return one->has_connected() && !one->route;
+           });
+}
+
 void Dialler::start(const DialRoute& route, const Security& security) {
     attempts_.push_back(std::make_unique<Attempt>(*this, route, security));
 }
@@ -110,6 +118,7 @@ bool Dialler::may_need_machine_as_sni(const Attempt& attempt, const base::Error&
 
 void Dialler::on_failed(const Attempt& attempt, const base::Error& why) {
     head_start_.cancel();
+    has_timed_out_connected_ = attempt.has_connected() && !attempt.route && why.code == "ETIMEDOUT";
     const bool is_last_of_route = attempt.security.sends_machine_as_sni;
     if (!is_last_of_route) {
         note_failure(attempt, why);

@@ -33,6 +33,9 @@ public:
     Dialler(const Dialler&) = delete;
     Dialler& operator=(const Dialler&) = delete;
 
+    // True while the handshakes go on, and after they have timed out.
+    bool has_connected() const;
+
 private:
     class Attempt;
 
@@ -51,6 +54,7 @@ private:
     std::size_t next_route_ = 0;
     std::vector<std::unique_ptr<Attempt>> attempts_;  // those that are running
     base::Error why_;                                 // of all that have failed
+    bool has_timed_out_connected_ = false;
     io::Timer head_start_;
 };
 

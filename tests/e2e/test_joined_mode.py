@@ -48,31 +48,30 @@ class Joined(TestCase):
             with socket.create_connection((host, int(port)), 10 * SLOW) as connection:
                 client.wrap_socket(connection, server_hostname=machine).close()
 
-    def assert_traffic_takes_tunnels(self):
+    def assert_traffic_is_protected(self, by_tunnel):
         def sent(field, tunnels):
             rows = self.a.ask("statistics")["terminals"]
             return sum(row[field] for row in rows if row["type"] == "network" and (row["name"] == "tunnels") == tunnels)
 
+        until(lambda: self.a.ways("db") == {("b→c", 2) if by_tunnel else ("c", 1)}, what="the way to c")
         self.assertEqual(self.a.client().request("echo@c", PAYLOAD).data, PAYLOAD)
-        self.assertEqual((sent("envelopesOut", tunnels=True), sent("envelopesOut", tunnels=False)), (1, 0))
-        before = sent("bytesOut", tunnels=True)
+        self.assertEqual((sent("envelopesOut", by_tunnel), sent("envelopesOut", not by_tunnel)), (1, 0))
+        before = sent("bytesOut", by_tunnel)
         self.assertEqual(run_jetway("connect", "db", socket=self.a.socket, stdin=PAYLOAD).stdout, PAYLOAD.decode())
-        self.assertGreater(sent("bytesOut", tunnels=True) - before, len(PAYLOAD))
+        self.assertGreater(sent("bytesOut", by_tunnel) - before, len(PAYLOAD))
 
     def test_the_machines_have_joined_and_choose_their_links(self):
         self.start()
         self.assertEqual(len(logged(self.world.processes[0], "machine joined")), 2)
         self.assertEqual([router.ask("status")["certificate"]["issuer"] for router in self.routers], ["b"] * 3)
-        until(lambda: self.a.ways("db") == {("c", 1)}, what="a link that the test's file lacks")
+        self.assert_traffic_is_protected(by_tunnel=False)  # over a link that the test's file lacks
         self.assert_links_have_tls()
-        self.assert_traffic_takes_tunnels()
 
     @needs_topology
     def test_a_marked_test_keeps_its_links(self):
         self.start()
         self.assert_links_have_tls()
-        self.assert_traffic_takes_tunnels()
-        self.assertEqual(self.a.ways("db"), {("b→c", 2)})
+        self.assert_traffic_is_protected(by_tunnel=True)
         self.assertEqual(logged(self.b, "seed met"), [])
 
     def test_a_decision_is_kept_in_the_machines_state(self):
@@ -83,12 +82,13 @@ class Joined(TestCase):
         state = self.world.joined.written_file("a").parent / "state"
         self.assertTrue([file for file in state.iterdir() if file.is_file() and b"random" in file.read_bytes()])
 
+    @needs_topology
     def test_a_reload_reads_the_tests_file_again(self):
         self.start()
         self.write(services="added")
         self.c.signal(signal.SIGHUP)
         until(lambda: "added" in {row["name"] for row in self.a.ask("services")["services"]}, what="the new service")
-        self.assert_traffic_takes_tunnels()
+        self.assert_traffic_is_protected(by_tunnel=True)
 
     @needs_topology
     def test_a_plain_link_fails_the_test(self):

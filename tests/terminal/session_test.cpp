@@ -154,20 +154,20 @@ TEST_SUITE("terminal.session") {
         CHECK(owner.use_count() == 1);
     }
 
-    TEST_CASE("received frames are acknowledged after 64 frames, 256 KiB or 20 ms") {
+    TEST_CASE("received frames are acknowledged after 512 frames, 256 KiB or 20 ms") {
         const base::Instant start{std::chrono::seconds(5)};
         LinkSession session(Bytes(LinkSession::id_size, 7));
         CHECK(session.ack_due() == base::never);
         session.receive(100, start);
         session.receive(100, start + milliseconds(5));
         CHECK(session.ack_due() == start + milliseconds(20));
-        for (int i = 0; i < 62; ++i) {
+        for (int i = 0; i < 510; ++i) {
             session.receive(100, start + milliseconds(6));
         }
         CHECK(session.ack_due() == start);
         session.ack_sent();
         CHECK(session.ack_due() == base::never);
-        CHECK(session.received() == 64);
+        CHECK(session.received() == 512);
         session.receive(LinkSession::ack_bytes, start + milliseconds(9));
         CHECK(session.ack_due() == start + milliseconds(9));
     }

@@ -93,7 +93,7 @@ void Discovery::announce() {
 
 void Discovery::on_time() {
     const base::Instant now = carriers_.loop().now();
-    timer_.set(now + discovery::Membership::tick);
+    timer_.set(now + discovery::Membership::tick + carriers_.router().gossip().overload_pause(now));
     if (now >= next_interface_check_) {
         next_interface_check_ = now + interface_check_interval;
         own_address_.set_interfaces(io::interface_hosts());
@@ -114,7 +114,8 @@ void Discovery::on_time() {
     if (own_address_.announced(announced_listeners_) != announced_) {
         announce();
     }
-    const discovery::Membership::Effects effects = membership_.update(carriers_.router(), now);
+    const discovery::Membership::Effects effects =
+        membership_.update(carriers_.router(), now, handshaking());
     for (const std::string& seed : effects.lookups) {
         look_up(seed);
     }
@@ -128,6 +129,21 @@ void Discovery::on_time() {
     if (effects.links_changed) {
         apply_links();
     }
+}
+
+std::set<std::string> Discovery::handshaking() const {
+    std::set<std::string> addresses;
+    for (const auto& [address, probe] : probes_) {
+        if (probe->has_connected()) {
+            addresses.insert(address);
+        }
+    }
+    for (const KnownMachine& machine : membership_.links()) {
+        if (carriers_.is_handshaking(machine.name)) {
+            addresses.insert(machine.address);
+        }
+    }
+    return addresses;
 }
 
 // An observer must see our own connection, and not that of a proxy.
@@ -217,15 +233,18 @@ void Discovery::probe(const discovery::Probe& probe) {
     if (!address) {
         return on_met(probe, address.error());
     }
-    const auto slot = probes_.emplace(probes_.end());
-    *slot = std::make_unique<Introduction>(
-        carriers_.loop(), target_of(*address), tls_,
-        router::our_hello(carriers_.router().options()),
-        [this, probe, slot](const base::Result<Introduction::Met>& met) {
+    const transport::Target target = target_of(*address);
+    const auto slot = probes_.emplace(probe.address, nullptr);
+    slot->second = std::make_unique<Introduction>(
+        carriers_.loop(), target, tls_, router::our_hello(carriers_.router().options()),
+        [this, probe, target, slot](const base::Result<Introduction::Met>& met) {
+            if (!met && met.error().code == "ETIMEDOUT" && slot->second->has_connected()) {
+                carriers_.note_slow(target);
+            }
             on_met(probe, met);
             probes_.erase(slot);
         },
-        carriers_.proxy());
+        carriers_.proxy(), carriers_.extra_time(target));
 }
 
 void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introduction::Met>& met) {

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <string>
@@ -45,6 +44,7 @@ private:
     void follow_etcd(const config::MachineConfig& machine);
     void on_time();
     void announce();
+    std::set<std::string> handshaking() const;
     void offer_direct_addresses();
     void apply_links();
     void look_up(const std::string& seed);
@@ -72,7 +72,7 @@ private:
     std::map<std::string, std::unique_ptr<io::Lookup>> lookups_;  // by seed
     // For each address that a seed's name has led to, that seed.
     std::map<std::string, std::string> seeds_by_address_;
-    std::list<std::unique_ptr<Introduction>> probes_;
+    std::multimap<std::string, std::unique_ptr<Introduction>> probes_;  // by address
     base::FailureLog failures_;
     io::Timer timer_;
 };

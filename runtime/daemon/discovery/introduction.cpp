@@ -9,9 +9,11 @@ namespace jetway::daemon {
 
 Introduction::Introduction(io::Loop& loop, const transport::Target& target,
                            std::shared_ptr<const io::TlsContext> tls, const envelope::Hello& ours,
-                           Done on_done, const transport::ProxySettings& proxy)
+                           Done on_done, const transport::ProxySettings& proxy,
+                           base::Duration extra_time)
     : loop_(loop),
       ours_(ours),
+      timeout_(discovery::Probe::timeout + extra_time),
       on_done_(std::move(on_done)),
       reader_(envelope::max_hello),
       dialler_(
@@ -20,7 +22,7 @@ Introduction::Introduction(io::Loop& loop, const transport::Target& target,
                               .machine = {},
                               .any_certificate = true,
                               .inner_tls = transport::InnerTls::offered},
-          patience, [this](auto stream) { on_dialled(stream); }, proxy),
+          timeout_, [this](auto stream) { on_dialled(stream); }, proxy),
       limit_(loop, [this] {
           finish(base::Error{"ETIMEDOUT", "a router did not say who it is in time"});
       }) {}
@@ -30,7 +32,7 @@ void Introduction::on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream)
         return finish(stream.error());
     }
     stream_ = std::move(*stream);
-    limit_.set(loop_.now() + patience +
+    limit_.set(loop_.now() + timeout_ +
                base::handshake_allowance(stream_->tcp_statistics().round_trip));
     stream_->set_handler(this);
     stream_->start_reading();

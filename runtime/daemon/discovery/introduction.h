@@ -29,11 +29,13 @@ public:
 
     Introduction(io::Loop& loop, const transport::Target& target,
                  std::shared_ptr<const io::TlsContext> tls, const envelope::Hello& ours,
-                 Done on_done, const transport::ProxySettings& proxy = {});
+                 Done on_done, const transport::ProxySettings& proxy = {},
+                 base::Duration extra_time = {});
+
+    // True if the address has accepted the connection, and nothing has failed but by a timeout.
+    bool has_connected() const { return stream_ != nullptr || dialler_.has_connected(); }
 
 private:
-    static constexpr base::Duration patience = discovery::Probe::timeout;
-
     void on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream);
     void finish(const base::Result<Met>& result);
 
@@ -43,6 +45,7 @@ private:
 
     io::Loop& loop_;
     const envelope::Hello ours_;
+    const base::Duration timeout_;
     Done on_done_;
     envelope::FrameReader reader_;
     std::unique_ptr<io::Stream> stream_;

@@ -81,7 +81,7 @@ public:
         asked_for.headers = headers;
         const Decision decision = router_.forwarder().decide(to, mesh_.now, &asked_for);
         const Bytes frame = frame_to(to, headers);
-        by_policy += decision.picks != nullptr ? 1U : 0U;
+        by_policy += decision.chosen() != nullptr ? 1U : 0U;
         const TerminalId own = asker_terminal();
         router_.on_bytes(own, frame, nullptr, mesh_.now);
         std::map<TerminalId, std::uint64_t> grown;

@@ -1,5 +1,6 @@
 // Links whose connections break: they are suspended, then resumed or given up. Also
 // what happens to the envelopes on them.
+#include "envelope/cursor.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {
@@ -263,7 +264,7 @@ TEST_SUITE("router.sessions") {
         }
     }
 
-    TEST_CASE("what is received is acknowledged within 20 ms, and 64 frames at once") {
+    TEST_CASE("what is received is acknowledged within 20 ms, and 512 frames at once") {
         Mesh mesh;
         mesh.add("a");
         Peer& peer = mesh.connect("a", Entry::network_listener);
@@ -272,7 +273,9 @@ TEST_SUITE("router.sessions") {
         const auto acks = [&] {
             std::vector<int> counts;
             for (const Got& got : peer.take(Kind::ack)) {
-                counts.push_back(got.body.front());
+                std::uint64_t count = 0;
+                REQUIRE(envelope::Cursor(got.body).read_unsigned(count));
+                counts.push_back(static_cast<int>(count));
             }
             return counts;
         };
@@ -283,13 +286,13 @@ TEST_SUITE("router.sessions") {
         CHECK(acks().empty());
         mesh.wait(milliseconds(1));
         CHECK(acks() == std::vector<int>{1});
-        for (int i = 0; i < 64; ++i) {
+        for (int i = 0; i < 512; ++i) {
             peer.send(fields, 0, 9, "a");
         }
         mesh.run();
         const std::vector<int> at_once = acks();
         REQUIRE(!at_once.empty());
-        CHECK(at_once.back() == 65);
+        CHECK(at_once.back() == 513);
     }
 
     TEST_CASE("what isn't acknowledged is bounded, and more than that is overloaded") {

@@ -1,0 +1,47 @@
+#include "gossip/pace.h"
+
+#include <algorithm>
+
+namespace jetway::gossip {
+
+namespace {
+
+constexpr base::Duration overload_pause_max = std::chrono::milliseconds(500);
+constexpr base::Duration overload_pause_min = std::chrono::milliseconds(100);
+constexpr base::Duration usual_timer_delay = std::chrono::milliseconds(2);
+constexpr base::Duration changes_quiet_time = std::chrono::seconds(2);
+constexpr int delay_rise_samples = 4;
+constexpr int delay_fall_samples = 16;
+constexpr std::size_t machines_per_factor = 4;
+constexpr std::size_t delay_factor_min = 4;
+constexpr std::size_t delay_factor_max = 256;
+
+}  // namespace
+
+// The mean falls slowly, because the timers come in time as soon as the pause works.
+void Pace::on_timer(base::Duration delay) {
+    const base::Duration sample = std::clamp(delay - usual_timer_delay, {}, overload_pause_max);
+    delay_ += (sample - delay_) / (sample > delay_ ? delay_rise_samples : delay_fall_samples);
+}
+
+void Pace::on_changes_sent(std::size_t machines, base::Instant now) {
+    delay_factor_ = static_cast<int>(
+        std::clamp(machines / machines_per_factor, delay_factor_min, delay_factor_max));
+    if (now >= quiet_at_) {
+        busy_since_ = now;
+        delay_ = {};  // an idle router has too few timers to forget an earlier stall
+    }
+    quiet_at_ = now + changes_quiet_time;
+}
+
+base::Duration Pace::pause(base::Instant now) const {
+    return now >= quiet_at_
+               ? base::Duration{}
+               : std::min({delay_factor_ * delay_, (now - busy_since_) / 4, overload_pause_max});
+}
+
+bool Pace::is_overloaded(base::Instant now) const {
+    return pause(now) >= overload_pause_min;
+}
+
+}  // namespace jetway::gossip
