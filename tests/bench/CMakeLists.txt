@@ -1,6 +1,6 @@
 # The programs that measure speed. tests/bench/run and the other scripts in this folder use them.
 add_executable(jetway-relay relay.cpp)
-target_link_libraries(jetway-relay PRIVATE jetway_load library::libuv)
+target_link_libraries(jetway-relay PRIVATE jetway_load library::libuv library::libssl library::libcrypto)
 
 add_executable(jetway-scale scale.cpp full_table.cpp)
 target_link_libraries(jetway-scale PRIVATE jetway_sim jetway_load CLI11::CLI11)

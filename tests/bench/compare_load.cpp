@@ -32,6 +32,8 @@ struct Options {
     double seconds = 1;
     bool is_one_way = false;
     bool is_lockstep = false;
+    bool is_hairpin = false;
+    bool has_distinct_ids = false;
 };
 
 // A connection. It sends the same messages again and again, and counts those that come.
@@ -100,6 +102,8 @@ public:
         filled_ = rest.size();
         return messages;
     }
+    // The next message is the first one again, so that requests and answers have the same ids.
+    void rewind() { offset_ = 0; }
     void forget_size() { expected_size_ = 0; }
 
 private:
@@ -188,14 +192,19 @@ void run(const Options& options) {
     Wire wire = options.system == "nats" ? nats_wire(options.size, wants_answer)
                 : options.system == "zeromq"
                     ? zeromq_wire(options.size)
-                    : jetway_wire(options.size, wants_answer, options.services, options.far);
+                    : jetway_wire({.size = options.size,
+                                   .wants_answer = wants_answer,
+                                   .services = options.services,
+                                   .far = options.far,
+                                   .is_hairpin = options.is_hairpin,
+                                   .ids = options.has_distinct_ids ? 128U : 1U});
     const bool is_proxy = options.system == "proxy";
     if (is_proxy) {
         wire.caller_greeting = wire.service_greeting = {};
     }
     const int service_fd = (is_proxy ? listen_at : dial)(address_of(options.service));
     End caller(dial(address_of(options.caller)), wire, wire.requests, wire.caller_greeting);
-    End service(is_proxy ? ::accept(service_fd, nullptr, nullptr) : service_fd, wire, {wire.answer},
+    End service(is_proxy ? ::accept(service_fd, nullptr, nullptr) : service_fd, wire, wire.answers,
                 wire.service_greeting);
     caller.send(0);
     service.send(0);
@@ -203,9 +212,12 @@ void run(const Options& options) {
     const int timeout_ms = options.system == "nats" ? 50 : silence_timeout_ms;
     await_way(caller, service, timeout_ms);
     await_way(service, caller, timeout_ms);
+    caller.rewind();
+    service.rewind();
     constexpr std::size_t window_bytes = std::size_t{1} << 20U;
     measure(caller, service, options,
-            options.outstanding != 0 ? options.outstanding : window_bytes / wire.answer.size());
+            options.outstanding != 0 ? options.outstanding
+                                     : window_bytes / wire.answers.front().size());
 }
 
 }  // namespace
@@ -228,6 +240,8 @@ int main(int argc, char** argv) {
     app.add_option("--count", options.count, "stop after so many messages");
     app.add_flag("--one-way", options.is_one_way, "no answers");
     app.add_flag("--lockstep", options.is_lockstep, "send only when nothing is in flight");
+    app.add_flag("--hairpin", options.is_hairpin, "requests have a replyTo");
+    app.add_flag("--distinct-ids", options.has_distinct_ids, "128 ids take turns");
     CLI11_PARSE(app, argc, argv);
     jetway::bench::run(options);
 }

@@ -1,6 +1,7 @@
 // The wire protocols of jetway-compare-load: Jetway's, NATS's, and ZeroMQ's ZMTP 3.0.
 #pragma once
 
+#include <algorithm>
 #include <charconv>
 #include <string>
 #include <vector>
@@ -24,7 +25,7 @@ struct Wire {
     std::string service_greeting;
     std::size_t skipped = 0;            // so many bytes come before the first unit
     std::vector<std::string> requests;  // they take turns, and have the same size
-    std::string answer;
+    std::vector<std::string> answers;   // in the order of the requests
     Unit (*next)(std::string_view bytes) = nullptr;
 };
 
@@ -69,28 +70,42 @@ inline Unit next_frame(std::string_view text) {
     return unit;
 }
 
-// The receiver has `services` names, up to 10, at the machine `far`. The caller is at `a`.
-inline Wire jetway_wire(std::size_t size, bool wants_answer, std::size_t services,
-                        const std::string& far) {
-    const base::Bytes payload(size, 0x5a);
-    const base::Bytes id{1};
+struct JetwayLoad {
+    std::size_t size = 64;
+    bool wants_answer = true;
+    std::size_t services = 1;  // names of the receiver, up to 10
+    std::string far = "a";     // its machine; the caller is at `a`
+    // The answers go to another service at `a`, which shares the caller's connection.
+    bool is_hairpin = false;
+    // So many ids take turns, up to 128. A policy that counts requests needs different ones.
+    std::size_t ids = 1;
+};
+
+inline Wire jetway_wire(const JetwayLoad& load) {
+    const base::Bytes payload(load.size, 0x5a);
     const std::string caller = "caller@a";
-    Wire wire;
-    std::vector<std::string> names;
-    envelope::EnvelopeFields request;
-    request.source = caller;
-    request.id = wants_answer ? base::ByteView(id) : base::ByteView();
-    for (std::size_t i = 0; i < services; ++i) {
-        request.destination = names.emplace_back("service-" + std::to_string(i));
-        wire.requests.push_back(envelope_frame(request, payload));
+    const std::string answer_to = load.is_hairpin ? "result@a" : caller;
+    std::vector<std::string> names(load.services, "service-");
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        names[i] += std::to_string(i);
     }
-    const std::string service = names.front() + "@" + far;
-    envelope::EnvelopeFields answer;
-    answer.source = service;
-    answer.destination = caller;
-    answer.in_reply_to = id;
-    wire.answer = envelope_frame(answer, payload);
-    wire.caller_greeting = hello_frame({"caller"});
+    const std::string service = names.front() + "@" + load.far;
+    Wire wire;
+    for (std::size_t i = 0; i < std::max(names.size(), load.ids); ++i) {
+        const base::Bytes id{static_cast<std::uint8_t>(load.ids == 1 ? 1 : i)};
+        envelope::EnvelopeFields request;
+        request.source = caller;
+        request.destination = names[i % names.size()];
+        request.reply_to = load.is_hairpin ? std::string_view(answer_to) : std::string_view();
+        request.id = load.wants_answer ? base::ByteView(id) : base::ByteView();
+        wire.requests.push_back(envelope_frame(request, payload));
+        envelope::EnvelopeFields answer;
+        answer.source = service;
+        answer.destination = answer_to;
+        answer.in_reply_to = id;
+        wire.answers.push_back(envelope_frame(answer, payload));
+    }
+    wire.caller_greeting = hello_frame({"caller", "result"});
     wire.service_greeting = hello_frame(names);
     wire.next = next_frame;
     return wire;
@@ -102,7 +117,7 @@ inline Wire nats_wire(std::size_t size, bool wants_answer) {
     return {.caller_greeting = connect + "caller 1\r\n",
             .service_greeting = connect + "service-0 1\r\n",
             .requests = {(wants_answer ? "PUB service-0 caller " : "PUB service-0 ") + rest},
-            .answer = "PUB caller " + rest,
+            .answers = {"PUB caller " + rest},
             .next = [](std::string_view bytes) -> Unit {
                 const std::size_t end = bytes.find('\r');
                 if (end == std::string_view::npos) {
@@ -135,7 +150,7 @@ inline Wire zeromq_wire(std::size_t size) {
             .service_greeting = greeting,
             .skipped = 64,
             .requests = {std::string(base::as_text(message))},
-            .answer = std::string(base::as_text(message)),
+            .answers = {std::string(base::as_text(message))},
             .next = [](std::string_view text) -> Unit {
                 const base::ByteView bytes = base::as_bytes(text);
                 if (bytes.size() < 9) {

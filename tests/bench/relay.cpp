@@ -2,6 +2,8 @@
 // docs/performance.md calls the floor.
 //
 //     jetway-relay ENDPOINT... [--next ENDPOINT]      unix://PATH or tcp://IP:PORT
+//                  [--next-tls ENDPOINT]              the same with TLS
+//                  [--certificate FILE]               accepted connections have TLS
 //
 // It pairs the first accepted connection with the second, the third with the fourth, and so on.
 // With --next, it pairs each accepted connection with a new one to that endpoint. This makes a
@@ -15,22 +17,26 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <memory>
 #include <optional>
 #include <utility>
 
 #include "envelope/cursor.h"
 #include "envelope/frame.h"
 #include "tests/bench/load.h"
+#include "tests/bench/relay_tls.h"
 
 namespace {
 
 using namespace jetway;
 
 constexpr int unix_buffer = 1 << 20;
+constexpr std::size_t read_size = std::size_t{256} << 10U;
 
 struct End {
     uv_any_handle socket{};
     End* other = nullptr;
+    std::unique_ptr<bench::RelayTls> tls;
     envelope::FrameReader reader{UINT32_MAX};
     base::Bytes output;
     base::ByteView large;  // frames that follow `output`, where they were read
@@ -42,6 +48,8 @@ struct End {
 struct Relay {
     // Without `next`, accepted connections are paired with each other.
     std::optional<io::SocketAddress> next;
+    bool has_tls_to_next = false;
+    std::string certificate;
     End* waiting = nullptr;  // it is read only when it has a partner
 };
 
@@ -72,12 +80,17 @@ uv_buf_t buffer_of(base::ByteView bytes) {
 }
 
 void flush(End& end) {
-    const std::array<uv_buf_t, 2> both{buffer_of(end.output), buffer_of(end.large)};
-    const int written =
-        std::max(0, uv_try_write(end.stream(), both.data(), end.large.empty() ? 1 : 2));
-    if (static_cast<std::size_t>(written) < end.output.size() + end.large.size()) {
-        base::append(end.output, end.large);
-        auto* rest = new Write{.bytes = {end.output.begin() + written, end.output.end()}};
+    const base::ByteView first =
+        end.tls ? end.tls->encrypt(end.output, end.large) : base::ByteView(end.output);
+    const base::ByteView second = end.tls ? base::ByteView() : end.large;
+    const std::array<uv_buf_t, 2> both{buffer_of(first), buffer_of(second)};
+    const auto written = static_cast<std::size_t>(
+        std::max(0, uv_try_write(end.stream(), both.data(), second.empty() ? 1 : 2)));
+    if (written < first.size() + second.size()) {
+        auto* rest = new Write;
+        const std::size_t of_first = std::min(written, first.size());
+        base::append(rest->bytes, first.subspan(of_first));
+        base::append(rest->bytes, second.subspan(written - of_first));
         rest->request.data = rest;
         const uv_buf_t buffer = buffer_of(rest->bytes);
         uv_write(&rest->request, end.stream(), &buffer, 1,
@@ -99,8 +112,12 @@ void on_read(uv_stream_t* stream, ssize_t count, const uv_buf_t* buffer) {
         close_end(to);
         return;
     }
-    const base::ByteView bytes(reinterpret_cast<const std::uint8_t*>(buffer->base),
-                               static_cast<std::size_t>(count));
+    base::ByteView bytes(reinterpret_cast<const std::uint8_t*>(buffer->base),
+                         static_cast<std::size_t>(count));
+    if (from.tls) {
+        static base::Bytes plain(2 * read_size);
+        bytes = from.tls->decrypt(bytes, plain);
+    }
     from.reader.feed(bytes, nullptr, [&to](const envelope::Frame& frame) {
         if (!has_destination(frame.body)) {
             return false;
@@ -120,7 +137,7 @@ void on_read(uv_stream_t* stream, ssize_t count, const uv_buf_t* buffer) {
 }
 
 void start_reading(End& end) {
-    static base::Bytes space(std::size_t{256} << 10U);
+    static base::Bytes space(read_size);
     if (end.handle()->type == UV_TCP) {
         uv_tcp_nodelay(&end.socket.tcp, 1);
     } else {
@@ -165,6 +182,12 @@ End& adopt(int fd, const io::SocketAddress& address) {
     return end;
 }
 
+void start_tls(End& end, const std::string& certificate) {
+    int fd = -1;
+    uv_fileno(end.handle(), &fd);
+    end.tls = std::make_unique<bench::RelayTls>(fd, certificate);
+}
+
 bool has_hung_up(End& end) {
     pollfd state{.fd = -1, .events = POLLRDHUP, .revents = 0};
     uv_fileno(end.handle(), &state.fd);
@@ -176,8 +199,15 @@ void on_connection(uv_stream_t* listener, int status) {
     Relay& relay = *static_cast<Relay*>(listener->loop->data);
     End& accepted = make_end(listener->type);
     uv_accept(listener, accepted.stream());
+    if (!relay.certificate.empty()) {
+        start_tls(accepted, relay.certificate);
+    }
     if (relay.next) {
-        pair(adopt(bench::dial(*relay.next), *relay.next), accepted);
+        End& next = adopt(bench::dial(*relay.next), *relay.next);
+        if (relay.has_tls_to_next) {
+            start_tls(next, {});
+        }
+        pair(next, accepted);
     } else if (relay.waiting == nullptr) {
         relay.waiting = &accepted;
     } else if (has_hung_up(*relay.waiting)) {
@@ -194,8 +224,12 @@ int main(int argc, char** argv) {
     static Relay relay;
     uv_default_loop()->data = &relay;
     for (int i = 1; i < argc; ++i) {
-        if (std::string_view(argv[i]) == "--next" && i + 1 < argc) {
+        const std::string_view word = argv[i];
+        if ((word == "--next" || word == "--next-tls") && i + 1 < argc) {
             relay.next = bench::address_of(argv[++i]);
+            relay.has_tls_to_next = word == "--next-tls";
+        } else if (word == "--certificate" && i + 1 < argc) {
+            relay.certificate = argv[++i];
         } else {
             const io::SocketAddress address = bench::address_of(argv[i]);
             End& listener = adopt(bench::listen_at(address), address);

@@ -28,6 +28,14 @@ http {{
   server {{ {listen} return 200 "ok"; }}
 }}
 """
+NATS_CLUSTER = """listen: "127.0.0.1:{port}"
+cluster {{
+  name: bench
+  listen: "127.0.0.1:{cluster_port}"
+  routes: [{routes}]
+  tls {{ cert_file: "{pem}", key_file: "{pem}", ca_file: "{pem}" }}
+}}
+"""
 ZEROMQ_PROXY = """
 import sys, zmq
 ends = [zmq.Context.instance().socket(zmq.DEALER) for _ in range(2)]
@@ -43,6 +51,7 @@ class Line:
     protocol: str  # as jetway-compare-load names it
     ports: list
     processes: list
+    load: list = dataclasses.field(default_factory=list)  # further options of jetway-compare-load
 
     @property
     def sockets(self):
@@ -123,6 +132,25 @@ def relays(bench, count=1):
     return proxies(bench, count, lambda port, to: [bench.program("relay"), tcp(port), "--next", tcp(to)], None)
 
 
+def certificate(bench):
+    """The path of a file with a self-signed certificate for 127.0.0.1, and its key."""
+    path = bench.folder / "loopback.pem"
+    if not path.exists():
+        bench.output(installed("openssl"), "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                     "-nodes", "-subj", "/CN=loopback", "-addext", "subjectAltName=IP:127.0.0.1",
+                     "-keyout", path, "-out", path)
+    return path
+
+
+def tls_relays(bench):
+    """Two relays with TLS between them."""
+    ports, relay = free_ports(3), bench.program("relay")
+    first = bench.start(relay, tcp(ports[0]), "--next-tls", tcp(ports[1]), at=[ports[0]])
+    second = bench.start(relay, tcp(ports[1]), "--certificate", certificate(bench), "--next", tcp(ports[2]),
+                         at=[ports[1]])
+    return Line("proxy", ports, [first, second])
+
+
 def haproxies(bench, count=1, server=None, mode="tcp"):
     """In TCP mode, each has one thread, as a router has. In HTTP mode, it has HAProxy's defaults."""
     def command_for(port, following):
@@ -135,6 +163,17 @@ def haproxies(bench, count=1, server=None, mode="tcp"):
 def nats(bench):
     (port,) = free_ports(1)
     return Line("nats", [port], [bench.start(installed("nats-server"), "-a", "127.0.0.1", "-p", port, at=[port])])
+
+
+def tls_nats(bench):
+    """A cluster of two servers with TLS between them. Clients connect without TLS."""
+    ports, processes = free_ports(4), []
+    for port, cluster_port in zip(ports[:2], ports[2:]):
+        routes = f"nats://127.0.0.1:{ports[2]}" if processes else ""
+        text = NATS_CLUSTER.format(port=port, cluster_port=cluster_port, routes=routes, pem=certificate(bench))
+        processes.append(bench.start(installed("nats-server"), "-c", bench.write(f"{port}.conf", text),
+                                     at=[port, cluster_port]))
+    return Line("nats", ports[:2], processes)
 
 
 def zeromq(bench, ends=None):

@@ -42,7 +42,7 @@ def compare_load(bench, line, *options):
     far = ["--far", line.processes[-1].machine] if line.protocol == "jetway" else []
     command = [bench.program("compare-load"), line.protocol, tcp(line.ports[0]), tcp(line.ports[-1]), *far, *options]
     before = line.cpu_seconds()
-    figures = json.loads(bench.output(*command, timeout=120))
+    figures = json.loads(bench.output(*command, *line.load, timeout=120))
     return {**figures, "cpu": 1e9 * (line.cpu_seconds() - before) / figures["count"]}
 
 
