@@ -449,7 +449,7 @@ void World::turn(HostId id) {
     }
     arm(id);
     observer_->on_turn(*this, id);
-    // What is due at this moment still belongs to the same turn of the daemon's loop.
+    // The router first handles all events that are due now, as the daemon does. Then it waits.
     if (host.cpu_wait_max > base::Duration{} && !std::exchange(host.yields_cpu, true)) {
         at(now_, [this, &host] {
             const auto most = static_cast<std::uint64_t>(host.cpu_wait_max.count());

@@ -66,7 +66,7 @@ struct Forwarder::Way {
     Trust trust() const {
         return machine != nullptr ? Trust::local : is_protected ? Trust::tunnel : Trust::link;
     }
-    // Different for all ways in that the checks can tell apart, and never 0.
+    // Different for all origins that the checks can tell apart, and never 0.
     std::uint64_t key() const {
         return machine != nullptr ? 1 + std::uint64_t{is_protected}
                : is_protected     ? 4 + std::uint64_t{from.terminal.id()}
