@@ -626,7 +626,10 @@ void Router::end_turn(base::Instant now) {
     }
     records_.exchange().end_turn(now);
     peering_.send_acks(now);
-    if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || !peering_.suspects().empty() ||
+    const bool may_reroute = std::ranges::any_of(peering_.suspects(), [this](LinkId link) {
+        return peering_.neighbours().find(link)->kept_bytes() > 0;
+    });
+    if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || may_reroute ||
         peering_.neighbours().has_tunnels() || forwarder_.returning().needs_update(gossip_, now) ||
         table_.backlog(services_) > most_changes) {
         refresh();

@@ -56,9 +56,15 @@ Dialable::Scope Dialable::scope_of(const std::string& address) const {
 void Dialable::set_members(const std::vector<KnownMachine>& members,
                            const std::string& own_address) {
     own_ip_ = base::parse_ipv4(host_of(own_address));
+    members_ = members;
+    choose_candidates();
+    std::erase_if(attempts_, [&](const auto& one) { return !is_among(members, one.first); });
+}
+
+void Dialable::choose_candidates() {
     candidates_.clear();
     std::array<std::size_t, candidates_max.size()> counts{};
-    for (const KnownMachine& member : members) {
+    for (const KnownMachine& member : members_) {
         const Scope scope = scope_of(member.address);
         const auto index = static_cast<std::size_t>(scope);
         if (counts[index]++ < candidates_max[index] || answers(member)) {
@@ -66,7 +72,6 @@ void Dialable::set_members(const std::vector<KnownMachine>& members,
         }
     }
     std::ranges::stable_sort(candidates_, {}, &Candidate::scope);
-    std::erase_if(attempts_, [&](const auto& one) { return !is_among(members, one.first); });
 }
 
 void Dialable::restore(const std::vector<KnownMachine>& machines, base::Instant now) {
@@ -77,14 +82,19 @@ void Dialable::restore(const std::vector<KnownMachine>& machines, base::Instant 
 }
 
 void Dialable::on_reached(const KnownMachine& machine, base::Instant now) {
+    const bool has_answered = answers(machine);
     reached_[machine.name] = {.address = machine.address, .answers = true, .seen_at = now};
-    if (const auto attempts = attempts_.find(machine.name); attempts != attempts_.end()) {
-        attempts->second.pause = {};
-    }
     if (reached_.size() > stored_max) {
         reached_.erase(std::ranges::max_element(reached_, {}, [this](const auto& one) {
             return std::tuple(scope_of(one.second.address), !one.second.answers, one.first);
         }));
+    }
+    if (has_answered || !answers(machine)) {
+        return;
+    }
+    choose_candidates();
+    if (const auto attempts = attempts_.find(machine.name); attempts != attempts_.end()) {
+        attempts->second.pause = {};
     }
 }
 

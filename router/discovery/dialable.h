@@ -60,11 +60,13 @@ private:
     };
 
     Scope scope_of(const std::string& address) const;
+    void choose_candidates();
     bool answers(const KnownMachine& machine) const;
     bool take_attempt(const KnownMachine& machine, base::Instant now);
 
     std::optional<std::uint32_t> own_ip_;
-    std::vector<Candidate> candidates_;  // the best first
+    std::vector<KnownMachine> members_;
+    std::vector<Candidate> candidates_;  // the first members and those that answer, the best first
     std::map<std::string, Reached> reached_;
     std::map<std::string, Attempts> attempts_;
     base::Instant next_probes_at_{};

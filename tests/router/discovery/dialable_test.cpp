@@ -60,6 +60,18 @@ TEST_SUITE("discovery.dialable") {
         CHECK(dialable.stored() == std::vector{members[0]});
     }
 
+    TEST_CASE_FIXTURE(MachineBehindNat, "in a large mesh, a neighbour that answers ends the probes") {
+        std::vector<KnownMachine> many;
+        for (int i = 10; i < 60; ++i) {
+            many.push_back({"m" + std::to_string(i), "192.168.1." + std::to_string(i) + ":1"});
+        }
+        dialable.set_members(many, "192.168.1.9:1");
+        mesh.chosen = {many[40], many[45]};
+        mesh.neighbours = {"m50", "m55"};
+        CHECK(probe({"m50", "m55"}, false, 3'600) == Probed{"m50"});
+        CHECK(dialable.anchors(seeds) == std::vector{members[2], many[40]});
+    }
+
     TEST_CASE_FIXTURE(MachineBehindNat, "another network is a better anchor than our own") {
         CHECK(probe({"a-near", "b-far"}, true) == Probed{"second", "b-far", "a-near"});
         CHECK(dialable.anchors(seeds) == std::vector{members[2], members[1], members[0]});
