@@ -6,7 +6,7 @@ namespace jetway::gossip {
 
 namespace {
 
-constexpr base::Duration overload_pause_max = std::chrono::milliseconds(500);
+constexpr base::Duration overload_pause_max = std::chrono::milliseconds(1200);
 constexpr base::Duration overload_pause_min = std::chrono::milliseconds(100);
 constexpr base::Duration usual_timer_delay = std::chrono::milliseconds(2);
 constexpr base::Duration changes_quiet_time = std::chrono::seconds(2);

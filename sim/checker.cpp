@@ -30,6 +30,19 @@ std::uint32_t penalty_at(const World& world, HostId end, const Link& link) {
     return neighbour != nullptr ? neighbour->penalty : 0;
 }
 
+// True if the router's copy has exactly those services of the origin that its rules allow.
+bool has_allowed_services(const router::Router& router, const envelope::Catalog& copy,
+                          const envelope::Catalog& origin) {
+    auto next = copy.services.begin();
+    for (const envelope::CatalogService& one : origin.services) {
+        if (router.options().access.may_offer(one.service.name, origin.machine_id) &&
+            (next == copy.services.end() || *next++ != one)) {
+            return false;
+        }
+    }
+    return next == copy.services.end();
+}
+
 // A near and clean link must have no penalty, and a far one without a written cost must have one.
 std::string wrong_penalty(const World& world, HostId end, HostId other, std::uint32_t penalty) {
     const Link& link = world.topology().links[world.topology().link_between(end, other)];
@@ -57,7 +70,7 @@ void Checker::on_story(World& world, const std::string& line) {
 }
 
 std::uint32_t Checker::number_of_machine(std::string_view name) {
-    const auto found = numbers_.find(name);
+    const auto found = numbers_.find(std::string(name));
     if (found != numbers_.end()) {
         return found->second;
     }
@@ -87,14 +100,27 @@ void Checker::read_routes(const World& world, HostId host) {
     });
 }
 
+// World::neighbour() is slow for a suspended link, and a turn can change a thousand routes.
+std::optional<HostId> Checker::neighbour(const World& world, HostId at, TerminalId link) {
+    NextHops& hops = next_hops_[at];
+    if (std::exchange(hops.neighbours_in_state, states_) != states_) {
+        hops.neighbours.clear();
+    }
+    for (const auto& [known, host] : hops.neighbours) {
+        if (known == link) {
+            return host;
+        }
+    }
+    return hops.neighbours.emplace_back(link, world.neighbour(at, link)).second;
+}
+
 void Checker::follow(const World& world, HostId from, std::uint32_t machine) {
     HostId at = from;
-    std::string way = world.host(from).name;
     for (std::size_t steps = 0; steps <= world.hosts(); ++steps) {
         const std::vector<TerminalId>& next = next_hops_[at].next;
         const TerminalId terminal = machine < next.size() ? next[machine] : 0;
         const std::optional<HostId> to =
-            terminal != 0 ? world.neighbour(at, terminal) : std::nullopt;
+            terminal != 0 ? neighbour(world, at, terminal) : std::nullopt;
         if (!to || !world.host(*to).router || world.host(*to).name == names_[machine]) {
             return;
         }
@@ -294,8 +320,13 @@ void Checker::on_sent(World& world, HostId host, TerminalId, const envelope::Fra
     }
 }
 
-std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
-    std::vector<std::vector<std::pair<HostId, std::uint32_t>>> next(world.hosts());
+namespace {
+
+// For each host: its neighbours, and the cost of the link to each.
+using CostGraph = std::vector<std::vector<std::pair<HostId, std::uint32_t>>>;
+
+CostGraph cost_graph(const World& world) {
+    CostGraph next(world.hosts());
     for (std::size_t i = 0; i < world.topology().links.size(); ++i) {
         const Link& link = world.topology().links[i];
         const LinkState& state = world.link_state(i);
@@ -305,6 +336,10 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
             next[link.b].emplace_back(link.a, link.cost_at_b + penalty_at(world, link.b, link));
         }
     }
+    return next;
+}
+
+std::vector<std::uint32_t> least_costs(const World& world, const CostGraph& next, HostId from) {
     std::vector<std::uint32_t> costs(world.hosts(), envelope::infinity);
     using Reached = std::pair<std::uint32_t, HostId>;
     std::priority_queue<Reached, std::vector<Reached>, std::greater<>> queue;
@@ -326,6 +361,12 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
         }
     }
     return costs;
+}
+
+}  // namespace
+
+std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
+    return least_costs(world, cost_graph(world), from);
 }
 
 // Checks that each link has delivered everything that was sent over it, and has both connections.
@@ -390,12 +431,13 @@ std::string Checker::unsettled(const World& world) {
             return name + " suspects its link to " + suspect;
         }
     }
+    const CostGraph graph = cost_graph(world);
     for (HostId id = 0; id < world.hosts(); ++id) {
         if (!world.runs(id)) {
             continue;
         }
         const std::string& name = world.host(id).name;
-        const std::vector<std::uint32_t> costs = least_costs(world, id);
+        const std::vector<std::uint32_t> costs = least_costs(world, graph, id);
         std::size_t reached = 0;
         for (const gossip::Gossip::MachineView& machine :
              world.host(id).router->gossip().machines()) {
@@ -424,12 +466,8 @@ std::string Checker::unsettled(const World& world) {
                 machine.catalog->revision != origin->catalog->revision) {
                 return name + " has not the newest catalog of " + std::string(machine.machine);
             }
-            std::vector<envelope::CatalogService> allowed = origin->catalog->services;
-            std::erase_if(allowed, [&](const envelope::CatalogService& one) {
-                return !world.host(id).router->options().access.may_offer(one.service.name,
-                                                                          machine.machine);
-            });
-            if (options_.loops && machine.catalog->services != allowed) {
+            if (options_.loops &&
+                !has_allowed_services(*world.host(id).router, *machine.catalog, *origin->catalog)) {
                 return name + " believes in a false catalog of " + std::string(machine.machine);
             }
         }

@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "sim/choices.h"
@@ -76,11 +77,14 @@ private:
         std::vector<std::uint32_t> changes;  // how often each next hop changed
         std::set<std::uint32_t> reported;    // machines whose change the router reported this turn
         std::vector<std::uint32_t> order;    // the machines in the order of the last reading
+        std::vector<std::pair<TerminalId, std::optional<HostId>>> neighbours;  // a cache
+        std::uint64_t neighbours_in_state = 0;
     };
     std::uint32_t number_of_machine(std::string_view name);
     void read_routes(const World& world, HostId host);
     void read_changed(const World& world, HostId host);
     void on_new_next_hop(const World& world, HostId host, std::uint32_t machine);
+    std::optional<HostId> neighbour(const World& world, HostId at, TerminalId link);
     void follow(const World& world, HostId from, std::uint32_t machine);
     void check_bounds(const World& world, HostId host);
     void check_answers(const World& world, HostId host);
@@ -88,7 +92,7 @@ private:
 
     Options options_;
     std::string violation_;
-    std::map<std::string, std::uint32_t, std::less<>> numbers_;
+    std::unordered_map<std::string, std::uint32_t> numbers_;
     std::vector<std::string> names_;
     std::vector<NextHops> next_hops_;
     std::set<std::string, std::less<>> ignored_;

@@ -95,10 +95,7 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
             link.sound_at = now;
         }
     }
-    // The links of other machines come up late under overload, so spare links wait for its end.
-    // Dropping them causes load again, but that must not hold up the other drops.
-    awaits_calm_ = mesh.is_overloaded && (awaits_calm_ || !is_complete);
-    if (!is_complete || awaits_calm_) {
+    if (!is_complete) {
         incomplete_at_ = now;
     }
     if (needs_anchors_) {

@@ -59,7 +59,6 @@ private:
     std::map<std::string, Link> links_;
     std::vector<Dropped> dropped_;
     std::deque<std::string> indispensable_;
-    bool awaits_calm_ = false;
     bool needs_anchors_ = false;
     base::Instant incomplete_at_{};  // when a chosen link was last down
 };

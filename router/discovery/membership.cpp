@@ -172,7 +172,6 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
                                        std::set<std::string> handshaking) {
     read_mesh(router, now);
     mesh_.is_growing = growth_.is_fast(now) && mesh_.neighbours.size() > mesh_.suspects.size();
-    mesh_.is_overloaded = router.gossip().is_overloaded(now);
     mesh_.handshaking = std::move(handshaking);
     for (const KnownMachine& machine : links_) {
         if (router.awaits_hello(machine.name)) {

@@ -20,8 +20,7 @@ struct MeshView {
     // The addresses that have accepted a dial or a probe, and whose handshake goes on. The router
     // there is probably short of CPU, and a second attempt would make that worse.
     std::set<std::string> handshaking{};
-    bool is_growing = false;     // many machines are joining, so `chosen` won't last
-    bool is_overloaded = false;  // this router is short of CPU, and routes keep changing
+    bool is_growing = false;  // many machines are joining, so `chosen` won't last
 };
 
 }  // namespace jetway::discovery

@@ -136,6 +136,7 @@ void print_settling(const char* after, std::vector<base::Duration> times) {
         std::sort(times.begin(), times.end());
         std::printf("settled after %-18s %10.1f ms\n", after,
                     bench::Seconds(times[times.size() * 99 / 100]).count() * 1e3);
+        std::fflush(stdout);
     }
 }
 
