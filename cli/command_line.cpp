@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/near_miss.h"
+#include "cli/help_formatter.h"
 #include "cli/manual.h"
 #include "cli/output.h"
 #include "cli/usage.h"

@@ -58,6 +58,16 @@ std::vector<std::string> choices_of(const CLI::Option& option) {
     return choices;
 }
 
+std::string value_name_of(const CLI::Option& option) {
+    std::string choices;
+    for (const std::string& choice : choices_of(option)) {
+        choices += (choices.empty() ? "" : "|") + choice;
+    }
+    const std::string type = option.get_type_name();  // "UINT:INT in [1 - 1000]"
+    const std::string kind = type.substr(0, type.find(':'));
+    return !choices.empty() ? choices : kind == "INT" || kind == "UINT" ? "N" : kind;
+}
+
 std::vector<std::string> names_of(const CLI::Option& option) {
     std::vector<std::string> names;
     for (const std::string& name : option.get_snames()) {

@@ -21,6 +21,8 @@ std::vector<Command> all_commands(const CLI::App& app);
 bool takes_value(const CLI::Option& option);
 // The fixed values that an option takes: "auto", "text", "json". Empty if it takes others.
 std::vector<std::string> choices_of(const CLI::Option& option);
+// What stands for its value in the help: "N", "FILE", or "auto|text|json".
+std::string value_name_of(const CLI::Option& option);
 // "-c" and "--count"
 std::vector<std::string> names_of(const CLI::Option& option);
 

@@ -94,14 +94,6 @@ std::string option_text(const CLI::Option& option) {
     for (const std::string& name : names_of(option)) {
         names += (names.empty() ? "" : ", ") + bold(name);
     }
-    std::string value;
-    for (const std::string& choice : choices_of(option)) {
-        value += (value.empty() ? "" : "|") + choice;
-    }
-    if (value.empty()) {  // "UINT:INT in [1 - 1000]" is a kind and a range
-        const std::string type = option.get_type_name();
-        value = type.substr(0, type.find(':'));
-    }
     std::string text = prose(option.get_description());
     if (!option.get_default_str().empty()) {
         text += " (default: " + plain(option.get_default_str()) + ")";
@@ -109,7 +101,8 @@ std::string option_text(const CLI::Option& option) {
     if (!option.get_envname().empty()) {
         text += " (" + bold("$" + option.get_envname()) + ")";
     }
-    return ".TP\n" + names + (takes_value(option) ? " \\fI" + plain(value) + "\\fR" : "") + "\n" +
+    return ".TP\n" + names +
+           (takes_value(option) ? " \\fI" + plain(value_name_of(option)) + "\\fR" : "") + "\n" +
            line(text);
 }
 

@@ -56,15 +56,6 @@ std::string usage_of(const CLI::App& app) {
     return usage + (has_verbs ? " SUBCOMMAND [OPTIONS]" : " [OPTIONS]");
 }
 
-std::shared_ptr<CLI::FormatterBase> help_formatter() {
-    struct HelpFormatter final : CLI::Formatter {
-        std::string make_usage(const CLI::App* app, std::string /*name*/) const override {
-            return usage_of(*app) + "\n";
-        }
-    };
-    return std::make_shared<HelpFormatter>();
-}
-
 std::string usage_error(const CLI::App& app, const CLI::Error& error) {
     const CLI::App& verb = last_verb(app);
     const std::vector<std::string> rest = app.remaining(true);

@@ -1,16 +1,12 @@
 // The usage of a verb, in its help and in errors.
 #pragma once
 
-#include <memory>
 #include <string>
 
 #include "cli/cli11_fwd.h"
 #include "cli/output.h"
 
 namespace jetway::cli {
-
-// Begins each help text with a usage line: "Usage: jetway ping DEST [COUNT] [OPTIONS]".
-std::shared_ptr<CLI::FormatterBase> help_formatter();
 
 // "Usage: jetway 9p ls PATH [OPTIONS]"
 std::string usage_of(const CLI::App& app);

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "faces/console/doctor_mesh.h"
+#include "faces/console/event_sentence.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "faces/console/views.h"
@@ -70,8 +71,9 @@ public:
     }
 
 private:
-    void add(Severity severity, const std::string& machine, std::string what, std::string look) {
-        found_.push_back({severity, machine, std::move(what), std::move(look)});
+    void add(Severity severity, const std::string& machine, std::string what, std::string look,
+             std::string kind = {}) {
+        found_.push_back({severity, machine, std::move(what), std::move(look), std::move(kind)});
     }
 
     static std::string at(const std::string& verb, const std::string& machine) {
@@ -187,7 +189,8 @@ private:
         if (code == "ECONNREFUSED" || code == "ETIMEDOUT" || failure.empty()) {
             what += where_it_listens(peer, address);
         }
-        add(Severity::error, machine, std::move(what), at("neighbours", machine));
+        add(Severity::error, machine, std::move(what), at("neighbours", machine),
+            "link " + peer + " " + address + " " + code + " " + text_at(failure, "why"));
     }
 
     // Compares the address that was dialled with where the neighbour listens.
@@ -310,7 +313,8 @@ private:
             }
             add(by_rule || code == "overloaded" ? Severity::error : Severity::warning,
                 router.machine, std::move(what),
-                at(by_rule ? "terminals" : "refusals", router.machine));
+                at(by_rule ? "terminals" : "refusals", router.machine),
+                "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));
         }
     }
 
@@ -336,33 +340,6 @@ private:
                     "whatever has one must not be answered",
                 at("terminals", router.machine));
         }
-    }
-
-    // An event as a text. If it needs an explanation, the text says what it means and what to do.
-    static std::string text_of(const Json& event) {
-        const Json& fields = object_at(event, "fields");
-        std::string text = text_at(event, "event");
-        if (text == limit_reached) {
-            return text_at(fields, "why");
-        }
-        if (text == "announce-refused") {
-            return "neighbour " + text_at(fields, "neighbour") +
-                   " announced something false or forbidden about machine " +
-                   text_at(fields, "machine") +
-                   ", which was ignored: " + text_at(fields, "reason") +
-                   "; find out why, or limit it to the machines that it may announce "
-                   "(announce.machines)";
-        }
-        if (text == "duplicate-machine") {
-            return "another router has the name of machine " + text_at(fields, "machine") +
-                   ", or a neighbour lies about it; it came by way of " +
-                   text_at(fields, "neighbour") + ": give each machine a name of its own";
-        }
-        for (const auto& [key, value] : fields.items()) {
-            text += (text.find('=') == std::string::npos ? ": " : ", ") + key + "=" +
-                    (value.is_string() ? value.get<std::string>() : std::string());
-        }
-        return text;
     }
 
     // Warnings that the other checks don't report.
@@ -404,7 +381,8 @@ private:
             const Json& event = *counted.second;
             const Json& fields = object_at(event, "fields");
             const std::string code = text_at(fields, "code");
-            std::string what = text_of(event);
+            const std::string sentence = event_sentence(event);
+            std::string what = sentence;
             if (code == "version") {
                 what +=
                     "; whoever dials in there speaks another version of the protocol: upgrade "
@@ -414,7 +392,8 @@ private:
                     format_age(number_at(event, "ageMs")) + " ago)";
             add(text_at(event, "level") == "error" || code == "version" ? Severity::error
                                                                         : Severity::warning,
-                router.machine, std::move(what), at("events --level info", router.machine));
+                router.machine, std::move(what), at("events --level info", router.machine),
+                sentence);
         }
     }
 
@@ -478,7 +457,7 @@ private:
                     "its certificate expires in " +
                         format_age(number_at(certificate, "expiresInMs")) + ", and " + issuer +
                         " has not renewed it",
-                    at("events", router.machine));
+                    at("events", router.machine), "renewal overdue");
             }
         } else if (flag_at(certificate, "expired")) {
             add(Severity::error, router.machine,

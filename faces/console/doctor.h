@@ -33,6 +33,8 @@ struct Finding {
     std::string machine;  // the machine whose router said it
     std::string what;     // a sentence or two, without a full stop
     std::string look;     // a command that shows more
+    // Findings of several machines are the same if this is. If it is empty, `what` counts.
+    std::string kind{};
 };
 
 // Older refusals and events are not reported.
@@ -41,6 +43,7 @@ inline constexpr std::uint64_t recent_ms = 300'000;
 // The worst first. It includes the findings of doctor_mesh.h.
 std::vector<Finding> examine(const std::vector<RouterAnswers>& routers);
 
+// The same finding of several machines is one entry.
 std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour);
 envelope::Json findings_json(const std::vector<Finding>& findings,
                              const std::vector<RouterAnswers>& routers);

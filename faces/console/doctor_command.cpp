@@ -34,6 +34,39 @@ std::string severity_name(Finding::Severity severity) {
     return names[static_cast<std::size_t>(severity)];
 }
 
+struct FindingGroup {
+    const Finding* first = nullptr;
+    std::vector<std::string> machines{};
+    bool has_other_figures = false;  // such as counts and ages
+};
+
+std::vector<FindingGroup> grouped(const std::vector<Finding>& findings) {
+    std::vector<FindingGroup> groups;
+    std::map<std::pair<Finding::Severity, std::string>, std::size_t> indices;
+    for (const Finding& finding : findings) {
+        const auto [index, is_new] = indices.try_emplace(
+            {finding.severity, finding.kind.empty() ? finding.what : finding.kind}, groups.size());
+        FindingGroup& group = is_new ? groups.emplace_back() : groups[index->second];
+        group.first = is_new ? &finding : group.first;
+        group.has_other_figures = group.has_other_figures || finding.what != group.first->what;
+        if (group.machines.empty() || group.machines.back() != finding.machine) {
+            group.machines.push_back(finding.machine);
+        }
+    }
+    return groups;
+}
+
+std::string machines_text(const std::vector<std::string>& machines) {
+    constexpr std::size_t names_max = 8;
+    std::string text;
+    for (std::size_t i = 0; i < std::min(machines.size(), names_max); ++i) {
+        text += (i == 0 ? "" : ", ") + machines[i];
+    }
+    return machines.size() > names_max
+               ? text + " and " + format_count(machines.size() - names_max) + " more"
+               : text;
+}
+
 // Every router lists the whole mesh. examine() needs only its own instances, and the others of
 // services that are not up there.
 void keep_own_services(RouterAnswers& router) {
@@ -162,16 +195,20 @@ private:
 }  // namespace
 
 std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour) {
+    const std::vector<FindingGroup> groups = grouped(findings);
     std::string text;
-    for (const Finding& finding : findings) {
-        const Tone tone = finding.severity == Finding::Severity::note ? Tone::faint : Tone::bad;
-        text += paint(severity_name(finding.severity), tone, colour) + "  " +
-                printable(finding.machine + ": " + finding.what) + "\n" +
-                paint("  look: " + printable(finding.look), Tone::faint, colour) + "\n";
+    for (const FindingGroup& group : groups) {
+        const Finding& first = *group.first;
+        const Tone tone = first.severity == Finding::Severity::note ? Tone::faint : Tone::bad;
+        const std::string figures =
+            group.has_other_figures ? " (the figures are those of " + first.machine + ")" : "";
+        text += paint(severity_name(first.severity), tone, colour) + "  " +
+                printable(machines_text(group.machines) + ": " + first.what + figures) + "\n" +
+                paint("  look: " + printable(first.look), Tone::faint, colour) + "\n";
     }
     return text +
-           (findings.empty() ? paint("nothing is wrong", Tone::good, colour)
-                             : format_plural(findings.size(), "finding")) +
+           (groups.empty() ? paint("nothing is wrong", Tone::good, colour)
+                           : format_plural(groups.size(), "finding")) +
            ", " + format_plural(machines, "machine") + " asked\n";
 }
 

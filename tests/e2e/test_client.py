@@ -2,6 +2,7 @@
 
 import fcntl
 import json
+import re
 import signal
 import socket
 import threading
@@ -276,6 +277,17 @@ class Verbs(OneMachine):
                      "listen", "serve", "ping", "bench"):
             with self.subTest(verb):
                 self.assertIn(f"jetway {verb}", self.jetway(verb, "--help").stdout)
+
+    def test_help_shows_no_notation_of_the_parser(self):
+        verbs = re.findall(r"^  (\w[\w-]*)  ", self.jetway("--help").stdout, re.MULTILINE)
+        self.assertGreater(len(verbs), 50)
+        for verb in verbs:
+            with self.subTest(verb):
+                self.assertNotRegex(self.jetway(verb, "--help").stdout,
+                                    r"INT\b(?<!SIGINT)|TEXT[:=]|REQUIRED|Excludes:|Needs:|Env:|Option Group|\{\d+\}")
+        words = " ".join(self.jetway("serve", "--help").stdout.split())
+        self.assertIn("--jobs N how many commands run at once; 1 keeps the order (1 to 1000; default: 1)", words)
+        self.assertIn("Answer (give one of these): --echo", words)
 
     def test_no_router(self):
         nowhere = self.world.folder / "nowhere.sock"

@@ -123,7 +123,7 @@ machines:
         self.router = self.world.router(self.file, "a", net=Weak()).ready()
         until(lambda: self.ask("db.mesh.internal", SRV) == (OK, 1), what="that `db` is healthy")
         self.assertEqual(self.ask("db.mesh.internal", A), (OK, 0))
-        self.assertIn("no doors", run_jetway("doctor", socket=self.router.socket).stdout)
+        self.assertIn("it has no virtual IPs", run_jetway("doctor", socket=self.router.socket).stdout)
 
 
 class Setup(TestCase):

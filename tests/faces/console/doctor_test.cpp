@@ -55,6 +55,31 @@ TEST_SUITE("console.doctor") {
         CHECK(findings_text({}, 2, false) == "nothing is wrong, 2 machines asked\n");
     }
 
+    TEST_CASE("the same warning of many machines is one sentence, and other warnings stay apart") {
+        std::vector<RouterAnswers> routers;
+        for (unsigned i = 0; i < 11; ++i) {
+            const Json fields = {{"for", "HTTP"},
+                                 {"code", "EADDRINUSE"},
+                                 {"why", i < 10 ? "the port is taken" : "the address is missing"},
+                                 {"do", "choose another"}};
+            routers.push_back(chart("m" + std::to_string(i)));
+            routers.back().events = {{"events",
+                                      {{{"event", "not listening yet"},
+                                        {"level", "warning"},
+                                        {"ageMs", 1000 * i},
+                                        {"fields", fields}}}}};
+        }
+        const std::vector<Finding> findings = examine(routers);
+        CHECK(findings_json(findings, routers)["findings"].size() == 11);
+        const std::string text = findings_text(findings, routers.size(), false);
+        CHECK(text.starts_with(
+            "warning  m0, m1, m2, m3, m4, m5, m6, m7 and 2 more: it isn't listening yet for HTTP "
+            "(code EADDRINUSE): the port is taken; to mend it, choose another (once"));
+        CHECK(text.find("(the figures are those of m0)\n") != std::string::npos);
+        CHECK(text.find("warning  m10: it isn't listening") != std::string::npos);
+        CHECK(text.ends_with("2 findings, 11 machines asked\n"));
+    }
+
     TEST_CASE("a link that is down is one finding, with the reason that either end knows") {
         RouterAnswers a = chart("a");
         RouterAnswers b = chart("b");

@@ -1,0 +1,12 @@
+// Lays out `--help` in words, without CLI11's own notation for types, ranges and exclusions.
+#pragma once
+
+#include <memory>
+
+#include "cli/cli11_fwd.h"
+
+namespace jetway::cli {
+
+std::shared_ptr<CLI::FormatterBase> help_formatter();
+
+}  // namespace jetway::cli

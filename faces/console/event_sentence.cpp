@@ -1,0 +1,76 @@
+#include "faces/console/event_sentence.h"
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+
+#include "faces/console/fields.h"
+
+namespace jetway::console {
+
+namespace {
+
+// For example: "not listening yet for HTTP at 10.0.0.1:80: the address is missing; to mend it, …".
+std::string sentence_of_fields(const std::string& name, const envelope::Json& fields) {
+    static const std::map<std::string, std::string> subjects = {
+        {"neighbour refused", "it has refused a neighbour"},
+        {"connection refused", "it has refused a connection"},
+        {"handshake refused", "it has refused a TLS handshake"},
+        {"HTTP request refused", "it has refused an HTTP request"},
+        {"debug terminal refused", "it has refused a debug terminal"},
+        {"tunnel failed", "a tunnel has failed"},
+        {"TLS failed", "a TLS handshake has failed"},
+        {"renewal failed", "it could not renew its certificate"},
+        {"breaker open", "a breaker has opened"},
+        {"collector", "it can't export traces"},
+        {"no doors", "it has no virtual IPs"},
+        {"no metrics", "it serves no metrics"},
+        {"not listening yet", "it isn't listening yet"},
+        {"listening only on loopback", "it listens only on loopback"},
+        {"seed doesn't answer", "a seed doesn't answer"},
+        {"state file damaged", "a state file is damaged"}};
+    const auto subject = subjects.find(name);
+    std::string text = subject != subjects.end()   ? subject->second
+                       : name.starts_with("can't") ? "it " + name
+                                                   : name;
+    std::string details;
+    for (const auto& [key, value] : fields.items()) {
+        const std::string words = value.is_string() ? value.get<std::string>() : std::string();
+        if (key == "for" || key == "at" || key == "from") {
+            text += " " + key + " " + words;
+        } else if (key != "why" && key != "detail" && key != "do" && !words.empty()) {
+            std::string label = key;
+            std::ranges::replace(label, '_', ' ');
+            details += (details.empty() ? " (" : ", ") + label + " " + words;
+        }
+    }
+    const std::string why = text_at(fields, "why") + text_at(fields, "detail");
+    const std::string remedy = text_at(fields, "do");
+    return text + (details.empty() ? "" : details + ")") + (why.empty() ? "" : ": " + why) +
+           (remedy.empty() ? "" : "; to mend it, " + remedy);
+}
+
+}  // namespace
+
+std::string event_sentence(const envelope::Json& event) {
+    const envelope::Json& fields = object_at(event, "fields");
+    const std::string text = text_at(event, "event");
+    if (text == "limit reached") {
+        return text_at(fields, "why");
+    }
+    if (text == "announce-refused") {
+        return "neighbour " + text_at(fields, "neighbour") +
+               " announced something false or forbidden about machine " +
+               text_at(fields, "machine") + ", which was ignored: " + text_at(fields, "reason") +
+               "; find out why, or limit it to the machines that it may announce "
+               "(announce.machines)";
+    }
+    if (text == "duplicate-machine") {
+        return "another router has the name of machine " + text_at(fields, "machine") +
+               ", or a neighbour lies about it; it came by way of " + text_at(fields, "neighbour") +
+               ": give each machine a name of its own";
+    }
+    return sentence_of_fields(text, fields);
+}
+
+}  // namespace jetway::console
