@@ -63,6 +63,27 @@ def libraries_of(package):
     return re.findall(r"\blib[^ ,]+", run(["dpkg-deb", "--field", package, "Depends"]).stdout)
 
 
+@functools.cache
+def installed_root(*packages):
+    """A minimal Debian with these packages, which all such systems copy."""
+    release = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    base = CACHE / f"debian-{release}-slim.tar"
+    if not base.exists():
+        make_base(base, release=release)
+    folder = pathlib.Path(tempfile.mkdtemp(prefix=PREFIX))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    root = folder / "root"
+    (root / "packages" / "partial").mkdir(parents=True)
+    run(["tar", "--extract", "--file", base, "--directory", root])
+    run(["apt-get", "install", "--download-only", "--yes", "--no-install-recommends", "-o", "Debug::NoLocking=1",
+         "-o", f"Dir::State::status={root}/var/lib/dpkg/status", "-o", f"Dir::Cache::archives={root}/packages",
+         *packages])
+    run(["chroot", root, "sh", "-c", "dpkg --install --force-depends --force-unsafe-io /packages/*.deb"])
+    shutil.rmtree(root / "packages")
+    (root / "etc" / "machine-id").write_text("")  # each copy makes its own
+    return root
+
+
 class System:
     """A minimal Debian with these packages. If one is `systemd`, it runs there as on a real machine."""
 
@@ -72,25 +93,12 @@ class System:
         self.root = self.folder / "root"
         self._process = None
         try:
-            self._install(packages)
+            run(["cp", "--archive", "--reflink=auto", installed_root(*sorted(set(packages))), self.root])
+            self.write("/etc/hostname", f"{name}\n")
             self._start("systemd" in packages)
         except BaseException:
             self.close()
             raise
-
-    def _install(self, packages):
-        release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-        base = CACHE / f"debian-{release}-slim.tar"
-        if not base.exists():
-            make_base(base, release=release)
-        (self.root / "packages" / "partial").mkdir(parents=True)
-        run(["tar", "--extract", "--file", base, "--directory", self.root])
-        run(["apt-get", "install", "--download-only", "--yes", "--no-install-recommends", "-o", "Debug::NoLocking=1",
-             "-o", f"Dir::State::status={self.root}/var/lib/dpkg/status",
-             "-o", f"Dir::Cache::archives={self.root}/packages", *packages])
-        run(["chroot", self.root, "sh", "-c", "dpkg --install --force-depends --force-unsafe-io /packages/*.deb"])
-        shutil.rmtree(self.root / "packages")
-        (self.root / "etc" / "hostname").write_text(f"{self.name}\n")
 
     def _start(self, systemd):
         command = ["--boot"] if systemd else ["--as-pid2", "sleep", "infinity"]

@@ -1,0 +1,54 @@
+"""Watches what the routers use during a rehearsal, and tells a leak from the ups and downs of their work."""
+
+import pathlib
+import re
+import statistics
+
+# How much more a router may need in the last third of a run than in the middle third. Each join, revocation and
+# `apply` adds a few KiB to `state`.
+SLACK = {"memory, KiB": 1024, "descriptors": 8, "state, KiB": 64}
+LOG_KIB_A_MINUTE_MAX = 50
+PROBE = """
+pid=$(systemctl show --value --property MainPID jetway)
+cat /proc/$pid/status
+echo Descriptors: $(ls /proc/$pid/fd | wc -l)
+echo State: $(du --summarize --apparent-size --block-size=1K /var/lib/jetway)
+"""
+
+
+class Growth:
+    def __init__(self, mesh, machines):
+        self._mesh = mesh
+        self._samples = {name: [] for name in machines}
+
+    def sample(self):
+        for name, samples in self._samples.items():
+            text = self._mesh.systems[name].shell(PROBE)
+            samples.append([int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State")])
+
+    def _thirds(self, name, column):
+        """The median of each third of the run."""
+        values = [sample[column] for sample in self._samples[name]]
+        return [statistics.median_low(values[len(values) * i // 3:len(values) * (i + 1) // 3] or values)
+                for i in range(3)]
+
+    def _log_rate(self, name, minutes):
+        return len(self._mesh.log_of(name)) / 1024 / minutes
+
+    def troubles(self, minutes):
+        for name in self._samples:
+            for column, (what, slack) in enumerate(SLACK.items()):
+                _, middle, last = self._thirds(name, column)
+                if last > middle + slack:
+                    yield f"{name}: {what}: {middle} in the middle of the run, and {last} at its end"
+            if (rate := self._log_rate(name, minutes)) > LOG_KIB_A_MINUTE_MAX:
+                yield f"{name} logs {rate:.0f} KiB a minute"
+
+    def table(self, minutes):
+        return [["by thirds", *SLACK, "log, KiB a minute"],
+                *([name, *(" ".join(map(str, self._thirds(name, column))) for column in range(len(SLACK))),
+                   f"{self._log_rate(name, minutes):.1f}"] for name in self._samples)]
+
+    def keep_logs(self, folder):
+        for name in self._samples:
+            pathlib.Path(folder, f"{name}.log").write_text(self._mesh.log_of(name))

@@ -1,0 +1,186 @@
+"""The programs that run on the rehearsal's machines: programs.py ROLE SEED JOB_SECONDS_MAX.
+
+Each writes what it does to a journal, as lines of JSON, which ledger.py reads. A call is named KIND-MACHINE-NUMBER.
+"""
+
+import contextlib
+import hashlib
+import http.server
+import itertools
+import json
+import os
+import random
+import signal
+import socket
+import sys
+import threading
+import time
+import urllib.request
+
+from jetway.blocking import Client, JetwayError
+
+MACHINE = socket.gethostname()
+JOURNAL = os.open("/var/log/rehearsal", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+TIMEOUT = 40  # outlasts every fault
+PART = bytes(range(256)) * 256
+
+
+def note(what, call, **more):
+    os.write(JOURNAL, json.dumps({"what": what, "call": call, "at": time.monotonic(), **more}).encode() + b"\n")
+
+
+def note_run(envelope, call):
+    note("run", call, machine=MACHINE, duplicate=bool(envelope.duplicate))
+
+
+def expect(got, wanted):
+    if got != wanted:
+        raise AssertionError(f"wrong answer: {got!r} instead of {wanted!r}")
+
+
+def worker():
+    def double(envelope):
+        note_run(envelope, envelope.data)
+        return 2 * envelope.data
+
+    def render(envelope):
+        call, seconds = envelope.data
+        note_run(envelope, call)
+        time.sleep(seconds)
+        return call
+
+    def digest(envelope):
+        note_run(envelope, envelope.data)
+        for part in envelope.parts:
+            yield hashlib.sha256(part).hexdigest()
+
+    with Client() as client:
+        for name in ("open", "vault"):
+            client.serve(name, double)
+        client.serve("render", render, concurrency=3)
+        client.serve("digest", digest, concurrency=8)
+        client.run()
+
+
+def web_servers():
+    class Page(http.server.BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self):  # noqa: N802
+            body = f"{self.server.server_port} {self.path}".encode()
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_):
+            pass
+
+    for port in (8080, 8081):
+        threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", port), Page).serve_forever).start()
+
+
+class Caller:
+    """Each kind of call has a method, which raises an exception unless the right answer comes."""
+
+    def __init__(self):
+        self.draw, self.seconds_max = random.Random(sys.argv[2] + MACHINE), float(sys.argv[3])
+        self.ended = threading.Event()
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: self.ended.set())
+        self.client = Client(timeout=TIMEOUT, on_error=lambda error: note("refusal", "", error=str(error)))
+
+    def keep_calling(self, **pauses):
+        """Makes calls of each kind, with about that pause in seconds between them, until SIGTERM."""
+        numbers = itertools.count(int(time.monotonic() * 1000))  # a successor continues above them
+
+        def loop(kind, pause):
+            while not self.ended.wait(self.draw.uniform(0, 2 * pause)):
+                call = f"{kind}-{MACHINE}-{next(numbers)}"
+                note("begin", call)
+                try:
+                    getattr(self, kind)(call)
+                    note("end", call)
+                except Exception as error:  # noqa: BLE001
+                    note("end", call, error=f"{type(error).__name__}: {error}".strip())
+        threads = [threading.Thread(target=loop, args=(kind.rstrip("_"), pause)) for kind, pause in pauses.items()]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+
+    def request(self, call):
+        expect(self.client.request("open", call).data, 2 * call)
+
+    def protected(self, call):
+        expect(self.client.request("vault", call).data, 2 * call)
+
+    def forbidden(self, call):
+        try:
+            self.client.request("vault", call)
+        except JetwayError as error:
+            return expect(error.code, "forbidden")
+        raise AssertionError("wrong answer: a forbidden call was served")
+
+    def job(self, call):
+        job = [call, self.draw.uniform(0, self.seconds_max)]
+        expect(self.client.request("render", job, timeout=TIMEOUT + 3 * self.seconds_max).data, call)
+
+    def hairpin(self, call):
+        self.client.send("open", call, reply_to=f"sink@{'shop' if MACHINE == 'app' else 'app'}")
+
+    def event(self, call):
+        self.client.send("news@**", call)
+
+    def stream(self, call):
+        def parts():
+            for number in range(count):
+                yield PART[number:]
+                time.sleep(0.2)
+        count = self.draw.randrange(1, 2 + int(self.seconds_max))
+        expect(list(self.client.stream("digest", call, parts=parts())),
+               [hashlib.sha256(PART[number:]).hexdigest() for number in range(count)])
+
+    def http(self, call):
+        path, port = self.draw.choice([(f"/{call}", 8080), (f"/api/{call}", 8081)])
+        with urllib.request.urlopen(f"http://web{path}", timeout=TIMEOUT) as response:
+            expect(response.read().decode(), f"{port} {path}")
+
+    def sql(self, call):
+        import psycopg2
+        with contextlib.closing(psycopg2.connect(host="db", user="app", password="secret", dbname="postgres",
+                                                 sslmode="disable", connect_timeout=TIMEOUT)) as session:
+            with session, session.cursor() as cursor:
+                cursor.execute("insert into calls values (%s)", [call])
+                time.sleep(self.draw.uniform(0, self.seconds_max / 3))  # in an open transaction
+                cursor.execute("select name, repeat('x', 300000) from calls where name = %s", [call])
+                expect(cursor.fetchall(), [(call, "x" * 300_000)])
+
+
+def listener():
+    def sink(envelope):
+        if envelope.error:
+            note("refusal", "", error=str(envelope.error))
+        else:
+            note("arrival", envelope.data[:len(envelope.data) // 2], machine=MACHINE)
+
+    def news(envelope):
+        note("arrival", envelope.data, machine=MACHINE, duplicate=bool(envelope.duplicate))
+
+    with Client() as client:
+        client.serve("sink", sink)
+        client.serve("news", news)
+        client.run()
+
+
+ROLES = {
+    "worker": worker,
+    "web": web_servers,
+    "listener": listener,
+    "messages": lambda: Caller().keep_calling(request=0.2, protected=0.2, hairpin=0.5, event=0.5, job=1, job_=1),
+    "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1),
+    "outsider": lambda: Caller().keep_calling(forbidden=2),
+}
+
+if __name__ == "__main__":
+    ROLES[sys.argv[1]]()
