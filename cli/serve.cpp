@@ -428,7 +428,7 @@ void add_serve(CLI::App& verb, Context& context) {
     const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
                                             "how long a command may run; streams have no default");
     add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
-                 "give up the jobs so long after SIGTERM; without it, they all finish")
+                 "how long jobs may go on after SIGTERM; by default they all finish")
         ->default_str("");
     verb.add_flag("--always-finish", options->always_finishes,
                   "let a command finish after its caller's timeout or cancel; --limit still holds");

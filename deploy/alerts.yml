@@ -32,11 +32,13 @@ groups:
           summary: "{{ $labels.machine }} refuses messages because a queue is full. See `jetway refusals`."
 
       - alert: JetwayCertificateExpiresSoon
-        expr: jetway_certificate_expiry_timestamp_seconds - time() < 7 * 86400
-        for: 1h
+        expr: >-
+          jetway_certificate_renewal_overdue == 1
+          or (jetway_certificate_expiry_timestamp_seconds - time() < 7 * 86400 unless jetway_certificate_renewal_overdue)
+        for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.machine }} expires within 7 days."
+          summary: "The certificate of {{ $labels.machine }} has not been renewed in time. See `jetway members`."
 
       - alert: JetwayReloadRefused
         expr: increase(jetway_configuration_loads_total{result="refused"}[15m]) > 0

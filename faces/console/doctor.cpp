@@ -298,13 +298,16 @@ private:
             const std::string code = text_at(row, "code");
             const bool by_rule = code == "forbidden" || code == "forbidden-source";
             const std::string terminal = text_at(row, "terminal");
-            const std::string count = format_plural(number_at(row, "count"), "envelope");
-            std::string what = count + " for " +
-                               (text_at(row, "destination").empty() ? "an unreadable destination"
-                                                                    : text_at(row, "destination")) +
-                               (terminal.empty() ? "" : " from terminal " + terminal) +
-                               " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
-                               format_age(number_at(row, "lastMs")) + " ago)";
+            const bool is_connection = terminal == "new";  // it is refused before it has a name
+            const std::string count =
+                format_plural(number_at(row, "count"), is_connection ? "connection" : "envelope");
+            std::string what =
+                count + " for " +
+                (text_at(row, "destination").empty() ? "an unreadable destination"
+                                                     : text_at(row, "destination")) +
+                (terminal.empty() || is_connection ? "" : " from terminal " + terminal) +
+                " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
+                format_age(number_at(row, "lastMs")) + " ago)";
             if (by_rule) {
                 const bool is_shared =
                     number_at(object_at(router.status, "meshConfig"), "serial") > 0;
@@ -342,6 +345,12 @@ private:
         }
     }
 
+    static bool has_refusal(const RouterAnswers& router, const Json& fields) {
+        return std::ranges::any_of(list_at(router.refusals, "refusals"), [&](const Json& row) {
+            return text_at(row, "why") == text_at(fields, "why");
+        });
+    }
+
     // Warnings that the other checks don't report.
     void events(const RouterAnswers& router) {
         static const std::set<std::string> told_otherwise = {"link down",
@@ -367,6 +376,7 @@ private:
                 (code == "version" || code == "forbidden" || code == "bad-hello");
             if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
                 normal_.is_misdial(router, event) ||
+                (refused_peer && has_refusal(router, fields)) ||
                 (level != "warning" && level != "error" && !refused_peer)) {
                 continue;
             }

@@ -201,7 +201,7 @@ std::string findings_text(const std::vector<Finding>& findings, std::size_t mach
         const Finding& first = *group.first;
         const Tone tone = first.severity == Finding::Severity::note ? Tone::faint : Tone::bad;
         const std::string figures =
-            group.has_other_figures ? " (the figures are those of " + first.machine + ")" : "";
+            group.has_other_figures ? "; the details are those of " + first.machine : "";
         text += paint(severity_name(first.severity), tone, colour) + "  " +
                 printable(machines_text(group.machines) + ": " + first.what + figures) + "\n" +
                 paint("  look: " + printable(first.look), Tone::faint, colour) + "\n";

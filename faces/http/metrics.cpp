@@ -398,8 +398,14 @@ private:
         out_.add({{"result", "refused"}}, number(configuration, "lastFailedUnixMs") * milli);
         gauge("jetway_certificate_expiry_timestamp_seconds",
               "When this machine's certificate expires.");
-        if (const Json& certificate = at(all_, "certificate"); certificate.is_object()) {
+        const Json& certificate = at(all_, "certificate");
+        if (certificate.is_object()) {
             out_.add({}, number(certificate, "expiresUnixMs") * milli);
+        }
+        gauge("jetway_certificate_renewal_overdue",
+              "1 if the issuer should have renewed this machine's certificate by now.");
+        if (const Json& issuer = at(certificate, "issuer"); issuer.is_string() && issuer != "") {
+            out_.add({}, at(certificate, "renewalOverdue") == true ? 1 : 0);
         }
     }
 

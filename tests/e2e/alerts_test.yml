@@ -33,3 +33,13 @@ tests:
       - expr: ALERTS{machine!="bad",service!="bad"}
         eval_time: 70m
         exp_samples: []
+  - interval: 1m  # with an issuer, the lifetime may be short or long
+    input_series:
+      - {series: 'jetway_certificate_expiry_timestamp_seconds{machine="good"}', values: 86400+0x20}
+      - {series: 'jetway_certificate_renewal_overdue{machine="good"}', values: 0+0x20}
+      - {series: 'jetway_certificate_expiry_timestamp_seconds{machine="bad"}', values: 8640000+0x20}
+      - {series: 'jetway_certificate_renewal_overdue{machine="bad"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (machine) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{machine="bad"}', value: 1}]

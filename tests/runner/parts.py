@@ -157,7 +157,7 @@ def mixed_mesh():
 
 def soak():
     scale = ["build/release/tests/bench/jetway-scale", "--machines", "1000", "--services", "10000", "--failures", "0"]
-    yield Job("soak, 30 minutes", ["scripts/soak", "30"], timeout=HOUR, expected_seconds=1800)
+    yield Job("rehearsal, an hour", ["scripts/soak", "60"], timeout=2 * HOUR, expected_seconds=HOUR)
     yield simulation(20_000)
     yield Job("a thousand machines", ["nice", *scale], timeout=HOUR)
 

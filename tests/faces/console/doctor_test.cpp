@@ -75,7 +75,7 @@ TEST_SUITE("console.doctor") {
         CHECK(text.starts_with(
             "warning  m0, m1, m2, m3, m4, m5, m6, m7 and 2 more: it isn't listening yet for HTTP "
             "(code EADDRINUSE): the port is taken; to mend it, choose another (once"));
-        CHECK(text.find("(the figures are those of m0)\n") != std::string::npos);
+        CHECK(text.find("; the details are those of m0\n") != std::string::npos);
         CHECK(text.find("warning  m10: it isn't listening") != std::string::npos);
         CHECK(text.ends_with("2 findings, 11 machines asked\n"));
     }
