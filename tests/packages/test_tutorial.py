@@ -44,22 +44,29 @@ class Tutorial(unittest.TestCase):
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               timeout=120, check=False, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
 
+    def check_step(self, machine, command, shown, seconds_to_repeat):
+        """Returns the output."""
+        tries = []
+
+        def prints_it():
+            tries.append(self.paste(machine, command))
+            return re.fullmatch(pattern_of(shown.replace("TOKEN", "...")), " ".join(tries[-1].stdout.split()))
+        try:
+            until(prints_it, seconds_to_repeat, every=0.2)
+        except AssertionError:
+            self.fail(f"{machine}$ {command}\n{tries[-1].stdout}but the page shows:\n{shown}")
+        if command.startswith("sudo"):
+            self.assertEqual(tries[-1].returncode, 0, f"{command}: {tries[-1].stdout}")
+        return tries[-1].stdout
+
     def test_each_command_prints_what_the_page_shows(self):
         token, previous = "", ""
         self.assertGreater(len(list(steps())), 25)
         for machine, command, shown in steps():
-            def prints_it(machine=machine, command=command.replace("TOKEN", token), shown=shown):
-                self.last = self.paste(machine, command)
-                return re.fullmatch(pattern_of(shown.replace("TOKEN", "...")), " ".join(self.last.stdout.split()))
-            # A reader takes longer than news take through the mesh. But the failover must need no such time.
+            # News cross the mesh faster than a reader types, but not faster than this test. The failover gets no time.
             is_repeatable = not command.startswith(("sudo", "echo")) and "systemctl stop" not in previous
-            try:
-                until(prints_it, 20 if is_repeatable else 0, every=0.2)
-            except AssertionError:
-                self.fail(f"{machine}$ {command}\n{self.last.stdout}but the page shows:\n{shown}")
-            if command.startswith("sudo"):
-                self.assertEqual(self.last.returncode, 0, f"{command}: {self.last.stdout}")
-            token, previous = self.last.stdout.split()[-1] if "invite" in command else token, command
+            output = self.check_step(machine, command.replace("TOKEN", token), shown, 20 if is_repeatable else 0)
+            token, previous = output.split()[-1] if "invite" in command else token, command
 
 
 if __name__ == "__main__":
