@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include "base/plain_text.h"
+#include "cli/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
 #include "runtime/io/file.h"
@@ -29,7 +30,16 @@ std::string list(const std::vector<std::string>& names) {
     return text;
 }
 
+// `where` begins with the address.
 std::string no_router_at(const std::string& where) {
+    const std::string system = detail::system_folder;
+    for (const std::string& folder : {system, default_directory()}) {
+        if (where.starts_with(folder + "/") && has_packaged_unit(packaged_deployment)) {
+            return "no router at " + system + where.substr(folder.size()) +
+                   ": start it with `sudo systemctl start jetway`. If that fails, "
+                   "`sudo journalctl -u jetway` says why";
+        }
+    }
     return "no router at " + where + ": start one with `jetway run`, or name another with --socket";
 }
 

@@ -284,7 +284,9 @@ int undo(const NamesOptions& options) {
     if (!any) {
         return fail("names", any.error());
     }
-    print(*any ? "" : "There is nothing to take back.\n");
+    print(*any ? ""
+               : "Jetway has changed no DNS setting of this machine, so there is nothing to take "
+                 "back.\n");
     return exit_yes;
 }
 

@@ -35,12 +35,12 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
     const daemon::CaFolder folder(folder_path);
     const base::Result<io::Issuer> ca = folder.issuer();
     if (!ca) {
-        return base::Error{
-            ca.error().code,
-            ca.error().detail +
-                (ca.error().code == "ENOENT"
-                     ? ": revoke at the machine that has the CA, or name its folder with --certs"
-                     : "")};
+        return base::Error{ca.error().code,
+                           ca.error().detail +
+                               (ca.error().code == "ENOENT"
+                                    ? ". This machine has no CA: revoke at the issuer, which "
+                                      "`jetway members` shows, or name the CA's folder with --certs"
+                                    : "")};
     }
     // All certificates from Jetway begin at least a second before they are made. So one that is made
     // right after this can be valid at once.

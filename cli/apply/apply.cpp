@@ -40,11 +40,13 @@ public:
         const AsOwnerOf owner(path);
         base::Result<io::Issuer> ca = daemon::CaFolder(path).issuer();
         if (!ca) {
-            return base::Error{ca.error().code,
-                               ca.error().detail + (ca.error().code == "ENOENT"
-                                                        ? ": apply at the machine that has the CA, "
-                                                          "or name its folder with --certs"
-                                                        : "")};
+            return base::Error{
+                ca.error().code,
+                ca.error().detail +
+                    (ca.error().code == "ENOENT"
+                         ? ". This machine has no CA: apply at the issuer, which `jetway members` "
+                           "shows, or name the CA's folder with --certs"
+                         : "")};
         }
         return MeshSigner(path, std::move(*ca));
     }

@@ -49,7 +49,6 @@ public:
             links(router);
             services(router);
             slow(router);
-            refusals(router);
             endless_answers(router);
             events(router);
             catalog(router);
@@ -64,6 +63,9 @@ public:
         find_missing_members(routers_, found_);
         find_mesh_config_faults(routers_, found_);
         find_single_relays(routers_, found_);
+        for (const RouterAnswers& router : routers_) {
+            refusals(router);  // last, because they are mostly the results of other findings
+        }
         std::stable_sort(found_.begin(), found_.end(), [](const Finding& a, const Finding& b) {
             return a.severity < b.severity;
         });
@@ -298,7 +300,8 @@ private:
             const std::string code = text_at(row, "code");
             const bool by_rule = code == "forbidden" || code == "forbidden-source";
             const std::string terminal = text_at(row, "terminal");
-            const bool is_connection = terminal == "new";  // it is refused before it has a name
+            const bool is_connection =
+                terminal == "new" || terminal == "forwards" || terminal == "streams";
             const std::string count =
                 format_plural(number_at(row, "count"), is_connection ? "connection" : "envelope");
             std::string what =
@@ -308,6 +311,7 @@ private:
                 (terminal.empty() || is_connection ? "" : " from terminal " + terminal) +
                 " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                 format_age(number_at(row, "lastMs")) + " ago)";
+            const bool by_access_rule = text_at(row, "why").find("(access: ") != std::string::npos;
             if (by_rule) {
                 const bool is_shared =
                     number_at(object_at(router.status, "meshConfig"), "serial") > 0;
@@ -316,7 +320,7 @@ private:
             }
             add(by_rule || code == "overloaded" ? Severity::error : Severity::warning,
                 router.machine, std::move(what),
-                at(by_rule ? "terminals" : "refusals", router.machine),
+                at(by_rule && !by_access_rule ? "terminals" : "refusals", router.machine),
                 "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));
         }
     }
@@ -387,11 +391,22 @@ private:
             ++count;
             last = &event;
         }
+        const auto revoked = [](const std::string& machine) {
+            return "the certificate of " + machine + " is revoked";
+        };
+        bool is_revoked = false;
         for (const auto& [kind, counted] : kinds) {
             const Json& event = *counted.second;
             const Json& fields = object_at(event, "fields");
             const std::string code = text_at(fields, "code");
-            const std::string sentence = event_sentence(event);
+            if (text_at(fields, "why") == revoked(router.machine)) {
+                is_revoked = true;
+                continue;
+            }
+            const bool locks_out = text_at(fields, "why") == revoked(text_at(fields, "peer"));
+            const std::string sentence =
+                locks_out ? text_at(fields, "peer") + " is revoked and still dials, and is refused"
+                          : event_sentence(event);
             std::string what = sentence;
             if (code == "version") {
                 what +=
@@ -401,9 +416,16 @@ private:
             what += " (" + times(counted.first) + ", last " +
                     format_age(number_at(event, "ageMs")) + " ago)";
             add(text_at(event, "level") == "error" || code == "version" ? Severity::error
+                : locks_out                                             ? Severity::note
                                                                         : Severity::warning,
                 router.machine, std::move(what), at("events --level info", router.machine),
                 sentence);
+        }
+        if (is_revoked) {
+            add(Severity::error, router.machine,
+                "it is revoked, so the other machines refuse it: to let it in, invite it again, "
+                "and join",
+                "jetway join --help");
         }
     }
 

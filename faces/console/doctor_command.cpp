@@ -8,6 +8,7 @@
 
 #include "faces/console/commands.h"
 #include "faces/console/doctor.h"
+#include "faces/console/doctor_mesh.h"
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -54,17 +55,6 @@ std::vector<FindingGroup> grouped(const std::vector<Finding>& findings) {
         }
     }
     return groups;
-}
-
-std::string machines_text(const std::vector<std::string>& machines) {
-    constexpr std::size_t names_max = 8;
-    std::string text;
-    for (std::size_t i = 0; i < std::min(machines.size(), names_max); ++i) {
-        text += (i == 0 ? "" : ", ") + machines[i];
-    }
-    return machines.size() > names_max
-               ? text + " and " + format_count(machines.size() - names_max) + " more"
-               : text;
 }
 
 // Every router lists the whole mesh. examine() needs only its own instances, and the others of
@@ -203,7 +193,7 @@ std::string findings_text(const std::vector<Finding>& findings, std::size_t mach
         const std::string figures =
             group.has_other_figures ? "; the details are those of " + first.machine : "";
         text += paint(severity_name(first.severity), tone, colour) + "  " +
-                printable(machines_text(group.machines) + ": " + first.what + figures) + "\n" +
+                printable(some_names(group.machines) + ": " + first.what + figures) + "\n" +
                 paint("  look: " + printable(first.look), Tone::faint, colour) + "\n";
     }
     return text +

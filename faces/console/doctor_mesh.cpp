@@ -27,20 +27,6 @@ NameSet services_of_member(const RouterAnswers& router) {
     return names;
 }
 
-// "a, b, c", and beyond eight names "a, b, … and 5 more".
-template <typename List>
-std::string some_names(const List& names, const std::string& separator = ", ") {
-    constexpr std::size_t shown_max = 8;
-    std::string text;
-    std::size_t count = 0;
-    for (const std::string& name : names) {
-        if (count++ < shown_max) {
-            text += (text.empty() ? "" : separator) + name;
-        }
-    }
-    return count <= shown_max ? text : text + " and " + std::to_string(count - shown_max) + " more";
-}
-
 using Neighbours = std::vector<std::vector<std::size_t>>;  // by the index of each router
 
 Neighbours links_between(const std::vector<RouterAnswers>& routers) {
@@ -190,7 +176,7 @@ void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector
         }
         Finding finding{Finding::Severity::note, router.machine,
                         router.member.contains("missingMs")
-                            ? "this member can't be reached, and was last seen " +
+                            ? "this member can't be reached, and its route was lost " +
                                   format_age(number_at(router.member, "missingMs")) + " ago"
                             : "this member doesn't answer",
                         "jetway members"};

@@ -34,4 +34,18 @@ void find_single_relays(const std::vector<RouterAnswers>& routers, std::vector<F
 void find_mesh_config_faults(const std::vector<RouterAnswers>& routers,
                              std::vector<Finding>& found);
 
+// "a, b, c", and beyond eight names "a, b, … and 5 more".
+template <typename List>
+std::string some_names(const List& names, const std::string& separator = ", ") {
+    constexpr std::size_t shown_max = 8;
+    std::string text;
+    std::size_t count = 0;
+    for (const std::string& name : names) {
+        if (count++ < shown_max) {
+            text += (text.empty() ? "" : separator) + name;
+        }
+    }
+    return count <= shown_max ? text : text + " and " + std::to_string(count - shown_max) + " more";
+}
+
 }  // namespace jetway::console

@@ -27,8 +27,8 @@ std::string sentence_of_fields(const std::string& name, const envelope::Json& fi
         {"no metrics", "it serves no metrics"},
         {"not listening yet", "it isn't listening yet"},
         {"listening only on loopback", "it listens only on loopback"},
-        {"seed doesn't answer", "a seed doesn't answer"},
-        {"state file damaged", "a state file is damaged"}};
+        {"machine doesn't answer", "it got no link to another machine"},
+        {"seed doesn't answer", "a seed doesn't answer"}};
     const auto subject = subjects.find(name);
     std::string text = subject != subjects.end()   ? subject->second
                        : name.starts_with("can't") ? "it " + name
@@ -38,7 +38,8 @@ std::string sentence_of_fields(const std::string& name, const envelope::Json& fi
         const std::string words = value.is_string() ? value.get<std::string>() : std::string();
         if (key == "for" || key == "at" || key == "from") {
             text += " " + key + " " + words;
-        } else if (key != "why" && key != "detail" && key != "do" && !words.empty()) {
+        } else if (key != "why" && key != "detail" && key != "do" && key != "repeated" &&
+                   !words.empty()) {
             std::string label = key;
             std::ranges::replace(label, '_', ' ');
             details += (details.empty() ? " (" : ", ") + label + " " + words;

@@ -323,7 +323,7 @@ std::string decisions_text(const Json& answer, bool colour) {
     return table_text(
         list_at(answer, "decisions"),
         {{"SERVICE", "service"}, {"KIND", "kind"}, {"VALUE", "value"}, {"SET AT", "setAt"}},
-        "no decisions: the deployment file applies", colour);
+        "no decisions are left in force, so the deployment file applies", colour);
 }
 
 std::string cut_off_text(const Json& row) {

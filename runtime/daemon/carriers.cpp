@@ -9,6 +9,20 @@ namespace {
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
 constexpr base::Duration slow_handshake_time = std::chrono::seconds(12);
 constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
+// A machine that is refused, such as a revoked one, tries again every second.
+bool is_repeated_by_peer(const base::Report& report) {
+    return report.event == "neighbour refused" && report.level == base::Report::Level::warning;
+}
+
+// Without the address, whose port differs each time.
+std::string kind_of(const base::Report& report) {
+    std::string kind = report.event;
+    for (const auto& [key, value] : report.fields) {
+        kind += key == "address" ? "" : " " + value;
+    }
+    return kind;
+}
+
 }  // namespace
 
 Carrier::Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::string peer,
@@ -279,7 +293,11 @@ void Carriers::write(const std::vector<router::TerminalId>& terminals) {
 
 void Carriers::carry_out(const router::Router::Effects& effects) {
     for (const base::Report& report : effects.reports) {
-        on_report_(report);
+        if (!is_repeated_by_peer(report)) {
+            on_report_(report);
+        } else if (const auto rare = failures_.note(kind_of(report), report, loop_.now())) {
+            on_report_(*rare);
+        }
     }
     for (const std::size_t link : effects.dials) {
         dial(link);

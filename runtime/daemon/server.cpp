@@ -96,6 +96,27 @@ void fit_into_files(config::MachineConfig& machine) {
     machine.streams.most = std::min(machine.streams.most, room / 4);
 }
 
+// A router doesn't list the instances that an access rule excludes, so nothing else shows them.
+std::vector<std::string> excluded_instances(const router::Router& router) {
+    const router::Options& options = router.options();
+    std::set<std::string> names;
+    for (const auto& [name, instances] : router.services().registrations().services()) {
+        names.insert(name);
+    }
+    for (const auto& [name, instances] : router.services().attachments().instances()) {
+        names.insert(name);
+    }
+    std::vector<std::string> warnings;
+    for (const std::string& name : names) {
+        if (!options.access.may_offer(name, options.machine)) {
+            warnings.push_back(options.machine + " has an instance of " + name +
+                               " that gets no calls, because the access rule doesn't list " +
+                               options.machine + " under `offer`: list it, or remove the instance");
+        }
+    }
+    return warnings;
+}
+
 }  // namespace
 
 Server::Server(io::Loop& loop, Options options)
@@ -317,6 +338,7 @@ router::ProcessFigures Server::figures() {
             warnings.push_back(next_start_warning_);
         }
         std::ranges::copy(names_.clashes(), std::back_inserter(warnings));
+        std::ranges::copy(excluded_instances(router_), std::back_inserter(warnings));
         return warnings;
     };
     return figures;

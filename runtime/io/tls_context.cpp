@@ -23,6 +23,11 @@ base::Error wrong(std::string what) {
 
 base::Result<std::string> read(const std::string& path, const char* what) {
     base::Result<std::string> text = read_file(path, max_file);
+    if (!text && text.error().code == "EACCES") {
+        return base::Error{"certificate", std::string("can't read the ") + what + ": " +
+                                              text.error().detail +
+                                              "; this user needs the right to read it"};
+    }
     return text ? std::move(text)
                 : wrong(std::string("can't read the ") + what + ": " + text.error().detail);
 }

@@ -15,6 +15,13 @@ from harness import BINARY, ROOT, run_jetway, time_limit, until
 
 
 class Applying(AppliedMesh):
+    def test_doctor_names_an_instance_that_may_not_offer_its_service(self):
+        self.mesh_with_db()
+        self.succeeds(self.apply("access: {db: {offer: [app]}}\n"))
+        self.assertIn("store has an instance of db that gets no calls", self.at("app", "doctor").stdout)
+        self.succeeds(self.apply(RULE))
+        self.assertNotIn("gets no calls", self.at("app", "doctor").stdout)
+
     def test_a_rule_holds_everywhere_also_at_machines_that_come_later(self):
         self.mesh_with_db("laptop")
         self.have_stored_addresses("store", "app", "laptop")

@@ -54,6 +54,15 @@ class InAJoinedMesh(JoinedMesh):
     def revoke(self, name, *options):
         return run_jetway("revoke", name, "--file", self.file("hub"), *options, socket=self.routers["hub"].socket)
 
+    def test_a_revoked_machine_that_keeps_dialling_fills_no_log(self):
+        hub = self.init()
+        self.add("stolen")
+        self.succeeds(self.revoke("stolen"))
+        until(lambda: sum(row["event"] == "neighbour refused" for row in hub.ask("events", level="warning")["events"]) > 3,
+              20, "several refusals")
+        self.assertEqual(len(logged(hub, "neighbour refused")), 1)
+        self.assertIn("note  hub: stolen is revoked and still dials", run_jetway("doctor", socket=hub.socket).stdout)
+
     @time_limit(120)
     def test_it_is_out_everywhere_and_stays_out(self):
         hub = self.init()
@@ -116,7 +125,7 @@ class InAJoinedMesh(JoinedMesh):
         )
         for done, words in ((self.revoke("laptpo"), "has no certificate of laptpo"),
                             (self.revoke("hub"), "replace the CA"),
-                            (self.revoke("laptop", "--certs", self.certs("laptop")), "the machine that has the CA"),
+                            (self.revoke("laptop", "--certs", self.certs("laptop")), "revoke at the issuer"),
                             (self.revoke("laptop", "--force", "--certs", self.certs("other")), "not signed by a CA")):
             self.assertNotEqual(done.returncode, 0)
             self.assertIn(words, done.stderr)

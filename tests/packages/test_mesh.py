@@ -64,6 +64,8 @@ class EightMachines(unittest.TestCase):
         self.serve_db()
         self.assertNotRegex(self.hub.shell("jetway doctor"), "(?m)^(error|warning)")
         self.systems["laptop"].shell("systemctl stop jetway.socket jetway")
+        self.assertIn("start it with `sudo systemctl start jetway`", self.systems["laptop"].run(
+            "runuser", "--user", "nobody", "--", "jetway", "status", check=False).stderr)
         self.is_whole([name for name in first if name != "laptop"])
         self.hub.write("/root/mesh.yml", MESH)
         self.assertIn("in force at 6 of 7 machines", self.hub.shell("jetway apply /root/mesh.yml"))

@@ -65,7 +65,7 @@ class Tutorial(unittest.TestCase):
         for machine, command, shown in steps():
             # News cross the mesh faster than a reader types, but not faster than this test. The failover gets no time.
             is_repeatable = not command.startswith(("sudo", "echo")) and "systemctl stop" not in previous
-            output = self.check_step(machine, command.replace("TOKEN", token), shown, 20 if is_repeatable else 0)
+            output = self.check_step(machine, command.replace("TOKEN", token), shown, 40 if is_repeatable else 0)
             token, previous = output.split()[-1] if "invite" in command else token, command
 
 

@@ -80,6 +80,23 @@ TEST_SUITE("console.doctor") {
         CHECK(text.ends_with("2 findings, 11 machines asked\n"));
     }
 
+    TEST_CASE("a revoked machine is a note where it is refused, and one error at itself") {
+        const auto event = [](const std::string& name) {
+            return Json{
+                {"event", name},
+                {"level", "warning"},
+                {"fields", {{"peer", "lost"}, {"why", "the certificate of lost is revoked"}}}};
+        };
+        RouterAnswers hub = chart("hub");
+        hub.events = {{"events", Json::array({event("neighbour refused")})}};
+        CHECK(only({hub}).severity == Finding::Severity::note);
+        RouterAnswers lost = chart("lost");
+        lost.events = {{"events", Json::array({event("seed doesn't answer"),
+                                               event("machine doesn't answer")})}};
+        CHECK(only({lost}).severity == Finding::Severity::error);
+        CHECK(says(only({lost}), "it is revoked"));
+    }
+
     TEST_CASE("a link that is down is one finding, with the reason that either end knows") {
         RouterAnswers a = chart("a");
         RouterAnswers b = chart("b");
