@@ -37,12 +37,12 @@ std::string sentence_of_fields(const std::string& name, const envelope::Json& fi
     for (const auto& [key, value] : fields.items()) {
         const std::string words = value.is_string() ? value.get<std::string>() : std::string();
         if (key == "for" || key == "at" || key == "from") {
-            text += " " + key + " " + words;
+            text.append(" ").append(key).append(" ").append(words);
         } else if (key != "why" && key != "detail" && key != "do" && key != "repeated" &&
                    !words.empty()) {
             std::string label = key;
             std::ranges::replace(label, '_', ' ');
-            details += (details.empty() ? " (" : ", ") + label + " " + words;
+            details.append(details.empty() ? " (" : ", ").append(label).append(" ").append(words);
         }
     }
     const std::string why = text_at(fields, "why") + text_at(fields, "detail");

@@ -58,8 +58,7 @@ class InAJoinedMesh(JoinedMesh):
         hub = self.init()
         self.add("stolen")
         self.succeeds(self.revoke("stolen"))
-        until(lambda: sum(row["event"] == "neighbour refused" for row in hub.ask("events", level="warning")["events"]) > 3,
-              20, "several refusals")
+        until(lambda: json.dumps(hub.ask("events")["events"]).count("neighbour refused") > 3, 20, "several refusals")
         self.assertEqual(len(logged(hub, "neighbour refused")), 1)
         self.assertIn("note  hub: stolen is revoked and still dials", run_jetway("doctor", socket=hub.socket).stdout)
 

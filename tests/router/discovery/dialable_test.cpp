@@ -60,7 +60,8 @@ TEST_SUITE("discovery.dialable") {
         CHECK(dialable.stored() == std::vector{members[0]});
     }
 
-    TEST_CASE_FIXTURE(MachineBehindNat, "in a large mesh, a neighbour that answers ends the probes") {
+    TEST_CASE_FIXTURE(MachineBehindNat,
+                      "in a large mesh, a neighbour that answers ends the probes") {
         std::vector<KnownMachine> many;
         for (int i = 10; i < 60; ++i) {
             many.push_back({"m" + std::to_string(i), "192.168.1." + std::to_string(i) + ":1"});
