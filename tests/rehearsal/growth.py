@@ -8,6 +8,9 @@ import statistics
 # `apply` adds a few KiB to `state`.
 SLACK = {"memory, KiB": 1024, "descriptors": 8, "state, KiB": 64}
 LOG_KIB_A_MINUTE_MAX = 50
+# A router keeps its latest events in memory. That log takes about an hour to fill, and is left out of the memory here.
+EVENTS_KEPT = 4096
+EVENT_KIB = 0.5
 PROBE = """
 pid=$(systemctl show --value --property MainPID jetway)
 cat /proc/$pid/status
@@ -24,7 +27,9 @@ class Growth:
     def sample(self):
         for name, samples in self._samples.items():
             text = self._mesh.systems[name].shell(PROBE)
-            samples.append([int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State")])
+            memory, *rest = (int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State"))
+            events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
+            samples.append([memory - round(events * EVENT_KIB), *rest])
 
     def _thirds(self, name, column):
         """The median of each third of the run."""
