@@ -96,7 +96,7 @@ class Doctor(Mesh):
         self.start()
         self.attach_all()
         self.routers["machine-c"].kill()
-        finding = self.told("error", "machine-a: the link to machine-c is down", "refused",
+        finding = self.told("error", "machine-a, machine-b: the link to machine-c is down", "refused",
                             "no other way leads to machine-c either: is its router running")
         self.assertIn("look: jetway neighbours --at machine-a", finding)
         until(lambda: self.explain("gpu-server").returncode == 1, what="gpu-server to be known as unreachable")
@@ -173,7 +173,7 @@ class Doctor(Mesh):
         newer = Peer((self.hosts["machine-c"][0], self.hosts["machine-c"][1][0]))
         self.addCleanup(newer.__exit__)
         newer.write(hostile.frame(plain.HELLO, msgpack.packb(hostile.router_hello("machine-b", protocol=[2]))))
-        self.told("error", "machine-c: connection refused", "code=version", "upgrade the older one")
+        self.told("error", "machine-c: it has refused a connection", "code version", "upgrade the older one")
 
     @staticmethod
     def refuse_version(listener):
