@@ -184,7 +184,8 @@ class With178577a(Line, TestCase):
         harness.run_jetway(
             "revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket
         )
-        self.assertIn("new-2, old-1, old-2: it lacks 1 revocation", harness.run_jetway("doctor", socket=routers[1].socket).stdout)
+        self.assertIn("new-2, old-1, old-2: it lacks 1 revocation",
+                      harness.run_jetway("doctor", socket=routers[1].socket).stdout)
 
 
 class With4a35586(Line, TestCase):
