@@ -1,6 +1,7 @@
 #include "cli/find_router.h"
 
 #include <jetway/detail/endpoint.h>
+#include <unistd.h>
 
 #include <cstdlib>
 
@@ -32,9 +33,11 @@ std::string list(const std::vector<std::string>& names) {
 
 // `where` begins with the address.
 std::string no_router_at(const std::string& where) {
+    const bool is_packaged_here =
+        ::access("/run/systemd/system", F_OK) == 0 && ::access(packaged_deployment, F_OK) == 0;
     const std::string system = detail::system_folder;
     for (const std::string& folder : {system, default_directory()}) {
-        if (where.starts_with(folder + "/") && has_packaged_unit(packaged_deployment)) {
+        if (where.starts_with(folder + "/") && is_packaged_here) {
             return "no router at " + system + where.substr(folder.size()) +
                    ": start it with `sudo systemctl start jetway`. If that fails, "
                    "`sudo journalctl -u jetway` says why";
