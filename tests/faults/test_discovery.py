@@ -86,7 +86,9 @@ class Discovery(TestCase):
 
         def links():
             return [len(router.ask("neighbours")["neighbours"]) for router in routers]
-        until(lambda: sum(links()) <= 5 * COUNT, 30, "about four links each", every=0.2)
+        # At first, the seeds have most links, and the chosen ones are not up yet.
+        until(lambda: sum(each := links()) <= 5 * COUNT and max(each) < COUNT / 2, 30, "about four links each",
+              every=0.2)
         print(f"  links: {sum(links()) / COUNT:.1f} each, {max(links())} at most", flush=True)
 
         for seed in routers[:2]:

@@ -62,8 +62,9 @@ def visible_facts(command, sections):
     for heading, description, *_ in manual.entries(section) + (manual.entries(sections["CONNECTION"]) * connects):
         if "`--help`" not in heading:
             yield from option_facts(heading, description)
-    if connects:  # each subcommand has its own timeout. CLI11 writes `=5s` before version 2.2, and then `[5s]`
-        shown = re.search(r"--timeout \S+?(?:=| \[)(\w+)", run_jetway(*command.split()[1:], "--help").stdout)
+    if connects:  # each subcommand has its own timeout. The recorded release writes `=5s` or `[5s]`
+        words = " ".join(run_jetway(*command.split()[1:], "--help").stdout.split())
+        shown = re.search(r"--timeout [A-Z]+(?:=| \[| [^(]*\(default: )(\w+)", words)
         yield "--timeout default", shown[1] if shown else "none"
 
 
