@@ -48,6 +48,11 @@ void Carrier::write(terminal::OutputQueue& output) {
     output.written(before - unfinished_);
 }
 
+void Carrier::count_written(terminal::OutputQueue& output) {
+    const std::size_t left = std::min(unfinished_, stream_->unfinished_bytes());
+    output.written(std::exchange(unfinished_, left) - left);
+}
+
 void Carrier::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
     owner_.router().on_bytes(id_, bytes, &owner, loop_.now());
 }
@@ -84,6 +89,13 @@ void Carrier::finish() {
 
 Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
     : loop_(loop), router_(router), on_report_(std::move(on_report)), timer_(loop, [this] {
+          // One write can take a slow listener longer than the router waits for its progress.
+          for (const auto& [id, since] : router_.forwarder().flow().congested_services()) {
+              const auto carrier = carriers_.find(id);
+              if (carrier != carriers_.end() && router_.output(id) != nullptr) {
+                  carrier->second->count_written(*router_.output(id));
+              }
+          }
           router_.on_deadline(loop_.now());
           turn();
       }) {

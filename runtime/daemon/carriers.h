@@ -33,6 +33,8 @@ public:
 
     // Writes everything that the terminal has queued, unless a write is unfinished.
     void write(terminal::OutputQueue& output);
+    // Tells the queue how far an unfinished write has come.
+    void count_written(terminal::OutputQueue& output);
     const io::Stream& stream() const { return *stream_; }
     // Stops reading, or starts again.
     void pause(bool paused);
