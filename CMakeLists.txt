@@ -101,7 +101,8 @@ if(NOT JETWAY_SANITIZE)
     terminal/output_queue.cpp terminal/session.cpp terminal/terminal.cpp
     router/forwarding/decision.cpp router/forwarding/flow_control.cpp router/forwarding/forwarder.cpp
     router/forwarding/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
-    runtime/io/socket_stream.cpp runtime/daemon/carriers.cpp
+    router/calls/calls.cpp router/calls/in_flight.cpp router/table/service_balance.cpp
+    runtime/io/socket_stream.cpp runtime/io/tls_stream.cpp runtime/daemon/carriers.cpp
     protocols/http/websocket.cpp protocols/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   # -O3 would vectorize its loops, which run two or three times.

@@ -1,6 +1,7 @@
 #include "router/services/breaker.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/in_quotes.h"
 #include "base/units.h"
@@ -65,7 +66,7 @@ base::Result<BreakerRules> parse_breaker(std::string_view text) {
 }
 
 std::uint64_t caller_number(std::string_view caller) {
-    return instance_id("caller", caller) | 1U;
+    return std::hash<std::string_view>{}(caller) | 1U;
 }
 
 Breakers::State Breakers::state(std::uint64_t instance, base::Instant now) const {

@@ -58,7 +58,7 @@ base::Report breaker_opened(const std::string& service, const std::string& at,
             {{"service", service}, {"at", at}, {"why", why}}};
 }
 
-void Loads::add(const std::string& machine, terminal::TerminalId terminal) {
+[[gnu::flatten]] void Loads::add(const std::string& machine, terminal::TerminalId terminal) {
     if (!machine.empty()) {
         ++machines_[machine];
     }
@@ -67,12 +67,12 @@ void Loads::add(const std::string& machine, terminal::TerminalId terminal) {
     }
 }
 
-void Loads::remove(const std::string& machine, terminal::TerminalId terminal) {
+[[gnu::flatten]] void Loads::remove(const std::string& machine, terminal::TerminalId terminal) {
     decrease(machines_, machine);
     decrease(terminals_, terminal);
 }
 
-std::uint64_t Loads::of(std::string_view machine) const {
+[[gnu::flatten]] std::uint64_t Loads::of(std::string_view machine) const {
     return count_of(machines_, machine);
 }
 

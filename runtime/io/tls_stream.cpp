@@ -452,7 +452,8 @@ void TlsStream::seal(base::ByteView plain) {
     }
 }
 
-// Small chunks are copied into a common record. Large ones are encrypted without a copy.
+// Small chunks are copied into a common record. A large chunk, and one that has a record to itself,
+// is encrypted without a copy.
 void TlsStream::encrypt(std::size_t at_most) {
     base::Bytes& record = loop_.state().record;
     record.clear();
@@ -478,6 +479,8 @@ void TlsStream::encrypt(std::size_t at_most) {
                 std::min(rest.size(), std::max(record_bytes, at_most - in_flight_));
             taken = most - most % record_bytes;
             seal(rest.first(taken));
+        } else if (record.empty() && taken == left_) {
+            seal(rest);
         } else {
             base::append(record, rest.first(taken));
             if (record.size() == record_bytes) {
