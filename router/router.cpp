@@ -15,6 +15,15 @@ namespace {
 // If nobody needs the route table, this many changed machines and services wait.
 constexpr std::uint64_t most_changes = 4'096;
 
+// Behind a sound route, a silent tunnel most likely waits in the queue of a thin link, and a new one
+// would only add to that queue. The stream that carries the tunnel has its own timeout.
+bool is_congested_tunnel(const Connection& connection, const StreamForwarder& streams,
+                         base::Instant now) {
+    return connection.is_tunnel && !connection.is_direct &&
+           now >= connection.terminal.liveness().dead_at() &&
+           streams.has_sound_route(connection.terminal.peer_machine());
+}
+
 }  // namespace
 
 Router::Router(Options options, base::Random random, base::Instant now,
@@ -509,6 +518,9 @@ void Router::on_deadline(base::Instant now) {
         excuse_silence();
     }
     while (Connection* connection = connections_.take_due(now)) {
+        if (is_congested_tunnel(*connection, streams_, now)) {
+            connection->terminal.forgive_silence(now);
+        }
         connection->terminal.on_deadline(now);
         review_link(*connection);
         if (connection->terminal.output().has_waiting()) {

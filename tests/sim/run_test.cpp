@@ -28,6 +28,11 @@ TEST_SUITE("sim.run") {
         }
     }
 
+    // Many tunnels share a thin link, whose queue is longer than this mesh's `dead_after`.
+    TEST_CASE("a tunnel outlasts congestion, so that the streams in it are served") {
+        CHECK(run(139048380478299U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
