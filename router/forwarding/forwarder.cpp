@@ -370,9 +370,9 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
         refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
         return;
     }
-    Neighbour* const direct = options_.direct_links && transit.trust == Trust::local
-                                  ? direct_link_for(transit, now)
-                                  : nullptr;
+    // A link that closes because direct links were turned off still has earlier envelopes.
+    Neighbour* const direct =
+        transit.trust == Trust::local ? direct_link_for(transit, now) : nullptr;
     Neighbour* next = direct != nullptr ? direct : neighbours_.find(to);
     if (transit.is_protected && direct == nullptr) {
         next = protected_way(next, transit.pin);

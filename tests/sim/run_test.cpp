@@ -33,6 +33,10 @@ TEST_SUITE("sim.run") {
         CHECK(run(139048380478299U, {}).violation == "");
     }
 
+    TEST_CASE("turning direct links off lets no envelope overtake a large one on the link") {
+        CHECK(run(250319489401234U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
