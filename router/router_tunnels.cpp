@@ -30,7 +30,8 @@ void Router::review_tunnels() {
             review_tunnels_at_ = std::min(review_tunnels_at_, expected);
         } else if (machine == nullptr || (!is_reachable && !machine->awaited)) {
             tunnels_.end(id, "no-route", "the machine can't be reached");
-        } else if (!machine->is_sound() && tunnel->kept_bytes() > 0) {
+        } else if (is_reachable && !machine->is_sound() && tunnel->kept_bytes() > 0) {
+            // While a route is only awaited, the copies would wait for it, and arrive twice.
             forwarder_.reroute(*tunnel, now_);
         }
     }

@@ -32,7 +32,11 @@ function(jetway_test path)
     jetway_use_profile(test_${room} testing)
     target_compile_definitions(test_${room} PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
     add_test(NAME ${room} COMMAND test_${room})
-    set_tests_properties(${room} PROPERTIES TIMEOUT 600)
+    if(CMAKE_CROSSCOMPILING)  # emulated, and so more than ten times slower
+      set_tests_properties(${room} PROPERTIES TIMEOUT 3600)
+    else()
+      set_tests_properties(${room} PROPERTIES TIMEOUT 600)
+    endif()
   endif()
 endfunction()
 

@@ -37,6 +37,10 @@ TEST_SUITE("sim.run") {
         CHECK(run(250319489401234U, {}).violation == "");
     }
 
+    TEST_CASE("a job in a tunnel runs once when discovery replaces the link under it") {
+        CHECK(run(121683019380908U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
