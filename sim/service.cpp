@@ -199,7 +199,8 @@ void Service::send(World& world, const HeldEnvelope& what, const std::string& de
     fields.id = what.answer ? mark : number;
     fields.in_reply_to = what.answer ? base::ByteView(number) : base::ByteView();
     fields.data = number;
-    fields.timeout_ms = !what.answer && destination == "s0" ? timeout_ms_ : 0;
+    const bool is_job = !what.answer && (destination == "s0" || destination.starts_with("s0@"));
+    fields.timeout_ms = is_job ? timeout_ms_ : 0;
     base::Bytes headers;
     if (const std::size_t bytes = what.answer ? 0 : ledger_.entries().at(what.number).padding) {
         envelope::Packer(headers).map(1).text("padding").text(padding_of(what.number, bytes));

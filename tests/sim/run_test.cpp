@@ -41,6 +41,10 @@ TEST_SUITE("sim.run") {
         CHECK(run(121683019380908U, {}).violation == "");
     }
 
+    TEST_CASE("a mesh settles once the jobs for a worker beyond the hop limit have timed out") {
+        CHECK(run(163058870715787U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
