@@ -156,11 +156,17 @@ private:
             return ledger_.contradicted();
         }
         // The services obey HOLD. So none of their envelopes is refused, if the queues have room
-        // for the envelopes that were on their way when the HOLD came.
+        // for the envelopes that were on their way when the HOLD came. A pool sends no HOLD: it
+        // refuses the jobs that don't fit into its queue (docs/calls.md).
         const std::size_t queue = plan_.options.terminal.queue;
         const auto overloaded = ledger_.codes().find("overloaded");
-        if (overloaded != ledger_.codes().end() && queue >= (200U << 10U)) {
-            return std::to_string(overloaded->second) + " envelopes found no room";
+        const auto refused_jobs = static_cast<std::uint64_t>(
+            std::ranges::count_if(ledger_.entries(), [](const auto& one) {
+                return one.second.refusal.detail.starts_with("too many jobs wait for a worker");
+            }));
+        if (overloaded != ledger_.codes().end() && overloaded->second > refused_jobs &&
+            queue >= (200U << 10U)) {
+            return std::to_string(overloaded->second - refused_jobs) + " envelopes found no room";
         }
         // With short queues or a low hop limit, the error for a refused envelope may be refused.
         if (queue < (1U << 20U) || plan_.options.hop_limit != 32) {

@@ -45,6 +45,10 @@ TEST_SUITE("sim.run") {
         CHECK(run(163058870715787U, {}).violation == "");
     }
 
+    TEST_CASE("a pool may refuse the jobs of a burst that its queue can't hold") {
+        CHECK(run(274144843726853U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
