@@ -31,7 +31,7 @@ void Router::review_tunnels() {
         } else if (machine == nullptr || (!is_reachable && !machine->awaited)) {
             tunnels_.end(id, "no-route", "the machine can't be reached");
         } else if (is_reachable && !machine->is_sound() && tunnel->kept_bytes() > 0) {
-            // While a route is only awaited, the copies would wait for it, and arrive twice.
+            // Not while a route is only awaited: the copies would wait for it, and arrive twice.
             forwarder_.reroute(*tunnel, now_);
         }
     }
