@@ -137,7 +137,8 @@ class Client:
             self._client.begin_close(timeout)
         else:
             self._on_thread(lambda: self._client.begin_close(timeout))
-            if self._lending is None or not self._lending.is_handler_thread():
+            in_plain_handler = self._lending is not None and self._lending.is_handler_thread()
+            if not in_plain_handler and threading.current_thread() is not self._thread:
                 self._thread.join()
 
     def __enter__(self) -> "Client":
@@ -191,7 +192,7 @@ class Client:
     def _call(self, begin: Callable[[Engine, Any], Call]) -> Any:
         """Begins a call on the client's thread, and waits for its end."""
         thread = self._thread or self._start()
-        if threading.get_ident() == thread.ident:
+        if threading.current_thread() is thread:
             raise RuntimeError("an `async def` handler can't wait for this client: write it as a plain `def`")
         waiter = _Waiter()
         self._work.append((begin, waiter))

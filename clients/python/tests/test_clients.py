@@ -13,6 +13,7 @@ import signal
 import sys
 import threading
 import time
+from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "clients" / "python"), str(ROOT / "tests" / "e2e")]
@@ -310,6 +311,24 @@ class Blocking(TestCase):
         unused = self.client()
         unused.close()
         self.fails("closed", unused.request, "echo")
+
+    def test_a_new_thread_is_not_taken_for_that_of_a_closed_client(self):
+        client = self.client(blocking.Client)
+        client.request("echo")
+        client.close()
+        # The system may give the number of an ended thread to the next one.
+        with mock.patch.object(type(client._thread), "ident", threading.get_ident()):
+            self.fails("closed", client.request, "echo")
+
+    def test_an_async_handler_can_close_the_blocking_client(self):
+        service = self.client(blocking.Client)
+
+        async def quit_now(envelope):
+            service.close()
+            return "bye"
+        with service, self.client(blocking.Client) as caller:
+            service.serve("quit", quit_now)
+            self.assertEqual(caller.request("quit").data, "bye")
 
     def test_close_ends_the_calls_of_other_threads(self):
         client, ended = self.client(), []
