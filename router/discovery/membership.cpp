@@ -12,6 +12,7 @@ namespace {
 // When a link goes, routes can be missing for a moment. New links for that would never come to rest.
 constexpr base::Duration route_loss_grace = std::chrono::milliseconds(600);
 constexpr int pauses_for_a_route = 20;  // more time under overload
+constexpr base::Duration postponed_ttl = std::chrono::seconds(30);
 
 bool leads_to(const std::vector<router::ConfiguredLink>& links, std::string_view machine) {
     return std::any_of(links.begin(), links.end(),
@@ -168,10 +169,27 @@ void Membership::follow_dialable(const router::Router& router,
     }
 }
 
+// While the mesh grows fast, only the seeds hold it together. If they end before the chosen links
+// are up, the router loses all addresses with its routes. Contacts then searches for those machines.
+void Membership::follow_postponed(base::Instant now) {
+    if (now - postponed_at_ >= postponed_ttl) {
+        postponed_.clear();
+    }
+    if (!contacts_.has_rendezvous(mesh_)) {
+        for (const KnownMachine& machine : std::exchange(postponed_, {})) {
+            contacts_.note_neighbour(machine, now);
+        }
+    } else if (mesh_.is_growing && options_.relays) {
+        postponed_ = mesh_.chosen;
+        postponed_at_ = now;
+    }
+}
+
 Membership::Effects Membership::update(const router::Router& router, base::Instant now,
                                        std::set<std::string> handshaking) {
     read_mesh(router, now);
     mesh_.is_growing = growth_.is_fast(now) && mesh_.neighbours.size() > mesh_.suspects.size();
+    follow_postponed(now);
     mesh_.handshaking = std::move(handshaking);
     for (const KnownMachine& machine : links_) {
         if (router.awaits_hello(machine.name)) {

@@ -80,12 +80,15 @@ private:
     void read_mesh(const router::Router& router, base::Instant now);
     void follow_dialable(const router::Router& router, const std::vector<KnownMachine>& anchors,
                          base::Instant now);
+    void follow_postponed(base::Instant now);
     bool can_dial(const std::string& address) const;
 
     Options options_;
     std::map<std::string, Machine> machines_;
     MeshView mesh_;
     Growth growth_;
+    std::vector<KnownMachine> postponed_;  // chosen neighbours whose dial has waited for `growth_`
+    base::Instant postponed_at_{};
     bool has_lost_machines_ = false;  // in `machines_`
     bool is_cut_off_ = false;         // all links are suspect
     std::optional<std::uint64_t> mesh_version_;
