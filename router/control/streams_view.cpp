@@ -20,10 +20,10 @@ std::string hexadecimal(std::uint64_t number) {
 
 Answer answer_streams(const RouterState& router, const ControlRequest& /*request*/) {
     Rows rows;
-    const StreamUse of_router{.service = "router"};
+    const StreamUse without_program;
     for (const streams::Streams::View& one : router.stream_ends->list()) {
         const StreamUse* known = router.stream_ends->use_of(one.id);
-        const StreamUse& use = known != nullptr ? *known : of_router;
+        const StreamUse& use = known != nullptr ? *known : without_program;
         const gossip::LearnedRoute* way = router.gossip.selected(one.machine);
         const Neighbour* direct = router.neighbours.direct_to(one.machine);
         const Neighbour* next = direct != nullptr && direct->streams ? direct

@@ -116,9 +116,7 @@ class DirectLinks(AppliedMesh):
         thread = threading.Thread(target=answer, daemon=True)
         thread.start()
         self.assertEqual(self.succeeds(self.at("app", "connect", "db", stdin="secret")), "SECRET")
-        # A tunnel would stay open. The stream above may still be listed, as finished and without its service.
-        unfinished = [row for row in app.ask("streams")["streams"] if row["state"] != "finished"]
-        self.assertEqual([row for row in unfinished if row["service"] == "router"], [])
+        self.assertEqual([row for row in app.ask("streams")["streams"] if row["service"] == "router"], [])
 
     def test_pool_jobs_survive_the_restart_of_an_end_and_of_the_relay(self):
         app, store = self.mesh()

@@ -6,6 +6,7 @@
 #include <list>
 
 #include "sim/world.h"
+#include "tests/router/asking.h"
 
 namespace jetway::router::testing {
 
@@ -124,6 +125,22 @@ TEST_SUITE("router.stream_ends") {
         CHECK(meter.open_connections == 0);
         CHECK(meter.bytes_in == 5);
         CHECK(meter.bytes_out == 3);
+    }
+
+    TEST_CASE("a stream that has outlived its program isn't listed as one of the router") {
+        ThreeEnds mesh;
+        Talker& caller = mesh.connect(0, "web");
+        caller.end->end(mesh.world.now());
+        mesh.settle();
+        mesh.servers.front().end->end(mesh.world.now());
+        mesh.world.turn(1);
+        while (caller.outcome.empty()) {
+            REQUIRE(mesh.world.step());
+        }
+        const auto answer =
+            mesh.world.host(0).router->ask(asking("streams", {}), root(), mesh.world.now());
+        const nlohmann::json rows = nlohmann::json::from_msgpack(*answer)["streams"];
+        CHECK(row(rows, "state", "finished")["service"] == "");
     }
 
     TEST_CASE("the caller hears of a refusal if no instance is left, or if it has sent too much") {
