@@ -62,6 +62,11 @@ public:
     }
 
     base::Result<std::string> text_before(const MeshDocument& present) const {
+        // In a folder from a backup, the version that was then in force has no file of its own.
+        if (const std::optional<MeshDocument> last = last_signed();
+            last && envelope::sha256_hex(base::as_bytes(last->text)) == present.previous) {
+            return last->text;
+        }
         const AsOwnerOf owner(path_);
         const std::string path = text_path(present.previous);
         base::Result<std::string> text = io::read_regular_file(path, MeshDocument::text_bytes_max);

@@ -113,6 +113,24 @@ class Applying(AppliedMesh):
                          r"store has mesh.yml with serial 1, applied at hub")
         self.add("late")
 
+    def test_a_restored_issuer_rolls_back_to_the_version_in_its_backup(self):
+        self.mesh_with_db()
+        self.succeeds(self.apply(RULE))
+        state, backup = self.certs("hub").parent, self.world.folder / "backup"
+        self.routers["hub"].kill()
+        shutil.copytree(state, backup)
+        hub = self.start("hub")
+        until(lambda: hub.ask("status")["machines"] == 3, 20, "the hub's return")
+        self.succeeds(self.apply(""))
+        hub.kill()
+        shutil.rmtree(state)
+        backup.rename(state)
+        hub = self.start("hub")
+        until(lambda: (status := hub.ask("status"))["machines"] == 3 and status["meshConfig"]["serial"] == 2, 20,
+              "the newer version at the hub")
+        self.assertIn("Serial 3", self.succeeds(self.at("hub", "apply", "--rollback", "--file", self.file("hub"))))
+        self.only_app_calls_db()
+
     def test_a_rollback_has_a_new_serial_and_the_same_text_has_none(self):
         self.mesh_with_db()
         self.assertEqual(self.at("hub", "apply", "--rollback", "--file", self.file("hub")).returncode, 1)
