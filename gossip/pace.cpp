@@ -12,15 +12,19 @@ constexpr base::Duration usual_timer_delay = std::chrono::milliseconds(2);
 constexpr base::Duration changes_quiet_time = std::chrono::seconds(2);
 constexpr int delay_rise_samples = 4;
 constexpr int delay_fall_samples = 16;
+constexpr int sample_to_mean_max = 24;
 constexpr std::size_t machines_per_factor = 4;
 constexpr std::size_t delay_factor_min = 4;
 constexpr std::size_t delay_factor_max = 256;
 
 }  // namespace
 
-// The mean falls slowly, because the timers come in time as soon as the pause works.
+// The mean falls slowly, because the timers come in time as soon as the pause works. So a sample
+// is limited by the mean: one stall, such as a VM's snapshot, would delay new routes for seconds.
 void Pace::on_timer(base::Duration delay) {
-    const base::Duration sample = std::clamp(delay - usual_timer_delay, {}, overload_pause_max);
+    const base::Duration sample_max =
+        std::min(sample_to_mean_max * (delay_ + usual_timer_delay), overload_pause_max);
+    const base::Duration sample = std::clamp(delay - usual_timer_delay, {}, sample_max);
     delay_ += (sample - delay_) / (sample > delay_ ? delay_rise_samples : delay_fall_samples);
 }
 

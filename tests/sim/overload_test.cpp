@@ -80,6 +80,14 @@ TEST_SUITE("sim.overload") {
         CHECK(mesh.checker.last_change() == last_change);
     }
 
+    TEST_CASE("after one stall, a router announces well within the time that envelopes wait") {
+        BusyMesh mesh("ring", 6);
+        mesh.change_services_for(seconds(5));
+        mesh.world.pause(1, milliseconds(1'400));
+        mesh.change_services_for(milliseconds(1'500));
+        CHECK(mesh.longest_pause() < gossip::Options().request_timeout / 5);
+    }
+
     TEST_CASE("announcements slow down only under overload, and the last change still arrives") {
         BusyMesh mesh("ring", 6);
         const std::uint64_t usual = mesh.change_services_for(seconds(5));

@@ -49,6 +49,10 @@ TEST_SUITE("sim.run") {
         CHECK(run(274144843726853U, {}).violation == "");
     }
 
+    TEST_CASE("a relay that has stalled once passes a new route on in time") {
+        CHECK(run(133115612118032U, {}).violation == "");
+    }
+
     TEST_CASE("a false catalog is overtaken, also of a machine whose true one the rules shorten") {
         for (const std::uint64_t seed : {3'531U, 4'116U}) {
             CHECK(run(seed, {}).violation == "");
