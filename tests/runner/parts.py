@@ -81,6 +81,8 @@ def units(preset="release"):
         if test["name"].startswith("sim") or test["name"] in ("router", "gossip"):  # they compute for long
             job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
             job.expected_seconds = 15
+            if preset == "asan":  # the limit of each test still catches one that hangs
+                job.timeout = HOUR / 2
         yield job
 
 
