@@ -30,7 +30,8 @@ public:
     void give_back(std::string_view owner, std::size_t amount = 1) {
         const auto found = owners_.find(owner);
         used_ -= amount;
-        if ((found->second -= amount) == 0) {
+        found->second -= amount;
+        if (found->second == 0) {
             owners_.erase(found);
         }
     }

@@ -111,6 +111,7 @@ void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& proble
 
 std::vector<std::pair<std::string, std::string>> MeshFile::values() const {
     std::vector<std::pair<std::string, std::string>> all;
+    all.reserve(access.size());
     for (const envelope::AccessRule& rule : access) {
         all.emplace_back("access", rule.text());
     }

@@ -85,6 +85,7 @@ std::vector<router::ProcessFigures::Setting> SharedConfig::sources(const Machine
     const std::string of_mesh = "mesh.yml";
     const MachineConfig combined = combine(own);
     std::vector<router::ProcessFigures::Setting> all;
+    all.reserve(combined.router.access.rules.size());
     for (const envelope::AccessRule& rule : combined.router.access.rules) {
         all.push_back({"access", rule.text(),
                        !rule.is_shared    ? of_machine

@@ -53,8 +53,9 @@ void RequestKey::read(base::ByteView id) {
 RequestKey RequestKey::without_type() const {
     RequestKey key = *this;
     key.type_ = Type::number;
-    const char* end = bytes_.data() + bytes_.size();
-    if (const auto read = std::from_chars(bytes_.data(), end, key.number_);
+    const char* begin = bytes_.data();
+    const char* end = begin + bytes_.size();
+    if (const auto read = std::from_chars(begin, end, key.number_);
         read.ec == std::errc() && read.ptr == end) {
         key.bytes_ = {};
     }

@@ -48,6 +48,7 @@ void World::tick_discovery(HostId id) {
     const discovery::Membership::Effects effects = host.membership->update(*host.router, now_);
     for (const std::string& name : effects.lookups) {
         std::vector<std::string> addresses;
+        addresses.reserve(topology_.seeds.size());
         for (const MachineId seed : topology_.seeds) {
             addresses.push_back(topology_.machines[seed].address);
         }

@@ -132,6 +132,7 @@ private:
     void partition(bool by_site) {
         const Topology& topology = world_.topology();
         std::vector<std::size_t> part;
+        part.reserve(topology.machines.size());
         for (const Machine& machine : topology.machines) {
             part.push_back(by_site ? machine.site : random_.below(3));
         }

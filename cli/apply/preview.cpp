@@ -144,6 +144,7 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
     machines.insert(machines.end(), mesh.offline.begin(), mesh.offline.end());
     std::ranges::sort(machines);
     std::vector<std::string> services;
+    services.reserve(mesh.instances.size());
     for (const auto& [service, at] : mesh.instances) {
         services.push_back(service);
     }

@@ -245,6 +245,7 @@ void WorkerPools::turn(base::Instant now) {
     next_turn_ = base::never;
     expire_grants(now);
     std::vector<std::pair<Pool*, PoolWorkers>> all;
+    all.reserve(pools_.size());
     for (auto& [text, pool] : pools_) {
         all.emplace_back(&pool, PoolWorkers(destinations_, pool.key));
     }

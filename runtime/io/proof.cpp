@@ -43,7 +43,7 @@ base::Bytes make_proof(const TlsContext& tls, base::ByteView message) {
     const OwnedBio pem(BIO_new(BIO_s_mem()));
     PEM_write_bio_X509(pem.get(), SSL_CTX_get0_certificate(tls.native()));
     STACK_OF(X509)* intermediates = nullptr;
-    SSL_CTX_get0_chain_certs(tls.native(), &intermediates);
+    SSL_CTX_get0_chain_certs(tls.native(), static_cast<void*>(&intermediates));
     for (int i = 0; i < sk_X509_num(intermediates); ++i) {
         PEM_write_bio_X509(pem.get(), sk_X509_value(intermediates, i));
     }

@@ -186,6 +186,7 @@ DEFAULT = {
 }
 # These run one after the other.
 EXTRA = {
+    "lint-batches": Part(lambda: python_files("tests/lint", PYTHONPATH=str(ROOT / "scripts")), ()),
     "joined": Part(joined),
     "sanitizers": Part(sanitizers, ("asan",)),
     "qemu": Part(qemu),

@@ -117,7 +117,8 @@ TEST_SUITE("router.pieces") {
         link.sender->send("one", data);
         int steps = 0;
         link.mesh.before_step = [&] {
-            if (++steps % 12 == 0 && steps < 200) {
+            ++steps;
+            if (steps % 12 == 0 && steps < 200) {
                 link.mesh.interrupt("a", "b", random.below(3'000));
             }
         };

@@ -221,7 +221,7 @@ private:
     // Returns false at the end, too.
     bool next_inner(Frame& frame, Time deadline, int interrupt) {
         while (!inner_.next(frame)) {
-            frame.kind = {};
+            frame.kind = {};  // NOLINT(bugprone-invalid-enum-default-initialization): no frame
             if (heard_end_ || (!outer_.next(frame) && !receive(deadline, interrupt))) {
                 return false;
             }
