@@ -116,7 +116,8 @@ class Clients(unittest.TestCase):
             self.assertIn(before, text)
             (copy / file).write_text(text.replace(before, after))
         listed = facts.read_corrections((HERE / "corrections.txt").read_text()).get((RELEASE, part), set())
-        changes = set(facts.changes(parts.records(part)[RELEASE], parts.take(part, copy.parents[1]))) - listed
+        today = parts.take(part, copy.parents[1], RELEASE)
+        changes = set(facts.changes(parts.records(part)[RELEASE], today)) - listed
         return sorted(change.partition(": ")[0] for change in changes)
 
     def test_python(self):

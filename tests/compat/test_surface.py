@@ -18,12 +18,12 @@ def corrections():
 @time_limit(180)
 class Surface(unittest.TestCase):
     def check(self, part):
-        records, today = parts.records(part), parts.take(part, ROOT)
+        records = parts.records(part)
         self.assertTrue(records and all(records.values()), f"the record of `{part}` is missing or empty")
-        text = "".join(
-            facts.complaint(release, part, facts.changes(recorded, today), corrections().get((release, part), ()))
-            for release, recorded in records.items()
-        )
+        text = ""
+        for release, recorded in records.items():
+            changes = facts.changes(recorded, parts.take(part, ROOT, release))
+            text += facts.complaint(release, part, changes, corrections().get((release, part), ()))
         if text:
             self.fail(text)
 

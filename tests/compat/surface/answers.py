@@ -43,6 +43,7 @@ events --no-follow
 graph --all
 ledger
 members
+config
 doctor
 top --once --interval 100ms
 top --mesh --interval 100ms
@@ -172,6 +173,16 @@ def default_facts(mesh):
     yield "defaults of ping", {"count": str(pings.get("sent"))}
 
 
+def pool_facts(mesh):
+    """The pool has a job that runs, and one that waits."""
+    worker, caller = mesh.a.client("pooled"), mesh.a.client()
+    mesh.jetway("policy", "pooled", "pool")
+    for number in range(2):
+        caller.send("pooled", "job", reply_to="silent@b", id=number)
+    worker.receive()
+    yield "jetway pools --json", fields(*json_values(mesh.jetway("pools", "--json").stdout))
+
+
 def json_facts(mesh):
     yield from request_facts(mesh)
     yield from command_facts(mesh)
@@ -179,6 +190,7 @@ def json_facts(mesh):
         yield f"GET {path}", response_facts(mesh.http(f"GET {path}"))
     number = mesh.a.ask("lookup", service="web")["instances"][0]["instance"]
     yield "GET /metrics/SERVICE", {"status": str(mesh.http(f"GET /metrics/web?at=a&instance={number}").status)}
+    yield from pool_facts(mesh)
 
 
 def metric_facts(mesh):

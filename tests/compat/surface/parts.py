@@ -54,11 +54,15 @@ def take_from_mesh():
     return parts
 
 
-def take(part, source, is_recording=False):
-    """The facts of the program in $JETWAY, and of the client libraries in the folder `source`."""
+def take(part, source, release=None):
+    """The facts of the program in $JETWAY, and of the client libraries in the folder `source`.
+
+    They are taken for a comparison with `release`, or else for a new record. One declaration can fit two releases that
+    have recorded it differently, so each release needs its own facts.
+    """
     if part in OTHERS:
-        recorded = {key: value for facts in records(part).values() for key, value in facts.items()}
-        return OTHERS[part](recorded, source, is_recording)
+        everything = {key: value for facts in records(part).values() for key, value in facts.items()}
+        return OTHERS[part](records(part)[release] if release else everything, source, release is None)
     if isinstance(facts := take_from_mesh()[part], Exception):
         raise facts
     return facts

@@ -20,6 +20,7 @@ DECLARATION = re.compile(
     r"|(type|function|const) (\w+)((?:.*\n(?=[ }]))*.*);)$",
     re.MULTILINE,
 )
+CALL = "when called"  # the name of a call signature
 ENTRIES = ["index", "browser"]
 
 
@@ -47,7 +48,9 @@ def function_type(signature):
 def member_facts(body):
     for text in map(one_line, re.findall(r"^    (\S(?:.*\n(?=     |    }))*.*);$", body, re.MULTILINE)):
         text = re.sub(r"^get (\w+)\(\)", r"readonly \1", text).replace("[asyncDispose]", "[Symbol.asyncDispose]")
-        if not text.startswith(("#", "private ", "protected ")):
+        if text.startswith(("(", "<")):
+            yield CALL, function_type(text)
+        elif not text.startswith(("#", "private ", "protected ")):
             name, rest = re.fullmatch(r"((?:static |readonly )?[\w.\[\]]+\??)(.*)", text).groups()
             yield name, rest.removeprefix(": ") if rest.startswith(":") else function_type(rest)
 
@@ -90,6 +93,8 @@ def unexported_types(facts):
 
 def condition(facts, name, member, text):
     """A statement that compiles if the declaration still holds."""
+    if (name, CALL) in facts and member in (CALL, "interface"):
+        return f"accept<{name}>(some<{facts[name, CALL]}>()); accept<{facts[name, CALL]}>(some<{name}>());"
     if member in ("type", "interface"):
         is_open = all(key.endswith("?") for owner, key in facts if owner == name and key not in (member, "exported"))
         if member == "type":
