@@ -4,6 +4,7 @@ A release is built from git, which takes minutes. So these tests run only with `
 environment names its program: see releases.py.
 """
 
+import json
 import os
 import pathlib
 import signal
@@ -192,10 +193,13 @@ class With4a35586(Line, TestCase):
     release = "4a35586"
 
 
+class WithEf14ef45(Line, TestCase):
+    release = "ef14ef45"
+
+
 class Joined(WithRelease):
     """A mesh as users have it: made by `init` and `join`, with access rules and end-to-end encryption."""
 
-    release = "4a35586"
     is_hub_old = None
 
     def setUp(self):
@@ -321,6 +325,20 @@ class Joined(WithRelease):
         self.upgrade("old")
         self.assertEqual(sorted(self.revoked("old")), ["lost-new", "lost-old"])
 
+    def test_a_token_works_after_the_issuer_has_changed_its_release(self):
+        with self.program_of("hub"):
+            token = self.invite("late")
+        self.stop("hub")
+        self.old ^= {"hub"}
+        self.start("hub")
+        self.succeeds(self.join("late", token))
+        self.start("late")
+        self.is_whole(deadline=30)
+
+
+class Joined4a35586(Joined):
+    release = "4a35586"
+
     def test_the_mesh_is_upgraded_machine_by_machine_and_takes_an_apply(self):
         rule = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n")
         if self.is_hub_old:
@@ -342,20 +360,56 @@ class Joined(WithRelease):
         with self.refuses("forbidden"):
             self.routers["hub"].client(timeout=20).request("db", "hello")
 
-    def test_a_token_works_after_the_issuer_has_changed_its_release(self):
-        with self.program_of("hub"):
-            token = self.invite("late")
-        self.stop("hub")
-        self.old ^= {"hub"}
-        self.start("hub")
-        self.succeeds(self.join("late", token))
-        self.start("late")
+
+class JoinedEf14ef45(Joined):
+    release = "ef14ef45"
+
+    def apply(self, *arguments):
+        return self.jetway("hub", "apply", *arguments, "--file", self.file("hub"))
+
+    def test_both_releases_obey_an_apply_and_an_upgraded_issuer_rolls_it_back(self):
+        for serial, (caller, server) in enumerate(DIRECTIONS, 1):
+            rule = self.world.write("mesh.yml", f"access: {{'db-*': {{call: [{caller}]}}}}\n")
+            self.assertIn(f"Serial {serial} is in force at 3 of 3", self.succeeds(self.apply(rule)))
+            self.world.serve(self.routers[server], f"db-{server}")
+            for machine in (caller, "hub"):
+                self.await_service(machine, f"db-{server}")
+            self.assertEqual(self.routers[caller].client(timeout=20).request(f"db-{server}", "hello").data, "hello")
+            with self.refuses("forbidden"):
+                self.routers["hub"].client(timeout=20).request(f"db-{server}", "hello")
+        self.upgrade("hub")
         self.is_whole(deadline=30)
+        self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply("--rollback")))
+        self.assertIn("call: [old]", self.jetway("old", "config", "--yaml").stdout)
+
+    def test_the_shared_file_and_the_members_outlive_the_upgrade(self):
+        def members():
+            return {row["machineId"] for row in json.loads(self.jetway("old", "members", "--json").stdout)["members"]}
+
+        text = "access: {db: {call: [new]}}\n"
+        self.succeeds(self.apply(self.world.write("mesh.yml", text)))
+        stored = self.file("old").parent / "state/old.members.json"
+        until(lambda: stored.exists() and members() == {"hub", "old", "new"}, 30, "the list of members")
+        self.stop("hub", "new")  # so that only its own files can tell it
+        before = members()
+        self.assertIn("hub", before)
+        self.upgrade("old")
+        self.assertEqual(self.succeeds(self.jetway("old", "config", "--yaml")), text)
+        self.assertEqual(members(), before)
+        self.assertNotIn("damaged", self.routers["old"].text())
 
 
-class JoinedAtAnOldIssuer(Joined, JoinedMesh):
+class Joined4a35586AtAnOldIssuer(Joined4a35586, JoinedMesh):
     is_hub_old = True
 
 
-class JoinedAtANewIssuer(Joined, JoinedMesh):
+class Joined4a35586AtANewIssuer(Joined4a35586, JoinedMesh):
+    is_hub_old = False
+
+
+class JoinedEf14ef45AtAnOldIssuer(JoinedEf14ef45, JoinedMesh):
+    is_hub_old = True
+
+
+class JoinedEf14ef45AtANewIssuer(JoinedEf14ef45, JoinedMesh):
     is_hub_old = False

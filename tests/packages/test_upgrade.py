@@ -1,4 +1,4 @@
-"""Installs the package over that of the last release, in a mesh that `init` and `join` have made."""
+"""Installs the package over that of each release that can join, in a mesh that `init` and `join` have made."""
 
 import json
 import sys
@@ -11,8 +11,6 @@ sys.path.append(str(ROOT / "tests/compat"))
 
 import releases  # noqa: E402
 
-LAST_RELEASE = "4a35586"
-
 
 def members(system):
     rows = json.loads(system.shell("jetway members --json"))["members"]
@@ -20,9 +18,11 @@ def members(system):
 
 
 class Upgrade(unittest.TestCase):
+    release = "ef14ef45"
+
     def test_a_joined_mesh_keeps_its_files_revocations_and_decisions(self):
         new = router_package(jetway_packages())
-        old = router_package(jetway_packages(releases.source(LAST_RELEASE), releases.build(LAST_RELEASE)))
+        old = router_package(jetway_packages(releases.source(self.release), releases.build(self.release)))
         internet = Internet()
         self.addCleanup(internet.close)
         systems = []
@@ -63,6 +63,10 @@ class Upgrade(unittest.TestCase):
         laptop.shell("systemd-run --unit stolen jetway run /root/stolen/d.yml --socket /root/stolen.sock")
         until(lambda: "is revoked" in laptop.shell("journalctl --unit stolen"), 30, "a refusal", every=0.1)
         laptop.shell(f"jetway join {later} --file /root/later/d.yml --listen 127.0.0.1:9003")
+
+
+class UpgradeFrom4a35586(Upgrade):
+    release = "4a35586"
 
 
 if __name__ == "__main__":
