@@ -12,10 +12,13 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "jetway" / "releases"
 BUILD_OPTIONS = ["-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_CXX_FLAGS_DEBUG=-O0", "-DJETWAY_TESTS=OFF", "-DJETWAY_BENCH=OFF"]
+if shutil.which("clang++"):  # without optimization, it takes half the time of g++
+    BUILD_OPTIONS += ["-DCMAKE_CXX_COMPILER=clang++", "-DCMAKE_C_COMPILER=clang"]
 
 
 def named(commit):
@@ -38,6 +41,14 @@ def _locked(commit):
         yield
 
 
+def unpack(commit, folder):
+    if subprocess.run(["git", "cat-file", "-e", commit], cwd=ROOT, check=False).returncode != 0:
+        raise AssertionError(f"the release {commit} is not in this clone; run `git fetch --unshallow`")
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
+    subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
+
+
 def source(commit):
     """The folder with the sources of the release. This builds nothing."""
     if (path := named(commit)) and path.is_dir():
@@ -46,12 +57,8 @@ def source(commit):
     folder = CACHE / commit
     with _locked(commit):
         if not folder.exists():
-            if subprocess.run(["git", "cat-file", "-e", commit], cwd=ROOT, check=False).returncode != 0:
-                raise AssertionError(f"the release {commit} is not in this clone; run `git fetch --unshallow`")
             partial = CACHE / f"{commit}.partial"
-            partial.mkdir(exist_ok=True)
-            archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
-            subprocess.run(["tar", "-x"], input=archive, cwd=partial, check=True)
+            unpack(commit, partial)
             partial.rename(folder)
     return folder
 
@@ -64,7 +71,7 @@ def build(commit):
     folder = sources / "build/release"
     with _locked(commit):
         if not (folder / "finished").exists():
-            subprocess.run(["cmake", "--preset", "release", *BUILD_OPTIONS], cwd=sources, check=True)
+            subprocess.run(["cmake", "--fresh", "--preset", "release", *BUILD_OPTIONS], cwd=sources, check=True)
             subprocess.run(["cmake", "--build", folder, "--target", "jetway_manual"], check=True)
             (folder / "finished").touch()
     return folder
@@ -75,3 +82,7 @@ def program(commit):
     if (path := named(commit)) and not path.is_dir():
         return path
     return build(commit) / "cli/jetway"
+
+
+if __name__ == "__main__":
+    print(program(sys.argv[1]))

@@ -2,6 +2,7 @@
 
 import dataclasses
 import os
+import resource
 import subprocess
 import sys
 import tempfile
@@ -24,6 +25,7 @@ class Job:
     folder: Path = ROOT
     expected_seconds: float = 0
     alone: bool = False  # it checks a rate or a latency, so no other job runs beside it
+    expected_failures: dict = dataclasses.field(default_factory=dict)  # the reason for each, by the test's name
 
 
 @dataclasses.dataclass
@@ -32,6 +34,18 @@ class Outcome:
     exit_code: int
     output: str
     seconds: float
+    cpu_seconds: float = 0
+
+
+def in_idle_time(job):
+    """The job gets only the CPU time that nothing else wants. Linux may share time between sessions first."""
+    script = '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec chrt --idle 0 "$@"'
+    return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command])
+
+
+def cpu_seconds_of_ended_children():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 class Running:
@@ -47,11 +61,16 @@ class Running:
             start_new_session=True,
         )
 
+    def has_ended(self):
+        return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+
     def finish(self):
+        cpu_before = cpu_seconds_of_ended_children()
         exit_code = self.process.wait()  # the supervisor has the deadline
+        seconds, cpu_seconds = time.monotonic() - self.began, cpu_seconds_of_ended_children() - cpu_before
         with self.log:
             self.log.seek(0)
-            return Outcome(self.job, exit_code, self.log.read().decode(errors="replace"), time.monotonic() - self.began)
+            return Outcome(self.job, exit_code, self.log.read().decode(errors="replace"), seconds, cpu_seconds)
 
 
 def next_job(waiting, running, slots):
@@ -70,7 +89,7 @@ def run_jobs(jobs, slots, on_outcome):
                 waiting.remove(job)
                 running.append(Running(job))
             time.sleep(0.05)
-            for ended in [each for each in running if each.process.poll() is not None]:
+            for ended in [each for each in running if each.has_ended()]:
                 running.remove(ended)
                 on_outcome(ended.finish())
     finally:

@@ -7,8 +7,8 @@ import subprocess
 import sys
 import time
 
-from jobs import ROOT, run_jobs
-from parts import BUILDS, DEFAULT, EXTRA, IN_CI, QUICK
+from jobs import ROOT, in_idle_time, run_jobs
+from parts import BUILDS, DEFAULT, EXTRA, IN_CI, QUICK, SEPARATE_BUILDS
 from report import Report
 
 CORES = len(os.sched_getaffinity(0))
@@ -26,6 +26,11 @@ def parse_arguments():
     choice.add_argument("--all", action="store_true", help="all parts, with long outages; takes hours")
     parser.add_argument("--jobs", type=int, default=min(2 * CORES, 8), help="test files at a time (%(default)s)")
     parser.add_argument("--no-build", action="store_true", help="install and build nothing first")
+    parser.add_argument(
+        "--prepare",
+        action="store_true",
+        help="only make the parts' sanitized build and earlier releases, in the CPU time that other tests leave",
+    )
     options = parser.parse_args()
     if unknown := set(options.parts) - {*DEFAULT, *EXTRA}:
         parser.error(f"no part is called {', '.join(sorted(unknown))}. {parser.epilog}")
@@ -50,6 +55,10 @@ class Run:
             run_jobs([job], 1, self.report.add)
         return job.name not in self.report.failed_jobs
 
+    def prepare(self, parts):
+        jobs = [job for name, job in SEPARATE_BUILDS.items() if any(name in part.builds for part in parts)]
+        run_jobs(map(in_idle_time, jobs), 1, self.report.add)
+
     def together(self, parts, slots):
         jobs = [job for part in parts if all(map(self.build, part.builds)) for job in part.jobs()]
         began = time.monotonic()
@@ -68,9 +77,12 @@ def main():
     if not options.no_build and (code := subprocess.call([ROOT / "scripts/setup", *([] if extra else ["--test"])])):
         return code
     run = Run(options.no_build)
+    if options.prepare:
+        run.prepare(default + extra)
+        return int(bool(run.report.failed_jobs))
     run.together(QUICK if options.quick else default, options.jobs)
     for part in extra:
-        run.together([part], min(options.jobs, CORES))
+        run.together([part], options.jobs if part.mostly_waits else min(options.jobs, CORES))
     print(f"\n{run.test_seconds:.0f} s besides the builds\n{run.report.summary()}")
     return int(bool(run.report.failed_jobs))
 

@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+import tomllib
 from collections.abc import Callable
 
 import counts
@@ -14,6 +15,9 @@ IN_CI = os.environ.get("CI", "").lower() in ("true", "1")
 JETWAY = "build/release/cli/jetway"
 JS_CLIENT = ROOT / "clients/js"
 HOUR = 3600
+LAST_RELEASE = "ef14ef45"
+RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in one mesh with today's
+RELEASED_TESTS = ROOT / "build/released-tests"
 
 # Rough durations in seconds. They only decide the order.
 LONG_JOBS = {
@@ -57,11 +61,21 @@ def cmake_build(preset, *options):
     return Job(f"{preset} build", ["sh", "-c", script], unit="builds", timeout=3 * HOUR)
 
 
+def compat_build(name, script, *arguments):
+    return Job(name, [sys.executable, "-B", f"tests/compat/{script}", *arguments], unit="builds", timeout=3 * HOUR)
+
+
 NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
+# These share no folder with the default parts, so they can be made while those run.
+SEPARATE_BUILDS = {
+    **{commit: compat_build(f"build of {commit}", "releases.py", commit) for commit in RELEASES},
+    "asan": cmake_build("asan"),
+}
 BUILDS = {
+    **SEPARATE_BUILDS,
     "release": cmake_build("release", "-DJETWAY_BENCH=OFF"),
     "benchmarks": dataclasses.replace(cmake_build("release", "-DJETWAY_BENCH=ON"), name="benchmarks build"),
-    "asan": cmake_build("asan"),
+    "released-tests": compat_build("build of the released tests", "released_tests.py", LAST_RELEASE, RELEASED_TESTS),
     "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
 }
 
@@ -101,22 +115,23 @@ def python_job(folder, pattern="test*.py", limit=60, preset="release", **environ
     )
 
 
-def python_files(folder, pattern="test*.py", **how):
-    return [python_job(folder, file.name, **how) for file in sorted((ROOT / folder).glob(pattern))]
+def python_files(folder, pattern="test*.py", root=ROOT, **how):
+    files = sorted((root / folder).glob(pattern))
+    return [dataclasses.replace(python_job(folder, file.name, **how), folder=root) for file in files]
 
 
-def node_job(file):
+def node_job(file, root=ROOT):
     command = ["node", "--test-reporter=tap", "--require", HERE / "watchdog.cjs", file]
-    return Job(os.path.relpath(file, ROOT), command, counts.node, folder=JS_CLIENT)
+    return Job(os.path.relpath(file, root), command, counts.node, folder=root / "clients/js")
 
 
-def clients():
-    yield from map(node_job, sorted(JS_CLIENT.glob("test/*.test.*js")))
-    yield from python_files("clients/python/tests", PYTHONPATH=str(ROOT / "clients/python"))
-    yield from python_files("tests/clients", limit=300)  # they compile and install
+def clients(root=ROOT):
+    yield from (node_job(file, root) for file in sorted(root.glob("clients/js/test/*.test.*js")))
+    yield from python_files("clients/python/tests", root=root, PYTHONPATH=str(root / "clients/python"))
+    yield from python_files("tests/clients", root=root, limit=300)  # they compile and install
 
 
-def conformance():
+def conformance(root=ROOT):
     drivers = {
         "Python": ["clients/python/conformance.py"],
         "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
@@ -124,9 +139,10 @@ def conformance():
         "C++": ["build/release/clients/cpp/jetway-conformance"],
     }
     for name, driver in drivers.items():
-        for router, options in (("mock", []), ("real", ["--real", JETWAY])):
+        for router, options in (("mock", []), ("real", ["--real", ROOT / JETWAY])):
             command = ["clients/conformance/run", *options, *driver]
-            yield Job(f"conformance of {name}, {router} router", command, counts.python, expected_seconds=20)
+            title = f"conformance of {name}, {router} router"
+            yield Job(title, command, counts.python, folder=root, expected_seconds=20)
 
 
 def simulation(seeds, *options):
@@ -157,6 +173,21 @@ def mixed_mesh():
     return [python_job("tests/compat", "test_mixed_mesh.py", HOUR, JETWAY_BUILD_RELEASED="1")]
 
 
+def released_tests():
+    """The last release's own tests, with today's router and libraries."""
+    root = RELEASED_TESTS
+    jobs = [*clients(root), *conformance(root)]
+    jobs.append(Job("C++ client", ["build/release/clients/cpp/tests/jetway-client-tests"], counts.cpp, folder=root))
+    for folder in ("tests/e2e", "tests/ninep", "tests/programs"):
+        jobs += python_files(folder, root=root)
+    expected = tomllib.loads((ROOT / "tests/compat/expected_failures.toml").read_text())
+    if unknown := set(expected) - {job.name for job in jobs}:
+        sys.exit(f"test: expected_failures.toml names {', '.join(unknown)}, which {LAST_RELEASE} doesn't have")
+    for job in jobs:
+        job.environment["JETWAY"] = str(ROOT / JETWAY)
+        yield dataclasses.replace(job, name=f"{LAST_RELEASE}: {job.name}", expected_failures=expected.get(job.name, {}))
+
+
 def soak():
     scale = ["build/release/tests/bench/jetway-scale", "--machines", "1000", "--services", "10000", "--failures", "0"]
     yield Job("rehearsal, an hour", ["scripts/soak", "60"], timeout=2 * HOUR, expected_seconds=HOUR)
@@ -168,6 +199,7 @@ def soak():
 class Part:
     jobs: Callable  # is called after the builds
     builds: tuple = ("release",)
+    mostly_waits: bool = False  # a further part then runs as many jobs at a time as the default parts do
 
 
 # These run together.
@@ -187,12 +219,13 @@ DEFAULT = {
 # These run one after the other.
 EXTRA = {
     "lint-batches": Part(lambda: python_files("tests/lint", PYTHONPATH=str(ROOT / "scripts")), ()),
-    "joined": Part(joined),
+    "joined": Part(joined, mostly_waits=True),
     "sanitizers": Part(sanitizers, ("asan",)),
     "qemu": Part(qemu),
-    "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)]),
     "cluster": Part(lambda: [python_job("tests/cluster", limit=900)]),  # the files share a Docker engine
-    "mixed-mesh": Part(mixed_mesh),
+    "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)], ("release", *RELEASES[:2])),
+    "mixed-mesh": Part(mixed_mesh, ("release", *RELEASES)),
+    "released-tests": Part(released_tests, ("release", "released-tests"), mostly_waits=True),
     "benchmarks": Part(lambda: [Job("costs", ["tests/bench/costs"], counts.python)], ("benchmarks",)),
     "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
     "soak": Part(soak, ("benchmarks",)),
