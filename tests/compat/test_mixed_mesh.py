@@ -382,6 +382,20 @@ class JoinedEf14ef45(Joined):
         self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply("--rollback")))
         self.assertIn("call: [old]", self.jetway("old", "config", "--yaml").stdout)
 
+    def test_a_request_is_handed_over_to_the_upgraded_router(self):
+        worker = self.routers["new"].client("slow")
+        self.await_service("old", "slow")
+        program = "from jetway import blocking; print(blocking.Client(timeout=50).request('slow').data)"
+        library = releases.source(self.release) / "clients/python"
+        environment = {"JETWAY_SOCKET": str(self.routers["old"].socket), "PYTHONPATH": str(library)}
+        caller = self.world.process("caller", sys.executable, "-Bc", program, env=environment)
+        caller.wanted = True
+        job = worker.receive(timeout=30)
+        self.upgrade("old")
+        self.is_whole(deadline=30)
+        worker.reply(job, "done")
+        self.assertEqual((caller.wait(30), caller.text().splitlines()[-1]), (0, "done"))
+
     def test_the_shared_file_and_the_members_outlive_the_upgrade(self):
         def members():
             return {row["machineId"] for row in json.loads(self.jetway("old", "members", "--json").stdout)["members"]}
