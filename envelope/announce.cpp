@@ -143,9 +143,10 @@ bool read_catalog_service(Cursor& cursor, CatalogService& entry) {
 
 // Reads an array. `read_element` reads each element.
 template <typename Element, typename Read>
-bool read_list(Cursor& cursor, std::vector<Element>& to, Read read_element) {
+bool read_list(Cursor& cursor, std::vector<Element>& to, Read read_element,
+               std::size_t count_max = SIZE_MAX) {
     std::uint32_t count = 0;
-    if (!cursor.read_array(count)) {
+    if (!cursor.read_array(count) || count > count_max) {
         return false;
     }
     to.clear();
@@ -191,13 +192,14 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "continues"   ? cursor.read_unsigned(catalog.continues)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
-            : key == "addresses"
-                ? read_list(cursor, catalog.addresses,
-                            [](Cursor& from, std::string& address) {
-                                return read_printable(from, address, max_instance_address, false);
-                            }) &&
-                      catalog.addresses.size() <= max_addresses
-                : cursor.skip();
+            : key == "addresses"   ? read_list(
+                                         cursor, catalog.addresses,
+                                         [](Cursor& from, std::string& address) {
+                                           return read_printable(from, address,
+                                                                   max_instance_address, false);
+                                       },
+                                         max_addresses)
+                                 : cursor.skip();
         if (!read) {
             return false;
         }

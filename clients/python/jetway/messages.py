@@ -178,10 +178,21 @@ class FrameReader:
         self._partial += data[at:]
 
 
+def _unpacker_of(body: bytes) -> msgpack.Unpacker:
+    unpacker = msgpack.Unpacker(max_buffer_size=len(body))
+    unpacker.feed(body)
+    return unpacker
+
+
 def unpack(body: bytes) -> Any:
     """The value in these bytes. Raises ValueError if they are not exactly one value."""
     try:
-        return msgpack.unpackb(body, strict_map_key=False)
+        try:
+            return msgpack.unpackb(body, strict_map_key=False, max_array_len=1024)
+        except ValueError:
+            # msgpack allocates a list before it has seen the items. So a long one must prove to be whole first.
+            _unpacker_of(body).skip()
+            return msgpack.unpackb(body, strict_map_key=False)
     except (msgpack.UnpackException, TypeError) as error:  # TypeError: a list as the key of a map
         raise ValueError(str(error)) from None
 
@@ -230,15 +241,20 @@ def read_envelope(body: bytes, flags: int = 0, now: float = 0.0) -> Envelope:
 
 def _readable_fields(body: bytes) -> Dict[str, Any]:
     """The fields before `data`, which routers don't check. Senders put it last."""
-    unpacker = msgpack.Unpacker(strict_map_key=False)
-    unpacker.feed(body)
+    unpacker = _unpacker_of(body)
+
+    def next_value() -> Any:
+        begin = unpacker.tell()
+        unpacker.skip()
+        return unpack(body[begin:unpacker.tell()])
+
     fields: Dict[str, Any] = {}
     try:
         for _ in range(unpacker.read_map_header()):
-            key = unpacker.unpack()
+            key = next_value()
             if key == "data":
                 break
-            fields[key] = unpacker.unpack()
+            fields[key] = next_value()
     except (ValueError, TypeError, msgpack.UnpackException):
         pass
     return fields

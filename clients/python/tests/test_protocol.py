@@ -547,6 +547,13 @@ class Frames(unittest.TestCase):
             protocol.read_envelope(body)
         self.assertEqual((caught.exception.envelope.id, caught.exception.envelope.destination), (7, "adder"))
 
+    def test_a_long_array_is_read_only_if_it_is_whole(self):
+        body = msgpack.packb({"id": 7, "data": list(range(5000))})
+        self.assertEqual(protocol.read_envelope(body).data, list(range(5000)))
+        for false_counts in (body[:-3], b"\x81\xa7headers" + b"\xdd\x05\0\0\0" * 1000):
+            with self.assertRaises(protocol.UnreadableData):
+                protocol.read_envelope(false_counts)
+
     def test_frames_come_whole_however_they_are_cut(self):
         frames = [frame(2, msgpack.packb("x" * size)) for size in (0, 1, 300, 70000)]
         data = b"".join(frames)

@@ -175,7 +175,8 @@ inline bool is_utf8(const std::uint8_t* at, const std::uint8_t* end) {
 // Reads values from bytes that must outlive it. Throws JetwayError `bad-data`.
 class Unpacker {
 public:
-    Unpacker(const std::uint8_t* begin, std::size_t size) : at_(begin), end_(begin + size) {}
+    Unpacker(const std::uint8_t* begin, std::size_t size)
+        : at_(begin), end_(begin + size), items_left_(size) {}
     explicit Unpacker(const Bytes& bytes) : Unpacker(bytes.data(), bytes.size()) {}
 
     const std::uint8_t* at() const { return at_; }
@@ -282,15 +283,17 @@ private:
         return map;
     }
 
-    // Every item has at least one byte. So a false count can't make the reader reserve much memory.
-    std::size_t checked_count(std::uint64_t count, int depth) const {
+    // Every item has at least one byte, at whatever depth. So false counts can't make the reader
+    // reserve much memory.
+    std::size_t checked_count(std::uint64_t count, int depth) {
         if (depth >= deepest) {
             throw JetwayError("bad-data",
                               "arrays and maps are nested deeper than " + std::to_string(deepest));
         }
-        if (count > static_cast<std::uint64_t>(end_ - at_)) {
+        if (count > static_cast<std::uint64_t>(end_ - at_) || count > items_left_) {
             fail();
         }
+        items_left_ -= count;
         return static_cast<std::size_t>(count);
     }
 
@@ -388,6 +391,7 @@ private:
 
     const std::uint8_t* at_;
     const std::uint8_t* end_;
+    std::uint64_t items_left_;
 };
 
 }  // namespace jetway::detail
