@@ -8,6 +8,18 @@
 
 namespace jetway::terminal {
 
+namespace {
+
+// A body that isn't copied keeps its whole buffer alive. A long queue of such bodies would take many
+// times the memory that its limit allows.
+bool is_spread_too_thinly(std::uint64_t queued, base::ByteView body, const base::Bytes& buffer) {
+    constexpr std::uint64_t buffer_bytes_max = std::uint64_t{16} << 20U;
+    return queued * buffer.size() > buffer_bytes_max * body.size() &&
+           buffer.size() > 2 * body.size();
+}
+
+}  // namespace
+
 void OutputQueue::end_chunk() {
     if (end_ > begin_) {
         chunks_.emplace_back().shared = {{run_->data() + begin_, end_ - begin_}, run_};
@@ -28,7 +40,8 @@ OutputQueue::Placed OutputQueue::push(const envelope::Header& header, base::Byte
                                       base::ByteView rest,
                                       const std::shared_ptr<base::Bytes>* owner) {
     ensure(header.pin.size() <= 255, "a pin is at most 255 bytes");
-    if (rest.size() < large || owner == nullptr || !*owner) {
+    if (rest.size() < large || owner == nullptr || !*owner ||
+        is_spread_too_thinly(size_, rest, **owner)) {
         return push_copy(header, head, rest);
     }
     Placed placed = place(header, head, {}, rest.size());

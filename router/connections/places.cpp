@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/file_limit.h"
+
 namespace jetway::router {
 
 std::size_t Places::kept(std::size_t most) {
@@ -12,8 +14,8 @@ std::size_t Places::most_newcomers(std::size_t most) {
     return std::max(kept(most), std::min<std::size_t>(most / 4, 16));
 }
 
-std::optional<std::string> Places::why_not(const std::string& owner, Claim claim,
-                                           std::size_t most) const {
+std::optional<std::string> Places::why_not(const std::string& owner, Claim claim, std::size_t most,
+                                           bool is_bound_by_files) const {
     const std::size_t has = taken_by(owner);
     std::size_t free = most > taken_.size() ? most - taken_.size() : 0;
     if (claim == Claim::everybody || claim == Claim::controller) {
@@ -24,9 +26,9 @@ std::optional<std::string> Places::why_not(const std::string& owner, Claim claim
         return std::nullopt;
     }
     return owner + " has " + std::to_string(has) + " connections, and only " +
-           std::to_string(free) +
-           " are free for all others: close some, or raise limits.terminals (" +
-           std::to_string(most) + ")";
+           std::to_string(free) + " are free for all others: close some, or " +
+           (is_bound_by_files ? base::raise_file_limit
+                              : "raise limits.terminals (" + std::to_string(most) + ")");
 }
 
 TerminalId Places::gives_way(Claim claim, std::size_t most) const {

@@ -38,8 +38,8 @@ public:
     static std::size_t most_newcomers(std::size_t most);
 
     // Why `owner` may not have one more connection, if it may not. `owner`: see owner_of().
-    std::optional<std::string> why_not(const std::string& owner, Claim claim,
-                                       std::size_t most) const;
+    std::optional<std::string> why_not(const std::string& owner, Claim claim, std::size_t most,
+                                       bool is_bound_by_files = false) const;
     // Call it before a place is taken. Returns the newcomer that must be closed first, or 0.
     TerminalId gives_way(Claim claim, std::size_t most) const;
 

@@ -23,7 +23,8 @@ void ConnectionLimits::on_accepted(Connection& connection, base::Instant now) {
                    "others in: find out what connects from there",
                now);
     }
-    if (const Refused why = places_.why_not(connection.owner, claim, options_.terminals)) {
+    if (const Refused why = places_.why_not(connection.owner, claim, options_.terminals,
+                                            options_.are_terminals_bound_by_files)) {
         refuse(connection, "terminals", *why, now);
     } else {
         places_.take(connection.terminal.id(), connection.owner, claim);
@@ -31,7 +32,8 @@ void ConnectionLimits::on_accepted(Connection& connection, base::Instant now) {
 }
 
 bool ConnectionLimits::allows_dialled(const std::string& owner, base::Instant now) {
-    const Refused full = places_.why_not(owner, Places::Claim::neighbour, options_.terminals);
+    const Refused full = places_.why_not(owner, Places::Claim::neighbour, options_.terminals,
+                                         options_.are_terminals_bound_by_files);
     if (full) {
         note("terminals", owner, *full, now);
     }
@@ -51,9 +53,9 @@ bool ConnectionLimits::knows(const std::string& machine) const {
 bool ConnectionLimits::allows_router(Connection& connection, const std::string& machine,
                                      base::Instant now) {
     const Refused full =
-        knows(machine)
-            ? std::nullopt
-            : places_.why_not(connection.owner, Places::Claim::everybody, options_.terminals);
+        knows(machine) ? std::nullopt
+                       : places_.why_not(connection.owner, Places::Claim::everybody,
+                                         options_.terminals, options_.are_terminals_bound_by_files);
     if (full) {
         refuse(connection, "terminals", *full, now);
     }

@@ -59,6 +59,9 @@ public:
 
     void send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner, base::Instant now);
     std::size_t room() const { return streams_ != nullptr ? streams_->room(id_) : 0; }
+    std::size_t read_bytes_max() const {
+        return streams_ != nullptr ? streams_->read_bytes_max(id_) : SIZE_MAX;
+    }
     bool has_memory() const { return streams_ != nullptr && streams_->has_memory(); }
     void passed_on(std::size_t bytes);
     void end(base::Instant now);

@@ -176,8 +176,8 @@ base::Result<void> StreamEnds::find_place(const std::string& owner) {
         return {};
     }
     const std::string why = owner + " has " + std::to_string(places_.used_by(owner)) +
-                            " byte streams, and the other places are kept for others: raise "
-                            "limits.streams";
+                            " byte streams, and the other places are kept for others: " +
+                            of_.options.streams.how_to_get_more();
     of_.limits.note("streams", owner, why, of_.now);
     return base::Error{"overloaded", why};
 }
@@ -444,6 +444,15 @@ void StreamEnds::turn() {
     }
     for (const StreamTransport::Asked& asked : of_.transport.take_asked()) {
         take(asked);
+    }
+    const std::uint64_t refused =
+        of_.transport.of(false).counters().refused + of_.transport.of(true).counters().refused;
+    for (; refusals_noted_ < refused; ++refusals_noted_) {
+        of_.limits.note("streams", "a machine",
+                        "a machine has its share of the byte streams at this router, so more are "
+                        "refused: " +
+                            of_.options.streams.how_to_get_more(),
+                        of_.now);
     }
     has_news_ = !cut_.empty();
     of_.transport.turn();

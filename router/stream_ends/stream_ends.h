@@ -155,6 +155,7 @@ private:
     base::FairShare places_;  // of the streams that programs have opened here, and of the tickets
     std::vector<std::pair<std::shared_ptr<StreamEnd>, base::Error>> cut_;  // until the next turn
     Effects effects_;
+    std::uint64_t refusals_noted_ = 0;
     bool has_news_ = false;
     bool is_stopped_ = false;
 };

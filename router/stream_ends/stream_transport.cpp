@@ -17,7 +17,10 @@ StreamTransport::StreamTransport(const Options& options, const gossip::Gossip& g
       open_(options.streams, options.machine, over_links_, queue_asked(false),
             base::Random(random.next())),
       protected_(options.streams, options.machine, through_tunnels_, queue_asked(true),
-                 base::Random(random.next())) {}
+                 base::Random(random.next())) {
+    open_.share_limits_with(protected_);
+    protected_.share_limits_with(open_);
+}
 
 streams::Streams::OnOpen StreamTransport::queue_asked(bool is_protected) {
     return [this, is_protected](streams::StreamId stream, std::string_view machine,

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/ensure.h"
+#include "base/file_limit.h"
 #include "envelope/hello.h"
 
 namespace jetway::streams {
@@ -12,10 +13,11 @@ namespace {
 
 constexpr std::size_t most_resets = 1'024;
 
-base::Error too_many(const Options& options) {
-    return {"overloaded", "there are too many streams. A router has at most " +
-                              std::to_string(options.most) +
-                              ", and one machine can open half of them"};
+base::Error too_many(const Options& options, const std::string& machine) {
+    return {"overloaded",
+            "there are too many streams. The router of " + machine + " has at most " +
+                std::to_string(options.most) +
+                ", and one machine can open half of them: " + options.how_to_get_more()};
 }
 
 base::Error too_large() {
@@ -24,6 +26,10 @@ base::Error too_large() {
 }
 
 }  // namespace
+
+std::string Options::how_to_get_more() const {
+    return is_bound_by_files ? base::raise_file_limit : "raise limits.streams";
+}
 
 Streams::Streams(const Options& options, std::string machine, Carrier& carrier, OnOpen on_open,
                  base::Random random)
@@ -96,7 +102,7 @@ base::Result<StreamId> Streams::open(std::string_view machine, base::ByteView re
     }
     if (!has_place(opened_here_)) {
         ++counters_.refused;
-        return too_many(options_);
+        return too_many(options_, machine_);
     }
     Stream& stream =
         add(machine, End(new_id(), base::Bytes(request.begin(), request.end()), now), now);
@@ -122,7 +128,7 @@ bool Streams::accept(StreamId id, Handler& handler) {
 void Streams::send(StreamId id, base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) {
     Stream* stream = find(id);
     if (stream != nullptr && !stream->broken) {
-        stream->end.add(bytes, shared(owner));
+        stream->end.add(bytes, shared(bytes, owner));
         settle(*stream);
     } else if (stream != nullptr && stream->pending_reset) {
         stream->pending_reset->reader_sends = true;
@@ -161,8 +167,31 @@ void Streams::reset(StreamId id, const base::Error& why) {
     forget(*stream);
 }
 
+// A quarter of the memory is reserved for the least windows, and for buffers that are partly used.
+// Half of the reserve may be used if the other streams have taken the rest, because a tunnel that
+// carries those needs a window, too.
 std::size_t Streams::share(std::size_t most) const {
-    return std::clamp(free() / 8, least_window, most);
+    const std::size_t eighth = options_.memory / 8;
+    const std::size_t reserve = eighth + std::min(eighth, held_);
+    return std::clamp((free() - std::min(free(), reserve)) / 6, least_window, most);
+}
+
+// Kept bytes keep the whole buffer that they came in. They may do so only if the reserve would
+// suffice with all kept bytes spread as thinly as these.
+const std::shared_ptr<base::Bytes>* Streams::shared(
+    base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) const {
+    const bool fits = owner != nullptr && *owner &&
+                      std::uint64_t{held_by_all()} * (*owner)->size() <=
+                          std::uint64_t{options_.memory / 4} * bytes.size();
+    return fits ? owner : nullptr;
+}
+
+// The bytes of one read are freed together, when the last of them has arrived. So reads get short
+// when memory does.
+std::size_t Streams::read_bytes_max(StreamId id) const {
+    return held_by_all() < options_.memory / 4
+               ? share(most_unsent)
+               : std::clamp(room(id), least_window / 4, 4 * least_window);
 }
 
 std::size_t Streams::room(StreamId id) const {
@@ -228,7 +257,7 @@ void Streams::on_open(const Message& message) {
     }
     if (!has_place(taken)) {
         ++counters_.refused;
-        send_reset(message.machine, message.from, 0, too_many(options_));
+        send_reset(message.machine, message.from, 0, too_many(options_, machine_));
         return;
     }
     if (message.bytes.size() > most_request) {
@@ -278,7 +307,7 @@ void Streams::on_data(Stream& stream, Message message) {
         stream.handler->on_opened();
     }
     if (!news->fresh.bytes.empty() && stream.handler != nullptr) {
-        stream.handler->on_bytes(news->fresh.bytes, shared(message.owner));
+        stream.handler->on_bytes(news->fresh.bytes, shared(news->fresh.bytes, message.owner));
     }
     if (news->fresh.end && stream.handler != nullptr) {
         stream.handler->on_end();

@@ -56,6 +56,9 @@ struct Options {
     std::size_t memory = std::size_t{128} << 20U;        // bytes of all streams, sent and received
     base::Duration patience = std::chrono::seconds(15);  // for a machine that doesn't answer
     bool is_patience_fixed = false;  // else a machine with a sound route gets longer
+    bool is_bound_by_files = false;  // the limit on open files has set `most`
+
+    std::string how_to_get_more() const;
 };
 
 // Carries messages to other routers. It may lose, repeat and reorder them. It must not call
@@ -131,6 +134,8 @@ public:
 
     // Streams that are open keep what they have.
     void set_options(const Options& options) { options_ = options; }
+    // The streams of `other` count for the limits here, too. It must outlive all calls.
+    void share_limits_with(const Streams& other) { other_ = &other; }
 
     // Opens a stream. `request` is a msgpack map (docs/protocol.md, "Messages of a stream"). The error has the
     // code `overloaded` or `too-large`.
@@ -146,6 +151,8 @@ public:
     // How many bytes the stream takes now. send() always takes all, but read nothing more from the
     // program while this is 0.
     std::size_t room(StreamId stream) const;
+    // How much to read from the program at once. Never 0, and about room() when memory is short.
+    std::size_t read_bytes_max(StreamId stream) const;
     // The program has taken so many of the bytes that on_bytes() has brought.
     void passed_on(StreamId stream, std::size_t bytes);
     // The program has ended its side, and sends nothing more. It may still receive.
@@ -213,22 +220,22 @@ private:
     Stream* find(StreamId id) const;
     Stream* find(const Message& message) const;
     bool has_place(std::size_t taken) const {
-        return base::FairShare::room(taken, options_.most - std::min(options_.most, size())) > 0;
+        const std::size_t all = size() + (other_ != nullptr ? other_->size() : 0);
+        return base::FairShare::room(taken, options_.most - std::min(options_.most, all)) > 0;
     }
     StreamId new_id();
     Stream& add(std::string_view machine, End end, base::Instant now);
     void forget(Stream& stream);
     void remove_gone();
 
-    std::size_t free() const { return options_.memory - std::min(options_.memory, held_); }
-    // How many bytes a stream may have at this end now: an eighth of the free memory, at most
-    // `most`, and always a few. So streams that nobody reads leave something for the others.
+    std::size_t held_by_all() const { return held_ + (other_ != nullptr ? other_->held_ : 0); }
+    std::size_t free() const { return options_.memory - std::min(options_.memory, held_by_all()); }
+    // How many bytes a stream may have at this end now: a part of the free memory, at most `most`,
+    // and always a few. So streams that nobody reads leave something for the others.
     std::size_t share(std::size_t most) const;
-    // A few kept bytes can hold a large buffer that they came in. So when much is kept, bytes are
-    // copied: then nobody gets their owner.
-    const std::shared_ptr<base::Bytes>* shared(const std::shared_ptr<base::Bytes>* owner) const {
-        return held_ > options_.memory / 4 ? nullptr : owner;
-    }
+    // Returns `owner`, or null if the bytes must be copied.
+    const std::shared_ptr<base::Bytes>* shared(base::ByteView bytes,
+                                               const std::shared_ptr<base::Bytes>* owner) const;
     // Brings everything that depends on this stream up to date. Call it after every change.
     void settle(Stream& stream);
     void set_deadline(Stream& stream);
@@ -264,6 +271,7 @@ private:
     Options options_;
     std::string machine_;
     Carrier* carrier_;
+    const Streams* other_ = nullptr;
     OnOpen on_open_;
     base::Random random_;
     Counters counters_;

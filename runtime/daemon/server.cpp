@@ -93,7 +93,9 @@ void fit_into_files(config::MachineConfig& machine) {
     machine.router.terminals = std::min(machine.router.terminals, room / 2);
     machine.handshakes.at_once = std::min(machine.handshakes.at_once, room / 8);
     machine.debug_sessions = std::min(machine.debug_sessions, room / 16);
-    machine.streams.most = std::min(machine.streams.most, room / 4);
+    machine.streams.most = std::min(machine.streams.most, room);  // ByteStreams keeps some free
+    machine.router.are_terminals_bound_by_files = machine.router.terminals == room / 2;
+    machine.router.streams.is_bound_by_files = machine.streams.most == room;
 }
 
 // A router doesn't list the instances that an access rule excludes, so nothing else shows them.

@@ -5,6 +5,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -178,8 +179,8 @@ void SocketStream::start_reading() {
         }
         self->last_read_turn_ = state.turn;
         const auto space = state.read_buffer.space();
-        *into =
-            uv_buf_init(reinterpret_cast<char*>(space.data()), static_cast<unsigned>(space.size()));
+        const std::size_t size = std::min(space.size(), self->read_bytes_max_above());
+        *into = uv_buf_init(reinterpret_cast<char*>(space.data()), static_cast<unsigned>(size));
     };
     const auto got = [](uv_stream_t* stream, ssize_t count, const uv_buf_t* buffer) {
         auto* self = static_cast<SocketStream*>(stream->data);

@@ -50,6 +50,8 @@ public:
     // `bytes` are inside `*owner`, a buffer that all streams share, and are never empty. They are
     // valid during this call, or as long as the handler keeps a copy of `owner`.
     virtual void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) = 0;
+    // The next read of a socket takes at most so many bytes. Never 0.
+    virtual std::size_t read_bytes_max() const { return SIZE_MAX; }
     // Bytes have come, but a layer needs more before it can pass any on.
     virtual void on_partial_read() {}
     // The write is finished, and the next one can start.
@@ -137,6 +139,9 @@ public:
 protected:
     Stream() = default;
     StreamHandler* handler() const { return handler_; }
+    std::size_t read_bytes_max_above() const {
+        return handler_ != nullptr ? handler_->read_bytes_max() : SIZE_MAX;
+    }
 
 private:
     StreamHandler* handler_ = nullptr;

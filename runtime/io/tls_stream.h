@@ -84,6 +84,7 @@ private:
 
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
     void on_partial_read() override;
+    std::size_t read_bytes_max() const override { return read_bytes_max_above(); }
     void on_writable() override;
     void on_closed(const base::Error& why) override;
 

@@ -61,6 +61,7 @@ public:
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+    std::size_t read_bytes_max() const override { return read_bytes_max_above(); }
     void on_writable() override;
     bool on_end() override;
     bool takes_last_bytes() const override {

@@ -78,6 +78,7 @@ private:
             handler()->on_partial_read();
         }
     }
+    std::size_t read_bytes_max() const override { return read_bytes_max_above(); }
     void on_writable() override;
     void on_closed(const base::Error& why) override;
     void flush();

@@ -83,6 +83,16 @@ TEST_SUITE("terminal.session") {
         }
     }
 
+    TEST_CASE("a long queue copies a body that is a small part of its buffer") {
+        const auto buffer = std::make_shared<Bytes>(std::size_t{256} << 10U);
+        OutputQueue queue;
+        for (int i = 0; i < 500; ++i) {
+            queue.push(header(), base::ByteView(*buffer).first(OutputQueue::large), &buffer);
+        }
+        CHECK(buffer.use_count() == 1 + 64);
+        CHECK(queue.push(header(), *buffer, &buffer).apart.owner == buffer);
+    }
+
     TEST_CASE("it can be resumed again and again, with what was sent in between") {
         Sender sender;
         sender.send(1);

@@ -1,12 +1,17 @@
 #include "runtime/daemon/streams/byte_streams.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <functional>
 #include <utility>
 
+#include "base/file_limit.h"
 #include "base/hex.h"
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/instance_probes.h"
 #include "runtime/daemon/streams/proxy_header.h"
+#include "runtime/io/file.h"
 #include "runtime/io/issuer.h"
 #include "runtime/transport/data_stream.h"
 
@@ -50,6 +55,27 @@ void ByteStreams::remove(const router::StreamEnd& end) {
     }
 }
 
+// Streams may always have a quarter of the file descriptors. They get more only while an eighth
+// stays free for links, clients and files.
+base::Result<void> ByteStreams::check_spare_files() {
+    const std::size_t all = io::most_open_files();
+    if (programs_.size() < all / 4) {
+        return {};
+    }
+    if (const int lowest_free = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0); lowest_free >= 0) {
+        ::close(lowest_free);
+        if (static_cast<std::size_t>(lowest_free) < all - all / 8) {
+            return {};
+        }
+    }
+    router::Router& router = carriers_.router();
+    const std::string why =
+        "the router of " + router.options().machine + " may open only " + std::to_string(all) +
+        " files and sockets, and has none left for byte streams: " + base::raise_file_limit;
+    router.note_limit("files", "byte streams", why, carriers_.loop().now());
+    return base::Error{"overloaded", why};
+}
+
 // --- Programs that connect
 
 std::unique_ptr<StreamSocket> ByteStreams::socket_for(std::unique_ptr<io::Stream> program,
@@ -63,7 +89,9 @@ template <typename Destination>
 base::Result<StreamSocket*> ByteStreams::connect(std::unique_ptr<StreamSocket> socket,
                                                  const Destination& destination,
                                                  const router::StreamCaller& caller) {
-    const router::StreamEnds::Opened end = ends().connect(destination, caller, *socket);
+    const base::Result<void> spare = check_spare_files();
+    const router::StreamEnds::Opened end =
+        spare ? ends().connect(destination, caller, *socket) : spare.error();
     if (!end) {
         socket->reset(end.error());
         return end.error();
@@ -165,6 +193,9 @@ void ByteStreams::carry_out(const router::StreamEnds::Effects& effects) {
 }
 
 void ByteStreams::dial(const Incoming& incoming, const io::Endpoint& endpoint) {
+    if (const base::Result<void> spare = check_spare_files(); !spare) {
+        return incoming.end->reset(spare.error(), carriers_.loop().now());
+    }
     programs_[incoming.end.get()].dialler = std::make_unique<io::Dialler>(
         carriers_.loop(), endpoint, instance_dial_timeout,
         [this, incoming](Dialled socket) { on_dialled(incoming, std::move(socket)); });

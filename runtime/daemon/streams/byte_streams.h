@@ -74,6 +74,7 @@ private:
     void on_client(const router::Router::Connect& asked, std::unique_ptr<io::Stream> client);
     void on_haproxy(std::unique_ptr<io::Stream> haproxy, base::Bytes first_bytes,
                     router::StreamTarget target, const router::StreamCaller& caller);
+    base::Result<void> check_spare_files();
     void dial(const Incoming& incoming, const io::Endpoint& endpoint);
     void on_dialled(const Incoming& incoming, Dialled socket);
     base::Bytes proxy_header_for(const router::StreamUse& use, const io::Stream& server) const;

@@ -39,6 +39,10 @@ void StreamSocket::Program::on_read(base::ByteView bytes,
     }
 }
 
+std::size_t StreamSocket::Program::read_bytes_max() const {
+    return of.end_ ? of.end_->read_bytes_max() : SIZE_MAX;
+}
+
 bool StreamSocket::Program::on_end() {
     of.has_ended_ = true;
     of.end_->end(of.loop_.now());
@@ -114,8 +118,8 @@ void StreamSocket::write() {
         part.assign(std::make_move_iterator(to_write_.begin()), std::make_move_iterator(end));
         to_write_.erase(to_write_.begin(), end);
     }
-    const std::size_t done = socket_->write(std::move(part));
-    unfinished_ = socket_->busy() ? size - done : 0;
+    socket_->write(std::move(part));
+    unfinished_ = socket_->busy() ? size : 0;  // an unfinished write keeps all its chunks
     end_->passed_on(size - unfinished_);
 }
 

@@ -48,6 +48,7 @@ private:
     struct Program final : io::StreamHandler {
         explicit Program(StreamSocket& owner) : of(owner) {}
         void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+        std::size_t read_bytes_max() const override;
         void on_writable() override;
         bool on_end() override;
         bool takes_last_bytes() const override { return of.end_->has_memory(); }

@@ -65,6 +65,44 @@ TEST_SUITE("streams.limits") {
         CHECK(programs.back()->received == much);  // the one that reads gets everything
     }
 
+    TEST_CASE("hundreds of stalled streams stay within the memory that two sets of them share") {
+        Options options;
+        options.memory = std::size_t{32} << 20U;
+        Pair first(options);
+        Pair second(options);
+        first.a.streams().share_limits_with(second.a.streams());
+        second.a.streams().share_limits_with(first.a.streams());
+        const base::Bytes waiting(std::size_t{256} << 10U);
+        Program program;
+        for (Pair* pair : {&first, &second}) {
+            Streams& streams = pair->a.streams();
+            for (int i = 0; i < 150; ++i) {
+                const StreamId id = *streams.open("b", {}, program, pair->mesh.now);
+                CHECK(streams.room(id) >= least_window);
+                while (streams.room(id) > 0) {
+                    const std::size_t size = std::min(waiting.size(), streams.read_bytes_max(id));
+                    streams.send(id, base::ByteView(waiting).first(size), nullptr);
+                }
+            }
+        }
+        CHECK(first.a.streams().held() + second.a.streams().held() <= options.memory);
+    }
+
+    TEST_CASE("small pieces don't keep more buffers alive than the memory allows") {
+        Options options;
+        options.memory = std::size_t{4} << 20U;
+        Pair pair(options);
+        pair.open();
+        std::size_t alive = 0;
+        for (int i = 0; i < 30; ++i) {
+            const auto buffer = std::make_shared<base::Bytes>(std::size_t{256} << 10U);
+            pair.a.streams().send(pair.a.id, base::ByteView(*buffer).first(least_window), &buffer);
+            alive += buffer.use_count() > 1 ? buffer->size() : 0;
+        }
+        CHECK(alive > 0);
+        CHECK(alive < options.memory / 2);
+    }
+
     TEST_CASE("nobody can have more streams than are free for others") {
         Options options;
         options.most = 8;
