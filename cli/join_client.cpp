@@ -92,7 +92,10 @@ private:
             result_.emplace(in_time.error());
         } else {
             ca_ = message->ca;
-            channel_->send(request_);
+            enrollment::Message request = request_;
+            request.large_mesh = "yes";
+            channel_->expect_mesh_document();
+            channel_->send(request);
         }
     }
 

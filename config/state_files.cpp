@@ -1,5 +1,7 @@
 #include "config/state_files.h"
 
+#include <algorithm>
+#include <iterator>
 #include <nlohmann/json.hpp>
 
 #include "base/address.h"
@@ -14,6 +16,8 @@ namespace {
 using envelope::Json;
 
 constexpr int state_format = 1;
+// It keeps the file small enough to be read. A proof that isn't stored comes from a neighbour again.
+constexpr std::size_t stored_long_proof_bytes_max = std::size_t{16} << 20U;
 
 std::string state_text(const Json& state) {
     return state.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
@@ -36,6 +40,67 @@ base::Result<T> parse_state(std::string_view text, const Read& read) {
     }
 }
 
+// The parts of a file that isn't JSON any more. It relies on the layout of state_text(): each key
+// and each row begins a line, with one blank and with two.
+Json intact_parts_of(std::string_view text) {
+    Json state = Json::object();
+    const auto pieces_of = [](std::string_view rest, std::string_view mark) {
+        std::vector<std::string_view> pieces;
+        for (std::size_t at = rest.find(mark); at != std::string_view::npos;) {
+            rest.remove_prefix(at + mark.size() - 1);
+            at = rest.find(mark);
+            pieces.push_back(rest.substr(0, at));
+        }
+        return pieces;
+    };
+    for (const std::string_view entry : pieces_of(text, "\n \"")) {
+        const std::string whole(entry.ends_with(',') ? entry.substr(0, entry.size() - 1)
+                                                     : entry.substr(0, entry.find("\n}")));
+        if (const base::Result<Json> intact = envelope::parse_json("{" + whole + "}")) {
+            state.update(*intact);
+            continue;
+        }
+        Json rows = Json::array();
+        for (const std::string_view row : pieces_of(entry, "\n  {")) {
+            if (auto intact = envelope::parse_json(row.substr(0, row.find("\n  }") + 4))) {
+                rows.push_back(std::move(*intact));
+            }
+        }
+        state[std::string(entry.substr(1, entry.find('"', 1) - 1))] = std::move(rows);
+    }
+    return state;
+}
+
+// Keeps each value and each row that `parse` takes when it is alone in an otherwise empty file.
+template <typename T>
+T salvage_state(std::string_view text, std::string (*write)(const T&),
+                base::Result<T> (*parse)(std::string_view)) {
+    base::Result<Json> whole = envelope::parse_json(text);
+    const Json found = whole && whole->is_object() ? std::move(*whole) : intact_parts_of(text);
+    if (const Json format = found.value("format", Json());
+        format.is_number() && format != state_format) {
+        return {};
+    }
+    const Json empty = Json::parse(write({}));
+    Json kept = empty;
+    for (const auto& entry : empty.items()) {
+        const auto is_readable = [&](Json value) {
+            Json alone = empty;
+            alone[entry.key()] = std::move(value);
+            return parse(envelope::write_json(alone)).has_value();
+        };
+        const Json value = found.value(entry.key(), Json());
+        if (is_readable(value)) {
+            kept[entry.key()] = value;
+        } else if (entry.value().is_array()) {
+            std::copy_if(value.begin(), value.end(), std::back_inserter(kept[entry.key()]),
+                         [&](const Json& row) { return is_readable(Json::array({row})); });
+        }
+    }
+    base::Result<T> content = parse(envelope::write_json(kept));
+    return content ? std::move(*content) : T{};
+}
+
 const Json::array_t& rows_at(const Json& state, const char* key) {
     return state.at(key).get_ref<const Json::array_t&>();
 }
@@ -44,12 +109,16 @@ base::Result<services::Decisions> decisions_of(const Json& state) {
     services::Decisions all{.file_policies = state.at("filePolicies"),
                             .drains_all = state.at("drainsAll")};
     for (const Json& row : rows_at(state, "policies")) {
-        all.policies.push_back(
-            {.service = row.at("service"),
-             .revision = row.at("revision").get_ref<const std::uint64_t&>(),
-             .set_at = row.at("setAt"),
-             .policy = row.at("policy"),
-             .proof = envelope::from_base64(row.value("proof", "")).value_or(base::Bytes())});
+        base::Bytes proof = envelope::from_base64(row.value("proof", row.value("longProof", "")))
+                                .value_or(base::Bytes());
+        if (proof.size() > envelope::PolicyRecord::proof_bytes_max) {
+            proof.clear();
+        }
+        all.policies.push_back({.service = row.at("service"),
+                                .revision = row.at("revision").get_ref<const std::uint64_t&>(),
+                                .set_at = row.at("setAt"),
+                                .policy = row.at("policy"),
+                                .proof = std::move(proof)});
         if (!all.policies.back().is_well_formed()) {
             return base::Error{"damaged", "a policy is malformed"};
         }
@@ -118,12 +187,18 @@ base::Result<StoredMembers> members_of(const Json& state) {
 
 std::string decisions_text(const services::Decisions& decisions) {
     Json policies = Json::array();
+    std::size_t long_proof_bytes = 0;
     for (const envelope::PolicyRecord& record : decisions.policies) {
         policies.push_back({{"service", record.service},
                             {"revision", record.revision},
                             {"setAt", record.set_at},
                             {"policy", record.policy}});
-        if (!record.proof.empty()) {
+        if (record.has_long_proof()) {
+            long_proof_bytes += record.proof.size();
+            if (long_proof_bytes <= stored_long_proof_bytes_max) {
+                policies.back()["longProof"] = envelope::base64(record.proof);
+            }
+        } else if (!record.proof.empty()) {
             policies.back()["proof"] = envelope::base64(record.proof);
         }
     }
@@ -150,6 +225,12 @@ base::Result<services::Decisions> parse_decisions(std::string_view text) {
     return parse_state<services::Decisions>(text, decisions_of);
 }
 
+services::Decisions salvage_decisions(std::string_view text) {
+    services::Decisions decisions = salvage_state(text, decisions_text, parse_decisions);
+    decisions.are_file_policies_lost = decisions.file_policies.empty();
+    return decisions;
+}
+
 std::string revocations_text(const std::vector<envelope::Revocation>& revocations) {
     Json rows = Json::array();
     for (const envelope::Revocation& revocation : revocations) {
@@ -161,6 +242,10 @@ std::string revocations_text(const std::vector<envelope::Revocation>& revocation
 
 base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text) {
     return parse_state<std::vector<envelope::Revocation>>(text, revocations_of);
+}
+
+std::vector<envelope::Revocation> salvage_revocations(std::string_view text) {
+    return salvage_state(text, revocations_text, parse_revocations);
 }
 
 std::string mesh_document_text(const envelope::MeshDocument& document) {
@@ -193,6 +278,10 @@ std::string members_text(const StoredMembers& stored) {
 
 base::Result<StoredMembers> parse_members(std::string_view text) {
     return parse_state<StoredMembers>(text, members_of);
+}
+
+StoredMembers salvage_members(std::string_view text) {
+    return salvage_state(text, members_text, parse_members);
 }
 
 }  // namespace jetway::config

@@ -1,5 +1,6 @@
 // The formats of a router's files in `state`: JSON with a format number (docs/upgrading.md).
-// Errors say what is wrong, and have the code `damaged`.
+// Errors say what is wrong, and have the code `damaged`. The functions salvage_… return the records
+// that a damaged file still has.
 #pragma once
 
 #include <string>
@@ -15,9 +16,11 @@ namespace jetway::config {
 
 std::string decisions_text(const services::Decisions& decisions);
 base::Result<services::Decisions> parse_decisions(std::string_view text);
+services::Decisions salvage_decisions(std::string_view text);
 
 std::string revocations_text(const std::vector<envelope::Revocation>& revocations);
 base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text);
+std::vector<envelope::Revocation> salvage_revocations(std::string_view text);
 
 std::string mesh_document_text(const envelope::MeshDocument& document);
 base::Result<envelope::MeshDocument> parse_mesh_document(std::string_view text);
@@ -32,5 +35,6 @@ struct StoredMembers {
 
 std::string members_text(const StoredMembers& stored);
 base::Result<StoredMembers> parse_members(std::string_view text);
+StoredMembers salvage_members(std::string_view text);
 
 }  // namespace jetway::config

@@ -68,6 +68,21 @@ base::Error too_large_mesh_document(std::size_t bytes) {
                              std::to_string(MeshDocument::text_bytes_max)};
 }
 
+base::Result<bool> add_mesh_part(base::Bytes& received, base::ByteView part, std::uint64_t offset,
+                                 std::uint64_t size) {
+    if (size > MeshDocument::packed_bytes_max) {
+        return too_large_mesh_document(size);
+    }
+    if (offset == 0) {
+        received.clear();
+    }
+    if (offset != received.size() || offset + part.size() > size) {
+        return base::Error{"bad-envelope", "the parts of a mesh configuration must come in order"};
+    }
+    base::append(received, part);
+    return received.size() == size;
+}
+
 base::Result<MeshDocument> read_mesh_document(base::ByteView packed) {
     if (packed.size() > MeshDocument::packed_bytes_max) {
         return too_large_mesh_document(packed.size());

@@ -11,7 +11,9 @@
 namespace jetway::envelope {
 
 struct MeshDocument {
-    static constexpr std::size_t text_bytes_max = std::size_t{32} << 10U;
+    static constexpr std::size_t text_bytes_max = std::size_t{1} << 20U;
+    // The limit of 0.2.0, whose routers don't tell theirs.
+    static constexpr std::size_t legacy_text_bytes_max = std::size_t{32} << 10U;
     static constexpr std::size_t packed_bytes_max = text_bytes_max + (std::size_t{4} << 10U);
     static constexpr std::uint64_t serial_max = std::uint64_t{1} << 53U;
 
@@ -37,5 +39,10 @@ base::Bytes pack_mesh_document(const MeshDocument& document);
 // It checks neither the signature nor the text. Errors: `too-large`, `bad-record`.
 base::Result<MeshDocument> read_mesh_document(base::ByteView packed);
 base::Error too_large_mesh_document(std::size_t bytes);
+
+// Adds a part of a packed document of `size` bytes to `received`. The offset 0 begins anew. Returns
+// true when the document is whole. Errors: `too-large`, and `bad-envelope` for a part out of order.
+base::Result<bool> add_mesh_part(base::Bytes& received, base::ByteView part, std::uint64_t offset,
+                                 std::uint64_t size);
 
 }  // namespace jetway::envelope

@@ -16,6 +16,8 @@ namespace {
 // The CA's key signs certificates, too. No certificate begins with this.
 constexpr std::string_view statement_tag = "jetway.revocation/1";
 constexpr std::size_t signature_bytes_max = 2'048;
+// Far more than a router puts into a frame. A record takes more memory than bytes on the wire.
+constexpr std::uint32_t record_list_size_max = 16'384;
 
 bool read_statement(Revocation& revocation) {
     Cursor cursor(revocation.statement);
@@ -77,7 +79,8 @@ bool read_record(Cursor& cursor, MemberRecord& record) {
     std::string_view name;
     if (!cursor.read_array(fields) || fields != 4 || !cursor.read_text(name) ||
         !cursor.read_unsigned(record.incarnation) ||
-        !cursor.read_unsigned(record.missing_seconds) || !cursor.read_array(services)) {
+        !cursor.read_unsigned(record.missing_seconds) || !cursor.read_array(services) ||
+        services > MemberRecord::services_max) {
         return false;
     }
     record.machine = name;
@@ -100,14 +103,68 @@ bool read_record(Cursor& cursor, MeshVersion& version) {
            cursor.read_unsigned(version.digest);
 }
 
+bool read_record(Cursor& cursor, std::uint64_t& digest) {
+    return cursor.read_unsigned(digest);
+}
+
+bool read_record(Cursor& cursor, MeshPart& part) {
+    std::uint32_t fields = 0;
+    return cursor.read_array(fields) && fields == 3 && cursor.read_unsigned(part.size) &&
+           cursor.read_unsigned(part.offset) && read_record(cursor, part.bytes);
+}
+
 template <typename Record>
-bool read_record_list(Cursor& cursor, std::vector<Record>& records) {
-    std::uint32_t count = 0;
-    bool is_whole = cursor.read_array(count);
-    for (std::uint32_t i = 0; is_whole && i < count; ++i) {
-        is_whole = read_record(cursor, records.emplace_back());
+std::optional<Record> record_in(base::ByteView packed, std::size_t& unreadable) {
+    Cursor cursor(packed);
+    if (Record record{}; read_record(cursor, record)) {
+        return record;
     }
-    return is_whole;
+    ++unreadable;
+    return std::nullopt;
+}
+
+std::vector<base::ByteView> packed_records_in(base::ByteView list, std::size_t& unreadable) {
+    Cursor cursor(list);
+    std::uint32_t count = 0;
+    unreadable += cursor.read_array(count) ? 0U : 1U;
+    std::vector<base::ByteView> all;
+    for (base::ByteView packed;
+         all.size() < std::min(count, record_list_size_max) && cursor.read_raw(packed);) {
+        all.push_back(packed);
+    }
+    unreadable += count - all.size();
+    return all;
+}
+
+template <typename Record>
+std::vector<Record> records_in(base::ByteView list, std::size_t& unreadable) {
+    std::vector<Record> records;
+    for (const base::ByteView packed : packed_records_in(list, unreadable)) {
+        if (std::optional<Record> record = record_in<Record>(packed, unreadable)) {
+            records.push_back(std::move(*record));
+        }
+    }
+    return records;
+}
+
+// Empty if that policy record has no usable proof in the list.
+base::Bytes proof_at(const std::vector<base::ByteView>& proofs, std::size_t index,
+                     std::size_t& unreadable) {
+    base::ByteView proof;
+    if (index < proofs.size() && (!Cursor(proofs[index]).read_binary(proof) ||
+                                  proof.size() > PolicyRecord::proof_bytes_max)) {
+        ++unreadable;
+        return {};
+    }
+    return {proof.begin(), proof.end()};
+}
+
+void pack_proofs(Packer& packer, const std::vector<PolicyRecord>& policies, bool are_long) {
+    const base::Bytes none;
+    packer.text(are_long ? "longProofs" : "proofs").array(policies.size());
+    for (const PolicyRecord& record : policies) {
+        packer.binary(record.has_long_proof() == are_long ? record.proof : none);
+    }
 }
 
 }  // namespace
@@ -182,10 +239,13 @@ base::Bytes pack_member_record(const MemberRecord& record) {
 void append_records(base::Bytes& to, const Records& records) {
     const bool has_proofs = std::ranges::any_of(
         records.policies, [](const PolicyRecord& record) { return !record.proof.empty(); });
+    const bool has_long_proofs =
+        std::ranges::any_of(records.policies, &PolicyRecord::has_long_proof);
     Packer packer(to);
     packer.map(2U + (records.digest ? 1U : 0U) + (has_proofs ? 1U : 0U) +
                (records.mesh_version ? 1U : 0U) + (records.mesh.empty() ? 0U : 1U) +
-               (records.members.empty() ? 0U : 1U));
+               (records.members.empty() ? 0U : 1U) + (has_long_proofs ? 1U : 0U) +
+               (records.mesh_part ? 1U : 0U));
     if (records.digest) {
         packer.text("digest").number(*records.digest);
     }
@@ -198,10 +258,14 @@ void append_records(base::Bytes& to, const Records& records) {
         packer.raw(pack_policy_record(record));
     }
     if (has_proofs) {
-        packer.text("proofs").array(records.policies.size());
-        for (const PolicyRecord& record : records.policies) {
-            packer.binary(record.proof);
-        }
+        pack_proofs(packer, records.policies, false);
+    }
+    if (has_long_proofs) {
+        pack_proofs(packer, records.policies, true);
+    }
+    if (const std::optional<MeshPart>& part = records.mesh_part) {
+        packer.text("meshPart").array(3);
+        packer.number(part->size).number(part->offset).binary(part->bytes);
     }
     if (const std::optional<MeshVersion>& version = records.mesh_version) {
         packer.text("meshVersion").array(2).number(version->serial).number(version->digest);
@@ -220,38 +284,48 @@ void append_records(base::Bytes& to, const Records& records) {
 base::Result<Records> read_records(base::ByteView body) {
     Cursor cursor(body);
     Records records;
-    std::vector<base::Bytes> proofs;
+    std::size_t& unreadable = records.unreadable;
+    std::vector<base::ByteView> policies;
+    std::vector<base::ByteView> proofs;
+    std::vector<base::ByteView> long_proofs;
     std::uint32_t keys = 0;
     bool is_whole = cursor.read_map(keys);
     for (std::uint32_t i = 0; is_whole && i < keys; ++i) {
         std::string_view key;
-        if (!cursor.read_text(key)) {
+        base::ByteView value;
+        if (!cursor.read_text(key) || !cursor.read_raw(value)) {
             is_whole = false;
         } else if (key == "digest") {
-            is_whole = cursor.read_unsigned(records.digest.emplace());
+            records.digest = record_in<std::uint64_t>(value, unreadable);
         } else if (key == "revocations") {
-            is_whole = read_record_list(cursor, records.revocations);
+            records.revocations = records_in<Revocation>(value, unreadable);
         } else if (key == "policies") {
-            is_whole = read_record_list(cursor, records.policies);
+            policies = packed_records_in(value, unreadable);
         } else if (key == "proofs") {
-            is_whole = read_record_list(cursor, proofs);
+            proofs = packed_records_in(value, unreadable);
+        } else if (key == "longProofs") {
+            long_proofs = packed_records_in(value, unreadable);
         } else if (key == "meshVersion") {
-            is_whole = read_record(cursor, records.mesh_version.emplace());
+            records.mesh_version = record_in<MeshVersion>(value, unreadable);
         } else if (key == "mesh") {
-            is_whole = read_record(cursor, records.mesh);
+            records.mesh = record_in<base::Bytes>(value, unreadable).value_or(base::Bytes());
+        } else if (key == "meshPart") {
+            records.mesh_part = record_in<MeshPart>(value, unreadable);
         } else if (key == "members") {
-            is_whole = read_record_list(cursor, records.members);
-        } else {
-            is_whole = cursor.skip();
+            records.members = records_in<MemberRecord>(value, unreadable);
         }
     }
-    is_whole = is_whole && (proofs.empty() || proofs.size() == records.policies.size());
-    for (std::size_t i = 0; is_whole && i < proofs.size(); ++i) {
-        is_whole = proofs[i].size() <= PolicyRecord::proof_bytes_max;
-        records.policies[i].proof = std::move(proofs[i]);
-    }
     if (!is_whole || !cursor.at_end()) {
-        return base::Error{"bad-record", "RECORDS must be a map of well-formed records"};
+        return base::Error{"bad-record", "RECORDS must be a map"};
+    }
+    for (std::size_t i = 0; i < policies.size(); ++i) {
+        if (std::optional<PolicyRecord> record = record_in<PolicyRecord>(policies[i], unreadable)) {
+            record->proof = proof_at(proofs, i, unreadable);
+            if (record->proof.empty()) {
+                record->proof = proof_at(long_proofs, i, unreadable);
+            }
+            records.policies.push_back(std::move(*record));
+        }
     }
     return records;
 }

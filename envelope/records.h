@@ -37,8 +37,11 @@ struct PolicyRecord {
     std::string policy{};  // empty if it was cleared
     base::Bytes proof{};   // the signature of `set_at`, with its certificate; may be empty
 
-    static constexpr std::size_t proof_bytes_max = std::size_t{8} << 10U;
+    static constexpr std::size_t proof_bytes_max = std::size_t{32} << 10U;
+    // 0.2.0 drops a whole frame or file that has a longer proof, unless it is under an unknown key.
+    static constexpr std::size_t short_proof_bytes_max = std::size_t{8} << 10U;
 
+    bool has_long_proof() const { return proof.size() > short_proof_bytes_max; }
     bool is_well_formed() const;
     // A total order, so that all routers keep the same record.
     bool supersedes(const PolicyRecord& other) const;
@@ -75,6 +78,13 @@ struct MeshVersion {
     friend bool operator==(const MeshVersion&, const MeshVersion&) = default;
 };
 
+// A part of a packed mesh configuration of `size` bytes.
+struct MeshPart {
+    std::uint64_t size = 0;
+    std::uint64_t offset = 0;
+    base::Bytes bytes{};
+};
+
 struct Records {
     std::optional<std::uint64_t> digest{};  // of all records that the sender has
     std::vector<Revocation> revocations{};
@@ -82,10 +92,13 @@ struct Records {
     std::optional<MeshVersion> mesh_version{};
     base::Bytes mesh{};  // for read_mesh_document(); empty if there is none
     std::vector<MemberRecord> members{};
+    std::optional<MeshPart> mesh_part{};
+    std::size_t unreadable = 0;  // how many records or proofs read_records() has left out
 };
 
 void append_records(base::Bytes& to, const Records& records);
-// Errors have the code `bad-record`. Unknown keys are ignored.
+// It skips unknown keys and malformed records, and keeps those beside them. Only a body that isn't
+// a msgpack map is an error, with the code `bad-record`.
 base::Result<Records> read_records(base::ByteView body);
 
 }  // namespace jetway::envelope

@@ -30,6 +30,7 @@ struct ApplyOptions {
     bool rollback = false;
     bool dry_run = false;
     bool yes = false;
+    bool force = false;
     RouterOptions router;
 };
 
@@ -158,6 +159,27 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
+// Returns false if the file must not be applied. Members that can't be asked only stop the first
+// large file, because a large mesh always has some.
+bool check_mesh_file_size(const SizeObstacles& obstacles, const MeshDocument& present, bool force) {
+    const bool is_first = present.text.size() <= MeshDocument::legacy_text_bytes_max;
+    const bool is_allowed =
+        force || (obstacles.too_old.empty() && (obstacles.unknown.empty() || !is_first));
+    const std::string start = std::string(is_allowed ? "warning: " : "") +
+                              "a file of more than 32 KiB needs Jetway 0.3.0, and older routers "
+                              "keep their present rules. ";
+    if (!obstacles.too_old.empty()) {
+        complain(start + "These are too old: " + name_list(obstacles.too_old));
+    }
+    if (!obstacles.unknown.empty()) {
+        complain(start + "These can't be asked for their version: " + name_list(obstacles.unknown));
+    }
+    if (!is_allowed) {
+        complain("nothing was applied: upgrade and start them, shorten the file, or add --force");
+    }
+    return is_allowed;
+}
+
 bool is_confirmed(const ApplyOptions& options) {
     if (options.yes || ::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
         return true;
@@ -231,6 +253,10 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
             "a higher serial, which would replace this one");
     }
     print_preview(preview, *mesh, present.serial);
+    if (!check_mesh_file_size(size_obstacles(text->size(), statuses, *mesh), present,
+                              options.force)) {
+        return exit_invalid;
+    }
     if (options.dry_run) {
         return exit_yes;
     }
@@ -290,6 +316,7 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.add_flag("--rollback", options->rollback,
                   "go back to the previous version, under a new serial");
     verb.add_flag("-y,--yes", options->yes, "don't ask, even on a terminal");
+    verb.add_flag("--force", options->force, "apply a file that is too large for older members");
     add_file_option(verb, options->file);
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");

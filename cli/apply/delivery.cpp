@@ -8,6 +8,15 @@
 
 namespace jetway::cli {
 
+namespace {
+
+bool takes_mesh_file(const envelope::Json& status, std::size_t text_bytes) {
+    return text_bytes <= envelope::MeshDocument::legacy_text_bytes_max ||
+           text_bytes <= console::number_at(console::object_at(status, "meshConfig"), "mostBytes");
+}
+
+}  // namespace
+
 base::Result<void> upload_document(client::Client& router, const envelope::MeshDocument& document,
                                    base::Duration timeout) {
     constexpr std::size_t part_bytes = 3'000;  // as Base64, it fits into an argument of a request
@@ -35,8 +44,25 @@ std::vector<std::string> too_old_among(const client::Answers& statuses) {
     return machines;
 }
 
+SizeObstacles size_obstacles(std::size_t text_bytes, const client::Answers& statuses,
+                             const MeshFacts& mesh) {
+    if (text_bytes <= envelope::MeshDocument::legacy_text_bytes_max) {
+        return {};
+    }
+    SizeObstacles found{.too_old = {}, .unknown = {mesh.offline.begin(), mesh.offline.end()}};
+    for (const auto& [machine, status] : statuses) {
+        if (!status) {
+            found.unknown.push_back(machine);
+        } else if (!takes_mesh_file(*status, text_bytes)) {
+            found.too_old.push_back(machine);
+        }
+    }
+    return found;
+}
+
 std::string Delivery::text(std::uint64_t serial) const {
-    const std::size_t all = applied.size() + too_old.size() + offline.size() + failed.size();
+    const std::size_t all =
+        applied.size() + too_old.size() + offline.size() + failed.size() + unconfirmed.size();
     std::string text = "Serial " + std::to_string(serial) + " is in force at " +
                        std::to_string(applied.size()) + " of " +
                        console::format_plural(all, "machine") +
@@ -51,6 +77,10 @@ std::string Delivery::text(std::uint64_t serial) const {
         text += "Not applied at " + console::printable(machine) + ": ";
         text += console::printable(why) + "\n";
     }
+    for (const auto& [machine, why] : unconfirmed) {
+        text += "Not confirmed at " + console::printable(machine) + ", which is reachable: ";
+        text += console::printable(why) + ". Run `jetway config` there\n";
+    }
     return text;
 }
 
@@ -62,7 +92,8 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
     Delivery delivery{.applied = {},
                       .too_old = {},
                       .offline = {mesh.offline.begin(), mesh.offline.end()},
-                      .failed = {}};
+                      .failed = {},
+                      .unconfirmed = {}};
     for (std::vector<std::string> pending = mesh.reachable; !pending.empty();) {
         const client::Answers statuses =
             client::control_all(router, "status", std::exchange(pending, {}), timeout);
@@ -72,23 +103,35 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
                 status ? console::object_at(*status, "meshConfig") : envelope::Json();
             const std::string problem = console::text_at(state, "problem");
             const bool has_it = console::text_at(state, "digest") == document.short_digest();
-            if (status && state.empty()) {
+            if (status && (state.empty() || !takes_mesh_file(*status, document.text.size()))) {
                 delivery.too_old.push_back(machine);
             } else if (has_it && problem.empty()) {
                 delivery.applied.push_back(machine);
             } else if (!has_it && !is_last_round) {
                 pending.push_back(machine);
             } else if (!status) {
-                delivery.offline.push_back(machine);
+                delivery.unconfirmed[machine] = status.error().detail;
             } else if (!problem.empty()) {
                 delivery.failed[machine] = problem;
             } else {
                 delivery.failed[machine] =
                     "it has serial " + std::to_string(console::number_at(state, "serial")) +
-                    ". It doesn't trust this CA, or the routers that lead to it are too old";
+                    ". It doesn't trust this CA, or the routers that lead to it are too old" +
+                    (document.text.size() > envelope::MeshDocument::legacy_text_bytes_max
+                         ? ". A large file may also still be on its way: raise --timeout"
+                         : "");
             }
         }
         runtime.wait_until([&pending] { return pending.empty(); }, runtime.now() + poll_interval);
+    }
+    if (!delivery.unconfirmed.empty()) {  // some may have gone meanwhile
+        const base::Result<MeshFacts> later = read_mesh_facts(router, timeout);
+        for (const std::string& machine : mesh.reachable) {
+            if (later && std::ranges::count(later->reachable, machine) == 0 &&
+                delivery.unconfirmed.erase(machine) > 0) {
+                delivery.offline.push_back(machine);
+            }
+        }
     }
     std::ranges::sort(delivery.applied);
     std::ranges::sort(delivery.offline);

@@ -15,11 +15,22 @@ base::Result<void> upload_document(client::Client& router, const envelope::MeshD
 // The machines whose answer to `status` shows that they know no mesh configuration.
 std::vector<std::string> too_old_among(const client::Answers& statuses);
 
+// The members that stand in the way of a mesh configuration because of its size.
+struct SizeObstacles {
+    std::vector<std::string> too_old;
+    std::vector<std::string> unknown;  // they can't be asked
+};
+
+SizeObstacles size_obstacles(std::size_t text_bytes, const client::Answers& statuses,
+                             const MeshFacts& mesh);
+
 struct Delivery {
     std::vector<std::string> applied;
     std::vector<std::string> too_old;
     std::vector<std::string> offline;
     std::map<std::string, std::string> failed;  // each machine, and why
+    std::map<std::string, std::string>
+        unconfirmed;  // each running one that can't be asked, and why
 
     bool is_complete() const { return too_old.empty() && failed.empty(); }
     std::string text(std::uint64_t serial) const;

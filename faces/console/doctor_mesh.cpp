@@ -241,6 +241,9 @@ void find_mesh_config_faults(const std::vector<RouterAnswers>& routers,
                    (state.empty() ? "its router is too old"
                                   : "it doesn't trust the CA, or the routers that lead to it are "
                                     "too old");
+            if (!state.empty() && !state.contains("mostBytes")) {
+                what += ". If the file has more than 32 KiB, upgrade this router";
+            }
         }
         if (!what.empty()) {
             found.push_back(

@@ -12,15 +12,16 @@ namespace {
 
 using Field = std::pair<std::string_view, std::string Message::*>;
 
-constexpr std::array<Field, 9> message_fields{{{"request", &Message::request},
-                                               {"secret", &Message::secret},
-                                               {"machine", &Message::machine},
-                                               {"host", &Message::host},
-                                               {"csr", &Message::csr},
-                                               {"ca", &Message::ca},
-                                               {"certificate", &Message::certificate},
-                                               {"time", &Message::time},
-                                               {"mesh", &Message::mesh}}};
+constexpr std::array<Field, 10> message_fields{{{"request", &Message::request},
+                                                {"secret", &Message::secret},
+                                                {"machine", &Message::machine},
+                                                {"host", &Message::host},
+                                                {"csr", &Message::csr},
+                                                {"ca", &Message::ca},
+                                                {"certificate", &Message::certificate},
+                                                {"time", &Message::time},
+                                                {"mesh", &Message::mesh},
+                                                {"largeMesh", &Message::large_mesh}}};
 
 }  // namespace
 

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "envelope/mesh_document.h"
 #include "router/control/answers.h"
 
 namespace jetway::router {
@@ -28,8 +29,12 @@ Answer answer_certificates(const RouterState& router, const ControlRequest& requ
     if (!done) {
         return done.error();
     }
-    const ProcessFigures figures = router.figures();
     nlohmann::ordered_json answer = router.begin("jetway.certificates/1");
+    // A large document has hundreds of parts, and each full answer reads all issued certificates.
+    if (request.number("size") > 2 * envelope::MeshDocument::legacy_text_bytes_max) {
+        return packed(answer);
+    }
+    const ProcessFigures figures = router.figures();
     answer["certificate"] = certificate_json(figures);
     Rows revocations;
     for (const auto& [statement, revocation] : router.revocations.all()) {

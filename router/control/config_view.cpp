@@ -40,7 +40,8 @@ nlohmann::ordered_json mesh_config_json(const ProcessFigures& figures) {
     return {{"serial", config.serial},
             {"digest", config.digest},
             {"problem", config.problem},
-            {"locked", config.is_locked}};
+            {"locked", config.is_locked},
+            {"mostBytes", envelope::MeshDocument::text_bytes_max}};
 }
 
 Answer answer_config(const RouterState& router, const ControlRequest& request) {

@@ -26,6 +26,21 @@ void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::In
     if (!connection.terminal.up()) {
         return;  // it was revoked itself
     }
+    if (records->unreadable > 0) {
+        connection.terminal.counters().refused += records->unreadable;
+        of_.limits.note("records", connection.terminal.peer_machine(),
+                        "it sends records that are malformed or too large, so those are skipped",
+                        now);
+    }
+    if (const std::optional<envelope::MeshPart>& part = records->mesh_part) {
+        const base::Result<base::Bytes> packed =
+            exchange_.on_mesh_part(connection.neighbour, *part);
+        if (!packed) {
+            refuse(connection, packed.error().detail, now);
+        } else if (!packed->empty()) {
+            take_document(connection, *packed, now);
+        }
+    }
     if (!records->mesh.empty()) {
         take_document(connection, records->mesh, now);
     }
@@ -126,6 +141,14 @@ void MeshRecords::spread_policies() {
         if (authors_.are_checked() && record != nullptr && record->proof.empty() &&
             authors_.is_ours(*record)) {
             services_.set_policy_proof(service, authors_.prove(*record));
+            if (!record->is_well_formed()) {
+                of_.reports.push_back(
+                    {base::Report::Level::error,
+                     "policy not shared",
+                     {{"service", service},
+                      {"why", "this machine's certificate chain is too long for a signature"},
+                      {"do", "write the policy into mesh.yml"}}});
+            }
         }
         exchange_.spread_policy(service);
         has_changed_ = true;
@@ -171,6 +194,9 @@ void MeshRecords::take_document(Connection& from, base::ByteView packed, base::I
     const base::Result<envelope::MeshDocument> document = envelope::read_mesh_document(packed);
     const base::Result<void> added = document ? add_document(*document) : document.error();
     if (added) {
+        if (document_.held() == *document) {
+            exchange_.on_same_document(from.neighbour);
+        }
         return;
     }
     if (added.error().code != "outdated") {
@@ -209,18 +235,9 @@ base::Result<void> MeshRecords::add_document(const envelope::MeshDocument& docum
 
 base::Result<void> MeshRecords::upload_document(base::ByteView part, std::uint64_t offset,
                                                 std::uint64_t size) {
-    if (size > envelope::MeshDocument::packed_bytes_max) {
-        return envelope::too_large_mesh_document(size);
-    }
-    if (offset == 0) {
-        upload_.clear();
-    }
-    if (offset != upload_.size() || offset + part.size() > size) {
-        return base::Error{"bad-envelope", "the parts of a mesh configuration must come in order"};
-    }
-    upload_.insert(upload_.end(), part.begin(), part.end());
-    if (upload_.size() < size) {
-        return {};
+    if (const auto is_whole = envelope::add_mesh_part(upload_, part, offset, size);
+        !is_whole || !*is_whole) {
+        return is_whole ? base::Result<void>() : is_whole.error();
     }
     const auto document = envelope::read_mesh_document(std::exchange(upload_, {}));
     return document ? add_document(*document) : document.error();

@@ -8,8 +8,8 @@ namespace jetway::router {
 
 namespace {
 constexpr std::size_t records_frame_bytes = std::size_t{16} << 10U;
-constexpr std::size_t records_frame_overhead = 128;
-constexpr std::size_t proof_header_bytes = 3;
+constexpr std::size_t records_frame_overhead = 160;
+constexpr std::size_t proof_header_bytes = 5;  // in both lists of proofs
 }  // namespace
 
 void RecordExchange::compare(const Neighbour& neighbour) {
@@ -30,11 +30,36 @@ void RecordExchange::on_digest(LinkId link, std::uint64_t theirs) {
 void RecordExchange::on_mesh_version(LinkId link, const envelope::MeshVersion& theirs,
                                      base::Instant now) {
     const envelope::MeshVersion ours = document_.offered();
-    if (ours != theirs && ours.serial >= theirs.serial) {
+    if (ours == theirs) {
+        on_same_document(link);
+    } else if (ours.serial >= theirs.serial) {
         outboxes_[link].owes_document = true;
     }
     for (const envelope::MemberRecord& member : roster_.missing(now)) {
         outboxes_[link].members.insert(member.machine);
+    }
+}
+
+base::Result<base::Bytes> RecordExchange::on_mesh_part(LinkId link,
+                                                       const envelope::MeshPart& part) {
+    const base::Result<bool> is_whole =
+        envelope::add_mesh_part(received_parts_[link], part.bytes, part.offset, part.size);
+    if (is_whole && !*is_whole) {
+        return base::Bytes();
+    }
+    base::Bytes packed = std::move(received_parts_[link]);
+    received_parts_.erase(link);
+    if (is_whole) {
+        return packed;
+    }
+    // After a broken connection, parts are missing, and the sender begins again.
+    return part.offset == 0 ? base::Result<base::Bytes>(is_whole.error()) : base::Bytes();
+}
+
+void RecordExchange::on_same_document(LinkId link) {
+    if (const auto outbox = outboxes_.find(link); outbox != outboxes_.end()) {
+        outbox->second.owes_document = false;
+        outbox->second.document = nullptr;
     }
 }
 
@@ -63,6 +88,7 @@ void RecordExchange::spread_policy(const std::string& service) {
 }
 
 void RecordExchange::spread_document() {
+    packed_document_.reset();
     add_to_all([](Outbox& outbox) { outbox.owes_document = true; });
 }
 
@@ -82,6 +108,15 @@ std::uint64_t RecordExchange::digest() {
         digest_ = sum;
     }
     return *digest_;
+}
+
+std::shared_ptr<const base::Bytes> RecordExchange::packed_document() {
+    std::shared_ptr<const base::Bytes> packed = packed_document_.lock();
+    if (!packed) {
+        packed = std::make_shared<base::Bytes>(envelope::pack_mesh_document(*document_.held()));
+        packed_document_ = packed;
+    }
+    return packed;
 }
 
 void RecordExchange::send(base::Instant now) {
@@ -110,7 +145,7 @@ bool RecordExchange::send_next(const Neighbour& to, Outbox& outbox, base::Instan
             outbox.policies.insert(service);
         }
     }
-    if (!outbox.has_records() && !outbox.owes_digest) {
+    if (!outbox.has_records() && !outbox.owes_digest && !outbox.document) {
         return false;
     }
     base::Bytes body;
@@ -122,8 +157,9 @@ bool RecordExchange::send_next(const Neighbour& to, Outbox& outbox, base::Instan
     return true;
 }
 
-// The mesh configuration goes first, in a frame of its own, and then the revocations. A record that
-// fits into no frame of this neighbour is left out.
+// A small mesh configuration goes first, in a frame of its own, and then the revocations. A large
+// one goes last, in parts, so that it delays nothing else. A record is left out if it fits into no
+// frame of this neighbour, or if it is malformed: 0.2.0 would drop the whole frame.
 envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame_bytes_max,
                                                base::Instant now) {
     envelope::Records records;
@@ -132,22 +168,37 @@ envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame
         records.mesh_version = document_.offered();
     }
     if (std::exchange(outbox.owes_document, false) && document_.offered().serial > 0) {
-        base::Bytes packed = envelope::pack_mesh_document(*document_.held());
-        if (records_frame_overhead + packed.size() <= frame_bytes_max) {
-            records.mesh = std::move(packed);
+        outbox.document = packed_document();
+        outbox.document_sent = 0;
+        if (document_.held()->text.size() <= envelope::MeshDocument::legacy_text_bytes_max &&
+            records_frame_overhead + outbox.document->size() <= frame_bytes_max) {
+            records.mesh = *std::exchange(outbox.document, nullptr);
             return records;
         }
     }
-    const std::size_t limit = std::min(frame_bytes_max, records_frame_bytes);
+    const std::size_t limit =
+        std::clamp(frame_bytes_max, 2 * records_frame_overhead, records_frame_bytes);
+    if (outbox.document && !outbox.has_records()) {
+        const base::ByteView rest = base::ByteView(*outbox.document).subspan(outbox.document_sent);
+        const auto part = rest.first(std::min(rest.size(), limit - records_frame_overhead));
+        records.mesh_part = envelope::MeshPart{.size = outbox.document->size(),
+                                               .offset = outbox.document_sent,
+                                               .bytes = {part.begin(), part.end()}};
+        outbox.document_sent += part.size();
+        if (part.size() == rest.size()) {
+            outbox.document = nullptr;
+        }
+        return records;
+    }
     std::size_t used = records_frame_overhead;
     const auto take = [&](auto& keys, auto& into, const auto& find, const auto& size_of) {
         for (; !keys.empty(); keys.erase(keys.begin())) {
             auto record = find(*keys.begin());
-            const std::size_t size = record ? size_of(*record) : limit;
-            if (records_frame_overhead + size > limit) {
+            const std::size_t size = record ? size_of(*record) : 0;
+            if (!record || records_frame_overhead + size > frame_bytes_max) {
                 continue;
             }
-            if (used + size > limit) {
+            if (used > records_frame_overhead && used + size > limit) {
                 return;
             }
             used += size;
@@ -160,14 +211,20 @@ envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame
         [](const auto& record) { return envelope::pack_revocation(record).size(); });
     take(
         outbox.policies, records.policies,
-        [this](const std::string& service) { return policies_.record(service); },
+        [this](const std::string& service) {
+            const envelope::PolicyRecord* record = policies_.record(service);
+            return record != nullptr && record->is_well_formed() ? record : nullptr;
+        },
         [](const auto& record) {
             return envelope::pack_policy_record(record).size() + proof_header_bytes +
                    record.proof.size();
         });
     take(
         outbox.members, records.members,
-        [&](const std::string& machine) { return roster_.find_missing(machine, now); },
+        [&](const std::string& machine) {
+            const std::optional<envelope::MemberRecord> record = roster_.find_missing(machine, now);
+            return record && record->is_well_formed() ? record : std::nullopt;
+        },
         [](const auto& record) { return envelope::pack_member_record(record).size(); });
     return records;
 }

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -36,9 +37,16 @@ public:
 
     // Compares the records with a neighbour's. Call it for each new connection of a link.
     void compare(const Neighbour& neighbour);
-    void on_link_down(LinkId link) { outboxes_.erase(link); }
+    void on_link_down(LinkId link) {
+        outboxes_.erase(link);
+        received_parts_.erase(link);
+    }
     void on_digest(LinkId link, std::uint64_t theirs);
     void on_mesh_version(LinkId link, const envelope::MeshVersion& theirs, base::Instant now);
+    // Returns the packed mesh configuration with its last part, and no bytes before.
+    base::Result<base::Bytes> on_mesh_part(LinkId link, const envelope::MeshPart& part);
+    // That neighbour has our mesh configuration, so the rest of it needn't be sent.
+    void on_same_document(LinkId link);
 
     // Call these when a record was added or replaced here.
     void spread(const envelope::Revocation& revocation);
@@ -63,6 +71,8 @@ private:
         std::set<base::Bytes> revocations;  // their statements
         std::set<std::string> policies;     // their services
         std::set<std::string> members;
+        std::shared_ptr<const base::Bytes> document;  // while it is sent in parts
+        std::size_t document_sent = 0;
         std::uint64_t sent_until = 0;  // the connection's `bytes_out` after the last frame
 
         bool has_records() const {
@@ -73,6 +83,7 @@ private:
     template <typename Add>
     void add_to_all(const Add& add);
     std::uint64_t digest();
+    std::shared_ptr<const base::Bytes> packed_document();
     void send(base::Instant now);
     bool send_next(const Neighbour& to, Outbox& outbox, base::Instant now);
     envelope::Records take_records(Outbox& outbox, std::size_t frame_bytes_max, base::Instant now);
@@ -84,6 +95,8 @@ private:
     const NewestDocument& document_;
     const Roster& roster_;
     std::map<LinkId, Outbox> outboxes_;  // only of links with something to send
+    std::map<LinkId, base::Bytes> received_parts_;
+    std::weak_ptr<const base::Bytes> packed_document_;  // one copy for all outboxes
     std::optional<std::uint64_t> digest_;
 };
 

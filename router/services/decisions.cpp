@@ -34,7 +34,9 @@ void LocalServices::restore(const Decisions& decisions, base::Instant now) {
     for (const envelope::PolicyRecord& record : decisions.policies) {
         merge_policy(record);
     }
-    policies_.compare_deployed(decisions.file_policies, may_clear_policy());
+    if (!decisions.are_file_policies_lost) {
+        policies_.compare_deployed(decisions.file_policies, may_clear_policy());
+    }
     for (const ConfiguredService& service : deployment_.services) {
         entries_changed(service.name);
     }

@@ -30,6 +30,7 @@ struct Decisions {
     std::map<std::string, std::string> file_policies{};  // to notice a change of the file
     std::vector<Instance> instances{};
     bool drains_all = false;
+    bool are_file_policies_lost = false;  // then no policy of the file counts as changed
 
     friend bool operator==(const Decisions&, const Decisions&) = default;
 };

@@ -28,7 +28,8 @@ StoredState::StoredState(Carriers& carriers, Discovery& discovery, IsTransient i
 // Reads what belongs into `file` from `path`, which may be in another folder.
 template <typename T>
 std::optional<T> StoredState::load(File& file, const std::string& path,
-                                   base::Result<T> (*parse)(std::string_view)) {
+                                   base::Result<T> (*parse)(std::string_view),
+                                   T (*salvage)(std::string_view)) {
     const base::Result<std::string> text = io::read_regular_file(path, state_file_bytes_max);
     base::Result<T> content = text ? parse(*text) : text.error();
     std::error_code failed;
@@ -48,7 +49,7 @@ std::optional<T> StoredState::load(File& file, const std::string& path,
     if (failed && is_own) {
         file.path.clear();
     }
-    return std::nullopt;
+    return text ? std::optional(salvage(*text)) : std::nullopt;
 }
 
 void StoredState::configure(const config::MachineConfig& machine, const std::string& folder) {
@@ -72,7 +73,8 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
             std::ranges::copy(folders->existing(revocations), std::inserter(paths, paths.end()));
         }
         for (const std::string& path : paths) {
-            if (const auto stored = load(revocations_, path, config::parse_revocations)) {
+            if (const auto stored = load(revocations_, path, config::parse_revocations,
+                                         config::salvage_revocations)) {
                 router.restore(*stored);
             }
         }
@@ -89,7 +91,8 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
     const std::string decisions = machine.name + ".decisions.json";
     const std::vector<std::string> earlier = state.existing(decisions);
     if (move(decisions_, state.path(decisions)) && !earlier.empty()) {
-        const auto stored = load(decisions_, earlier.front(), config::parse_decisions);
+        const auto stored =
+            load(decisions_, earlier.front(), config::parse_decisions, config::salvage_decisions);
         if (stored && !has_started_) {
             router.restore(*stored, carriers_.loop().now());
         }
@@ -102,7 +105,8 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
 }
 
 void StoredState::restore_members(const std::string& path) {
-    std::optional<config::StoredMembers> stored = load(members_, path, config::parse_members);
+    std::optional<config::StoredMembers> stored =
+        load(members_, path, config::parse_members, config::salvage_members);
     if (!stored) {
         return;
     }

@@ -52,7 +52,8 @@ private:
 
     template <typename T>
     std::optional<T> load(File& file, const std::string& path,
-                          base::Result<T> (*parse)(std::string_view));
+                          base::Result<T> (*parse)(std::string_view),
+                          T (*salvage)(std::string_view));
     void check_folders(const config::MachineConfig& machine, const StateFolders& state,
                        const StateFolders& certificates);
     void restore_members(const std::string& path);

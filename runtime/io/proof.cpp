@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 
 #include "runtime/io/openssl.h"
 #include "runtime/io/x509_file.h"
@@ -45,7 +46,11 @@ base::Bytes make_proof(const TlsContext& tls, base::ByteView message) {
     STACK_OF(X509)* intermediates = nullptr;
     SSL_CTX_get0_chain_certs(tls.native(), static_cast<void*>(&intermediates));
     for (int i = 0; i < sk_X509_num(intermediates); ++i) {
-        PEM_write_bio_X509(pem.get(), sk_X509_value(intermediates, i));
+        // A root proves nothing to a reader that doesn't have it already.
+        if (X509* one = sk_X509_value(intermediates, i);
+            (X509_get_extension_flags(one) & EXFLAG_SS) == 0) {
+            PEM_write_bio_X509(pem.get(), one);
+        }
     }
     BUF_MEM* text = nullptr;
     BIO_get_mem_ptr(pem.get(), &text);

@@ -86,7 +86,7 @@ class Applying(AppliedMesh):
                             ("names.domain: a.internal", "`names: {domain: …}`"),
                             ("acess: {}", "did you mean `access`"),
                             ("seeds: ['tcp://a.example:1']", "tls://host:port"),
-                            ("#" * 40_000, "the limit is 32768")):
+                            ("#" * 1_048_577, "the limit is 1048576")):
             done = self.apply(text)
             self.assertEqual(done.returncode, 3, text[:40])
             self.assertIn(words, done.stderr)
@@ -161,7 +161,7 @@ class FailingClosed(AppliedMesh):
             (present.replace(b"[app]", b"[hub]"), None, "forbidden", "not signed by a CA"),
             (replayed, None, "outdated", "serial 1 is older than the one in force"),
             (present[:-5], None, "bad-record", "is damaged"),
-            (present, 1 << 20, "too-large", "the limit is"),
+            (present, 2 << 20, "too-large", "the limit is"),
         ):
             with self.assertRaisesRegex(Exception, words) as refusal:
                 self.routers["store"].ask("certificates", mesh=base64.b64encode(document).decode(),

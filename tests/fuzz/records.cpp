@@ -25,6 +25,9 @@ void records(base::ByteView bytes) {
         ensure(config::parse_members(config::members_text({read->members, {}})).has_value(),
                "a member from a neighbour can be stored");
     }
+    const auto salvaged = config::salvage_decisions(base::as_text(bytes));
+    ensure(config::parse_decisions(config::decisions_text(salvaged)).has_value(),
+           "what is salvaged from a file can be stored");
     if (const auto members = config::parse_members(base::as_text(bytes))) {
         const auto same = config::parse_members(config::members_text(*members));
         ensure(same && *same == *members, "members come back as they were");

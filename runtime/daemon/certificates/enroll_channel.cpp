@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "envelope/hello.h"
+#include "envelope/mesh_document.h"
 
 namespace jetway::daemon {
 
@@ -10,6 +11,11 @@ namespace {
 
 constexpr std::uint32_t enroll_frame_bytes_max = 64U << 10U;
 constexpr base::Duration enroll_timeout = std::chrono::seconds(15);
+
+// At 80 kbit/s.
+base::Duration slow_transfer_time(std::size_t bytes) {
+    return std::chrono::microseconds(100 * static_cast<std::int64_t>(bytes));
+}
 
 base::Bytes frame_of(envelope::Kind kind, base::ByteView body) {
     base::Bytes frame;
@@ -36,10 +42,11 @@ EnrollChannel::EnrollChannel(io::Loop& loop, std::unique_ptr<io::Stream> stream,
     : stream_(std::move(stream)),
       on_message_(std::move(on_message)),
       reader_(enroll_frame_bytes_max),
+      until_(loop.now() + enroll_timeout),
       deadline_(loop, [this] {
           tell(base::Error{"timeout", "the other end is silent"});
       }) {
-    deadline_.set(loop.now() + enroll_timeout);
+    deadline_.set(until_);
     stream_->set_handler(this);
     stream_->start_reading();
 }
@@ -51,9 +58,15 @@ void EnrollChannel::send(const enrollment::Message& message) {
     }
 }
 
+void EnrollChannel::expect_mesh_document() {
+    expects_mesh_document_ = true;
+    reader_.set_max_frame(2 * envelope::MeshDocument::packed_bytes_max);  // it comes as Base64
+}
+
 void EnrollChannel::finish(const enrollment::Message& last) {
     deadline_.cancel();
-    stream_->end_with(frame_of(envelope::Kind::enroll, pack_message(last)), enroll_timeout);
+    stream_->end_with(frame_of(envelope::Kind::enroll, pack_message(last)),
+                      enroll_timeout + slow_transfer_time(last.mesh.size()));
 }
 
 void EnrollChannel::refuse(const base::Error& why) {
@@ -64,6 +77,10 @@ void EnrollChannel::refuse(const base::Error& why) {
 }
 
 void EnrollChannel::on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
+    if (expects_mesh_document_) {
+        until_ += slow_transfer_time(bytes.size());
+        deadline_.set(until_);
+    }
     std::optional<base::Result<enrollment::Message>> result;
     const envelope::FrameFault fault =
         reader_.feed(bytes, &owner, [&](const envelope::Frame& frame) {

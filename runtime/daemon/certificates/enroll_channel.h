@@ -22,6 +22,8 @@ public:
 
     // The two ends take turns.
     void send(const enrollment::Message& message);
+    // Allows an answer as long as the largest mesh configuration, and the time for what arrives.
+    void expect_mesh_document();
     // These close the connection.
     void finish(const enrollment::Message& last);
     void refuse(const base::Error& why);
@@ -37,6 +39,8 @@ private:
     std::unique_ptr<io::Stream> stream_;
     OnMessage on_message_;
     envelope::FrameReader reader_;
+    base::Instant until_;
+    bool expects_mesh_document_ = false;
     io::Timer deadline_;
 };
 

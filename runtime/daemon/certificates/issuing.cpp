@@ -107,6 +107,10 @@ base::Result<enrollment::Message> Issuing::join(const enrollment::Message& messa
         return free.error();
     }
     const router::NewestDocument& mesh = carriers_.router().records().document();
+    if (message.large_mesh.empty() && mesh.held() &&
+        mesh.held()->text.size() > envelope::MeshDocument::legacy_text_bytes_max) {
+        return base::Error{"too-large", "this mesh's mesh.yml needs Jetway 0.3.0: upgrade first"};
+    }
     if (mesh.is_in_doubt()) {
         return base::Error{
             "forbidden",

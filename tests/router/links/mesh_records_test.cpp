@@ -86,13 +86,45 @@ TEST_SUITE("router.mesh_records") {
         SUBCASE("oversized") {
             bad = envelope::pack_mesh_document(
                 ca_document(3, std::string(envelope::MeshDocument::text_bytes_max + 1, '#')));
-            reason = "has 32769 bytes, and the limit is 32768";
+            reason = "has 1048577 bytes, and the limit is 1048576";
         }
         send({.mesh = bad});
         mesh.wait(seconds(1));
         CHECK(has_reported(reason));
         CHECK(held() == good);
         CHECK_FALSE(neighbour->closed());
+    }
+
+    TEST_CASE("a large document travels in parts that fit the neighbour's frames and our queue") {
+        Mesh mesh;
+        const auto small = [](Options& options) {
+            options.terminal.max_frame = 4'096;
+            options.terminal.queue = 16'384;
+        };
+        line(mesh, small, small);
+        std::map<std::string, sim::HostRecords> hosts;
+        for (const char* name : {"a", "b", "c"}) {
+            hosts[name].on_start(mesh[name], mesh[name].options(), nullptr, mesh.now);
+        }
+        const auto document = ca_document(1, std::string(100'000, '#'));
+        REQUIRE(mesh["a"].records(mesh.now).add_document(document));
+        mesh.wait(seconds(60));
+        CHECK(mesh["c"].records().document().held() == document);
+    }
+
+    TEST_CASE_FIXTURE(RouterWithNeighbour, "a document with a missing part can begin again") {
+        const Bytes packed = envelope::pack_mesh_document(ca_document(1));
+        const auto send_part = [&](std::size_t offset, std::size_t size) {
+            const ByteView part = ByteView(packed).subspan(offset, size);
+            send({.mesh_part =
+                      envelope::MeshPart{packed.size(), offset, {part.begin(), part.end()}}});
+        };
+        send_part(0, 10);
+        send_part(20, packed.size() - 20);
+        CHECK_FALSE(mesh["a"].records().document().held());
+        send_part(0, 20);
+        send_part(20, packed.size() - 20);
+        CHECK(mesh["a"].records().document().held() == ca_document(1));
     }
 
     TEST_CASE_FIXTURE(RouterWithNeighbour, "of two equal serials, the later one wins") {
