@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/units.h"
+#include "base/spelling.h"
 #include "config/deprecated.h"
 #include "config/machine.h"
 #include "config/settings.h"
@@ -275,6 +276,11 @@ std::optional<services::Check> read_check(const Section& section, std::string_vi
     const YamlNode* node = section.find(name);
     if (node == nullptr) {
         return std::nullopt;
+    }
+    if (node->kind == YamlNode::Kind::scalar && !base::parse_bool(node->text).value_or(true)) {
+        present.kind = services::Check::Kind::off;
+        present.what.clear();
+        return present;
     }
     const Section check(*node, "a map such as `{http: /health, interval: 10s}`",
                         section.problems());

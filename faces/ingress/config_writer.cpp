@@ -63,11 +63,11 @@ void ConfigWriter::add_backend(const std::string& name, std::string_view own_set
     std::vector<Server> twins = servers;
     for (Server& twin : twins) {
         twin.options += twin.is_encrypted ? " alpn h2" : " proto h2";
-        twin.options += twin.is_static ? " track " + name + "/" + twin.name : "";
+        twin.options += twin.is_checked ? " track " + name + "/" + twin.name : "";
     }
     for (Server& server : servers) {
         server.options +=
-            server.is_static ? " check inter 2s fastinter 500ms downinter 1s fall 2 rise 1" : "";
+            server.is_checked ? " check inter 2s fastinter 500ms downinter 1s fall 2 rise 1" : "";
     }
     add("\nbackend " + name + " from endpoints\n");
     add(own_settings);

@@ -34,7 +34,8 @@ struct Server {
     std::uint32_t weight = 1;  // 1 to 256
     std::string options{};     // quoted already
     bool is_encrypted = false;
-    bool is_static = false;           // HAProxy checks it, and it comes and goes only by a reload
+    bool is_static = false;           // it comes and goes only by a reload
+    bool is_checked = false;          // by HAProxy
     std::uint16_t port = 0;           // of a static one
     bool follows_name = false;        // its IP address can change
     std::uint32_t id = 0;             // its place in the hash; ConfigWriter sets it

@@ -48,6 +48,7 @@ std::vector<Server> static_servers(const Placement& placement, const ResolvedEnd
              .options = is_https(endpoint) ? tls_options(endpoint, resolved) : "",
              .is_encrypted = is_https(endpoint),
              .is_static = true,
+             .is_checked = placement.is_checked,
              .port = endpoint.port,
              .follows_name = !has_ip_address(endpoint),
              .tls_name = is_https(endpoint) && !has_ip_address(endpoint)

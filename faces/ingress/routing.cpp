@@ -185,12 +185,15 @@ Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dea
         section.read_choice("kind", {"dedicated", "tier"})
             .value_or(static_cast<std::size_t>(Placement::Kind::tier)));
     read_endpoints(section, placement);
-    placement.check = read_path(section, "check");
+    const YamlNode* check = section.find("check");
+    placement.is_checked = check == nullptr || base::parse_bool(check->text).value_or(true);
+    placement.check = placement.is_checked ? read_path(section, "check") : "";
     placement.rules = read_rules(section, "rules", dead_rules);
     read_retry_on(section, placement);
     placement.has_retries = section.find("retries") != nullptr;
     placement.has_timeout = section.find("timeout") != nullptr;
-    if (!placement.check.empty() && placement.endpoints.empty() && !placement.services.empty()) {
+    if ((!placement.check.empty() || !placement.is_checked) && placement.endpoints.empty() &&
+        !placement.services.empty()) {
         problems.warn(section.place_of("check"),
                       "check: it has no effect on `mesh:` endpoints; give the service a `check` of "
                       "its own");

@@ -64,6 +64,7 @@ struct Placement {
     std::vector<envelope::InstanceAddress> endpoints;  // http and https
     std::vector<std::string> services;  // of the mesh: their instances are endpoints, too
     std::string check;                  // the path of a health check; empty: only connects
+    bool is_checked = true;             // false with `check: off`
     std::vector<Rule> rules;
     std::optional<Canary> canary;
     Limit limit;

@@ -128,7 +128,7 @@ const std::vector<RequestKind>& request_kinds() {
                        {"lease", Type::text,
                         "register again within this time, such as 30s, or it is removed"},
                        {"check", Type::text,
-                        "the health check, such as `http=/health interval=2s`"}},
+                        "the health check, such as `http=/health interval=2s`, or `off`"}},
          .respond = by_services,
          .changes = true},
         {.name = "deregister",

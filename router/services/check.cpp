@@ -15,7 +15,7 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 4> kinds = {"tcp", "http", "https", "command"};
+constexpr std::array<std::string_view, 5> kinds = {"tcp", "http", "https", "command", "off"};
 constexpr std::string_view usual_path = "/health";
 constexpr std::size_t max_path = 256;
 constexpr std::size_t max_command = 4'096;
@@ -63,12 +63,13 @@ Result<void> Check::set(std::string_view name, std::string_view value) {
     const auto* const found = std::find(kinds.begin(), kinds.end(), name);
     if (found == kinds.end()) {
         return Error{"EINVAL",
-                     "a check has tcp, http, https, command, interval, timeout, healthy and "
+                     "a check has tcp, http, https, command, off, interval, timeout, healthy and "
                      "unhealthy, not " +
                          base::in_quotes(name)};
     }
     const Kind wanted = static_cast<Kind>(found - kinds.begin());
-    if (wanted == Kind::tcp && !value.empty() && !base::parse_bool(value).value_or(false)) {
+    const bool is_flag = wanted == Kind::tcp || wanted == Kind::off;
+    if (is_flag && !value.empty() && !base::parse_bool(value).value_or(false)) {
         return expected(name, "no value", value);
     }
     if (wanted == Kind::command && (value.empty() || value.size() > max_command)) {
@@ -82,7 +83,7 @@ Result<void> Check::set(std::string_view name, std::string_view value) {
         return expected(name, "a path such as `/health`", value);
     }
     kind = wanted;
-    what = wanted == Kind::tcp ? "" : value;
+    what = is_flag ? "" : value;
     return {};
 }
 

@@ -5,6 +5,7 @@
 //   http=PATH       it answers GET PATH with a status from 200 to 399
 //   https=PATH      the same over TLS; any certificate will do
 //   command=TEXT    the command ends with 0; /bin/sh runs it on the instance's machine
+//   off             nothing is asked: only a failed connection takes it out, for a moment
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,7 @@
 namespace jetway::services {
 
 struct Check {
-    enum class Kind : std::uint8_t { tcp, http, https, command };
+    enum class Kind : std::uint8_t { tcp, http, https, command, off };
 
     Kind kind = Kind::tcp;
     std::string what{};  // the path for `http` and `https`, or the command

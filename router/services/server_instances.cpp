@@ -23,6 +23,9 @@ constexpr std::size_t max_version = 512;  // as in HELLO
 // one who doesn't.
 Check with_grace(Check check) {
     check.timeout += std::chrono::seconds(1);
+    if (check.kind == Check::Kind::off) {
+        check.unhealthy = 1;  // no probe would confirm a failure
+    }
     return check;
 }
 
@@ -197,7 +200,11 @@ std::vector<LocalServices::InstanceProbe> LocalServices::begin_probes(base::Inst
             const auto& [service, address] = due->id;
             const Registration& one = *registrations_.find(service, address);
             instance_prober_.begin(due->id, with_grace(one.check), now);
-            probes.push_back({service, one.where, one.check});
+            if (one.check.kind == Check::Kind::off) {
+                on_probed(due->id, ProbeOutcome::answered, {}, now);
+            } else {
+                probes.push_back({service, one.where, one.check});
+            }
         }
     }
     return probes;

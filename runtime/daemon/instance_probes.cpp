@@ -140,10 +140,14 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
         });
         return nullptr;
     }
+    // MariaDB and sshd block a host whose connections end without a login, so they must not see it.
+    const bool is_tcp = !address.is_unix_socket();
     return std::make_shared<io::Dialler>(
-        loop, endpoint_of(address), check.timeout,
-        [done, preface](const base::Result<std::unique_ptr<io::Stream>>& stream) {
-            if (stream && !preface.empty()) {
+        loop, endpoint_of(address), check.timeout, io::Dialler::HalfOpen{},
+        [done, preface, is_tcp](const base::Result<std::unique_ptr<io::Stream>>& stream) {
+            if (stream && is_tcp) {
+                (*stream)->reset({});
+            } else if (stream && !preface.empty()) {
                 (*stream)->end_with(preface, std::chrono::seconds(1));
             }
             done(stream ? base::Result<void>() : stream.error());

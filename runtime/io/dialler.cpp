@@ -1,5 +1,6 @@
 #include "runtime/io/dialler.h"
 
+#include <netinet/tcp.h>
 #include <uv.h>
 
 #include <algorithm>
@@ -20,15 +21,24 @@ namespace {
 // An address that hasn't answered for this long gets company: the next one is tried too.
 constexpr auto head_start = std::chrono::milliseconds(250);
 
+// Where the system doesn't know this option, the handshake is completed as usual.
+void delay_last_ack(const uv_tcp_t* socket) {
+    const int off = 0;
+    if (int fd = -1; uv_fileno(reinterpret_cast<const uv_handle_t*>(socket), &fd) == 0) {
+        ::setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &off, sizeof off);
+    }
+}
+
 }  // namespace
 
 class Dialler::Attempt {
 public:
     Attempt(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
-            std::optional<std::uint16_t> from_port)
+            std::optional<std::uint16_t> from_port, bool is_half_open = false)
         : loop_(loop),
           to_(to),
           from_port_(from_port),
+          is_half_open_(is_half_open),
           on_done_(std::move(on_done)),
           next_try_(loop, [this] { connect_next(); }),
           timer_(loop, [this] { timed_out(); }) {
@@ -100,7 +110,15 @@ private:
             return true;
         }
         auto tcp = std::make_unique<uv_tcp_t>();
-        ensure(uv_tcp_init(&loop_.state().uv, tcp.get()) == 0, "libuv can make a TCP handle");
+        // With a family, libuv makes the socket at once, so that it can get options.
+        const auto family = static_cast<unsigned>(is_half_open_ ? address.family() : AF_UNSPEC);
+        if (const int made = uv_tcp_init_ex(&loop_.state().uv, tcp.get(), family); made < 0) {
+            why_ = uv_error(made, "can't connect to " + to_.text());
+            return false;
+        }
+        if (is_half_open_) {
+            delay_last_ack(tcp.get());
+        }
         tcp->data = this;
         connecting_.emplace_back(reinterpret_cast<uv_stream_t*>(tcp.get()));
         uv_tcp_t* const socket = tcp.release();
@@ -162,6 +180,7 @@ private:
     Loop& loop_;
     Endpoint to_;
     std::optional<std::uint16_t> from_port_;
+    bool is_half_open_;
     Done on_done_;
     std::vector<SocketAddress> addresses_;
     base::Instant deadline_{};
@@ -177,6 +196,10 @@ private:
 Dialler::Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
                  std::optional<std::uint16_t> from_port)
     : attempt_(std::make_unique<Attempt>(loop, to, timeout, std::move(on_done), from_port)) {}
+
+Dialler::Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, HalfOpen, Done on_done)
+    : attempt_(
+          std::make_unique<Attempt>(loop, to, timeout, std::move(on_done), std::nullopt, true)) {}
 
 Dialler::~Dialler() = default;
 

@@ -30,6 +30,10 @@ public:
     // have the same port afterwards.
     Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, Done on_done,
             std::optional<std::uint16_t> from_port = std::nullopt);
+    // A dial that only finds out whether somebody listens. The last ACK of the TCP handshake is
+    // held back for 200 ms. If `on_done` resets the stream, the server's program never sees it.
+    struct HalfOpen {};
+    Dialler(Loop& loop, const Endpoint& to, base::Duration timeout, HalfOpen, Done on_done);
     ~Dialler();
     Dialler(const Dialler&) = delete;
     Dialler& operator=(const Dialler&) = delete;
