@@ -450,7 +450,10 @@ void add_serve(CLI::App& verb, Context& context) {
         verb.add_flag("--json-data", options->json, "the command prints JSON; streams carry bytes");
     verb.add_flag("--raw", options->raw, "the command prints bytes")->excludes(json);
     add_router_options(verb, options->router);
-    verb.callback([options, limit, &context] {
+    verb.callback([options, limit, &verb, &context] {
+        options->entry.own = {.weight = verb.count("--weight") > 0,
+                              .version = verb.count("--version") > 0,
+                              .capabilities = verb.count("--capabilities") > 0};
         options->exec.limits_streams = limit->count() > 0;
         context.exit_code = run_serve(*options);
     });

@@ -133,6 +133,8 @@ base::Result<services::Decisions> decisions_of(const Json& state) {
                                  .check = row.at("check"),
                                  .is_draining = row.at("draining"),
                                  .is_unhealthy = row.at("unhealthy")});
+        all.instances.back().own =
+            envelope::OwnValues::of(row.value("own", std::vector<std::string>()));
     }
     return all;
 }
@@ -213,6 +215,9 @@ std::string decisions_text(const services::Decisions& decisions) {
                              {"check", instance.check},
                              {"draining", instance.is_draining},
                              {"unhealthy", instance.is_unhealthy}});
+        if (instance.own != envelope::OwnValues()) {
+            instances.back()["own"] = instance.own.names();
+        }
     }
     return state_text({{"format", state_format},
                        {"policies", std::move(policies)},

@@ -1,6 +1,7 @@
 #include "envelope/service_entry.h"
 
 #include <algorithm>
+#include <array>
 
 #include "envelope/address.h"
 #include "envelope/cursor.h"
@@ -17,16 +18,33 @@ Error bad(std::string detail) {
     return {"bad-hello", std::move(detail)};
 }
 
+constexpr std::array<std::pair<std::string_view, bool OwnValues::*>, 3> own_value_names = {
+    {{"weight", &OwnValues::weight},
+     {"version", &OwnValues::version},
+     {"capabilities", &OwnValues::capabilities}}};
+
+void mark_own(OwnValues& own, std::string_view name) {
+    for (const auto& [known, flag] : own_value_names) {
+        own.*flag = own.*flag || name == known;
+    }
+}
+
 // Reads a key that stays on this machine, or skips an unknown one.
 bool read_local_key(Cursor& cursor, std::string_view key, ServiceEntry& entry) {
     std::uint64_t slots = 0;
     if (Cursor number = cursor; key == "concurrency" && number.read_unsigned(slots)) {
         entry.concurrency = static_cast<std::uint32_t>(std::clamp<std::uint64_t>(slots, 1, 65'535));
     }
+    std::uint32_t count = 0;
+    if (Cursor list = cursor; key == "own" && list.read_array(count)) {
+        for (std::string_view name; count > 0 && list.read_text(name); --count) {
+            mark_own(entry.own, name);
+        }
+    }
     return cursor.skip();
 }
 
-Result<ServiceEntry> read_service(Cursor& cursor) {
+Result<ServiceEntry> read_service(Cursor& cursor, bool sends_defaults) {
     ServiceEntry entry;
     std::string_view name;
     std::uint32_t keys = 0;
@@ -40,6 +58,10 @@ Result<ServiceEntry> read_service(Cursor& cursor) {
                 (!known && !read_local_key(cursor, key, entry))) {
                 return bad("a service's `" + std::string(key.substr(0, max_name)) +
                            "` is of the wrong type or out of its range");
+            }
+            if ((key == "weight" && entry.weight == 1 && !sends_defaults) ||
+                (key == "version" && entry.version.empty())) {
+                mark_own(entry.own, key);
             }
         }
     } else {
@@ -58,6 +80,24 @@ Result<ServiceEntry> read_service(Cursor& cursor) {
 
 }  // namespace
 
+OwnValues OwnValues::of(const std::vector<std::string>& names) {
+    OwnValues own;
+    for (const std::string& name : names) {
+        mark_own(own, name);
+    }
+    return own;
+}
+
+std::vector<std::string> OwnValues::names() const {
+    std::vector<std::string> names;
+    for (const auto& [name, flag] : own_value_names) {
+        if (this->*flag) {
+            names.emplace_back(name);
+        }
+    }
+    return names;
+}
+
 bool read_short_text(Cursor& cursor, std::string& to) {
     std::string_view text;
     if (!cursor.read_text(text) || text.size() > max_short_text) {
@@ -67,7 +107,8 @@ bool read_short_text(Cursor& cursor, std::string& to) {
     return true;
 }
 
-Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_services) {
+Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_services,
+                                                bool sends_defaults) {
     std::uint32_t count = 0;
     if (!cursor.read_array(count)) {
         return bad("`services` must be an array");
@@ -77,7 +118,7 @@ Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_
     }
     std::vector<ServiceEntry> services;
     for (std::uint32_t i = 0; i < count; ++i) {
-        Result<ServiceEntry> service = read_service(cursor);
+        Result<ServiceEntry> service = read_service(cursor, sends_defaults);
         if (!service) {
             return service.error();
         }
@@ -145,10 +186,18 @@ void append_service_keys(Packer& packer, const ServiceEntry& entry) {
 void append_services(Packer& packer, const std::vector<ServiceEntry>& services) {
     packer.array(services.size());
     for (const ServiceEntry& service : services) {
-        packer.map(1 + optional_service_keys(service) + (service.concurrency == 1 ? 0U : 1U));
+        const std::vector<std::string> own = service.own.names();
+        packer.map(1 + optional_service_keys(service) + (service.concurrency == 1 ? 0U : 1U) +
+                   (own.empty() ? 0U : 1U));
         append_service_keys(packer, service);
         if (service.concurrency != 1) {
             packer.text("concurrency").number(service.concurrency);
+        }
+        if (!own.empty()) {
+            packer.text("own").array(own.size());
+            for (const std::string& name : own) {
+                packer.text(name);
+            }
         }
     }
 }

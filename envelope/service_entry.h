@@ -18,12 +18,27 @@ inline constexpr std::uint32_t max_weight = 65'535;
 inline constexpr std::size_t max_short_text = 512;  // bytes
 inline constexpr std::uint32_t max_capabilities = 64;
 
+// The values that an instance has set itself. The deployment file doesn't replace them, even if
+// they equal the defaults.
+struct OwnValues {
+    bool weight = false;
+    bool version = false;
+    bool capabilities = false;
+
+    // From and to the names of the values. Unknown names are ignored.
+    static OwnValues of(const std::vector<std::string>& names);
+    std::vector<std::string> names() const;
+
+    friend bool operator==(const OwnValues&, const OwnValues&) = default;
+};
+
 struct ServiceEntry {
     std::string name;
     std::vector<std::string> capabilities;
     std::string version;       // may be empty
     std::uint32_t weight = 1;  // 1 to max_weight
     std::uint32_t concurrency = 1;  // its slots in a worker pool; catalogs leave it out
+    OwnValues own{};                // catalogs leave it out
 
     friend bool operator==(const ServiceEntry&, const ServiceEntry&) = default;
 };
@@ -32,8 +47,10 @@ struct ServiceEntry {
 bool read_short_text(Cursor& cursor, std::string& to);
 
 // Reads an array of services, each of them a name or a map. Errors have the code `bad-hello`;
-// reserved names and more than `max_services` are errors.
-base::Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_services);
+// reserved names and more than `max_services` are errors. With `sends_defaults`, the client may
+// write a weight of 1 that its program has not set, as the C++ library of 0.2.0 does.
+base::Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_services,
+                                                      bool sends_defaults = false);
 void append_services(Packer& packer, const std::vector<ServiceEntry>& services);
 
 // These three are for maps that also have other keys, as in a catalog. read_service_key reads the

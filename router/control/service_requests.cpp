@@ -262,7 +262,10 @@ Result<std::optional<Registration>> change_services(LocalServices& services,
              .weight = number(request, "weight", 1),
              .capabilities = words_of(argument(request, "capabilities")),
              .check = argument(request, "check"),
-             .until = *lease < base::never - now ? now + *lease : base::never}));
+             .until = *lease < base::never - now ? now + *lease : base::never,
+             .own = {.weight = request.numbers.contains("weight"),
+                     .version = request.texts.contains("version"),
+                     .capabilities = request.texts.contains("capabilities")}}));
     }
     if (request.name == "deregister") {
         return with(services.deregister(service, address));

@@ -23,7 +23,8 @@ Decisions LocalServices::decisions() const {
                                          .capabilities = one.service.capabilities,
                                          .check = one.requested_check,
                                          .is_draining = one.draining,
-                                         .is_unhealthy = one.set_unhealthy});
+                                         .is_unhealthy = one.set_unhealthy,
+                                         .own = one.service.own});
             }
         }
     }
@@ -60,7 +61,8 @@ void LocalServices::restore(const Decisions::Instance& stored) {
                                                    .version = stored.version,
                                                    .weight = stored.weight,
                                                    .capabilities = stored.capabilities,
-                                                   .check = stored.check});
+                                                   .check = stored.check,
+                                                   .own = stored.own});
         if (!registered) {
             report("registration not restored",
                    {{"service", stored.service},

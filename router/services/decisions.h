@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "envelope/records.h"
+#include "envelope/service_entry.h"
 
 namespace jetway::services {
 
@@ -22,6 +23,7 @@ struct Decisions {
         std::string check{};
         bool is_draining = false;
         bool is_unhealthy = false;
+        envelope::OwnValues own{};
 
         friend bool operator==(const Instance&, const Instance&) = default;
     };

@@ -171,14 +171,15 @@ const ConfiguredService* LocalServices::listed_without_address(std::string_view 
 }
 
 envelope::ServiceEntry LocalServices::with_listed_values(envelope::ServiceEntry instance) const {
+    const envelope::OwnValues own = std::exchange(instance.own, {});
     if (const ConfiguredService* listed = listed_without_address(instance.name)) {
-        if (instance.version.empty()) {
+        if (instance.version.empty() && !own.version) {
             instance.version = listed->version;
         }
-        if (instance.weight == 1) {
+        if (instance.weight == 1 && !own.weight) {
             instance.weight = listed->weight;
         }
-        if (instance.capabilities.empty()) {
+        if (instance.capabilities.empty() && !own.capabilities) {
             instance.capabilities = listed->capabilities;
         }
     }

@@ -71,6 +71,7 @@ public:
         std::vector<std::string> capabilities{};
         std::string_view check{};           // see parse_check()
         base::Instant until = base::never;  // it is removed then
+        envelope::OwnValues own{};
     };
     base::Result<Registration> register_instance(const NewInstance& instance);
     base::Result<Registration> deregister(std::string_view service, std::string_view address);

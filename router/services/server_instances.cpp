@@ -121,7 +121,8 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
     Registration& one = put({.name = std::string(instance.service),
                              .capabilities = instance.capabilities,
                              .version = std::string(instance.version),
-                             .weight = static_cast<std::uint32_t>(instance.weight)},
+                             .weight = static_cast<std::uint32_t>(instance.weight),
+                             .own = instance.own},
                             *address, *check);
     one.draining = drained;
     one.requested_check = instance.check;

@@ -366,7 +366,7 @@ void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handl
                                 service.capabilities);
     core_->protocol.attach(
         {service.name, static_cast<int>(service.weight), service.version, service.capabilities,
-         concurrency},
+         concurrency, service.own.names()},
         [this, done = std::move(done)](const std::optional<JetwayError>& error) {
             later([done, error] { done(error ? error_from(*error) : base::Result<void>()); });
         });

@@ -123,10 +123,11 @@ export class BaseClient {
       if (this.#protocol.serves(name)) {
         throw new Error(`this client serves ${name} already`);
       }
-      const details = weight !== undefined || version !== undefined || capabilities.length > 0;
+      const details = weight !== undefined || version !== undefined || options.capabilities !== undefined;
+      const own = [...(weight === 1 ? ["weight"] : []), ...(options.capabilities?.length === 0 ? ["capabilities"] : [])];
       const service: Service = {
         name, capabilities, concurrency, timeout,
-        entry: details ? { name, weight, version, capabilities } : name,
+        entry: details ? { name, weight, version, capabilities, ...(own.length > 0 && { own }) } : name,
         attached: resolve,
         failed: reject,
         handle: this.#starter(handler, concurrency),

@@ -16,6 +16,7 @@ from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Option
 
 from . import client as _asyncio
 from . import forks, streams, trace
+from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending, in_main_thread
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
 from .records import REQUEST, SEND
@@ -51,8 +52,8 @@ class Client:
         """This connection's own address. Empty while there is no connection."""
         return self._client.address
 
-    def serve(self, name: str, handler: Callable[[Envelope], Any], *, concurrency: int = 1, weight: int = 1,
-              version: Optional[str] = None, capabilities: Sequence[str] = (),
+    def serve(self, name: str, handler: Callable[[Envelope], Any], *, concurrency: int = 1, weight: int = WEIGHT,
+              version: Optional[str] = None, capabilities: Sequence[str] = CAPABILITIES,
               timeout: Optional[float] = None) -> None:
         """Serves a name. What handler(envelope) returns is the answer.
 

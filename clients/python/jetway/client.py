@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any, AsyncGenerator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
 
 from . import forks, streams, trace
+from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, in_main_thread
 from .find_router import named_router
 from .protocol import FOREVER, Call, Envelope, JetwayError
@@ -54,8 +55,8 @@ class Client:
         """This connection's own address. Empty while there is no connection."""
         return self._engine.core.address if self._engine and not self.closed else ""
 
-    async def serve(self, name: str, handler: Handler, *, concurrency: int = 1, weight: int = 1,
-                    version: Optional[str] = None, capabilities: Sequence[str] = (),
+    async def serve(self, name: str, handler: Handler, *, concurrency: int = 1, weight: int = WEIGHT,
+                    version: Optional[str] = None, capabilities: Sequence[str] = CAPABILITIES,
                     timeout: Optional[float] = None, interrupt: bool = False) -> None:
         """Serves a name. What handler(envelope) returns is the answer.
 

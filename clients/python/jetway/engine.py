@@ -19,6 +19,7 @@ from typing import Any, Awaitable, Callable, Deque, Dict, NamedTuple, Optional, 
 
 from . import forks, trace
 from .channel import Channel
+from .defaults import own_values
 from .find_router import Address, local_router
 from .lease import Lease
 from .messages import cancellation_of, trace_of
@@ -319,6 +320,8 @@ class Engine:
             entry["version"] = version
         if capabilities:
             entry["capabilities"] = list(capabilities)
+        if own := own_values(weight, capabilities):
+            entry["own"] = own
         deadline = float("inf") if timeout is None else self.loop.time() + timeout
         return self.core.serve(name, _Function.of(handler)._replace(interrupt=interrupt), entry, concurrency, deadline, waiter)
 

@@ -71,7 +71,7 @@ public:
                 "usage", "`" + name + "` needs a concurrency from 1, and a weight from 1 to 65535");
         }
         const detail::ServiceEntry entry{name, serving.weight, serving.version,
-                                         serving.capabilities, serving.concurrency};
+                                         serving.capabilities, serving.concurrency, serving.own};
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
         const bool has_threads =
             !answers_later && (serving.concurrency > 1 || takes_stream<Function>());

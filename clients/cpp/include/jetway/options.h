@@ -32,6 +32,9 @@ struct Serving {
     std::string version = {};
     std::vector<std::string> capabilities =
         {};  // such as `type=transform`; then `?type=transform` finds it
+    // A weight of 1, and an empty version or list, give way to the values in the deployment file,
+    // unless they are named here: `.own = {"weight"}`.
+    std::vector<std::string> own = {};
 };
 
 }  // namespace jetway

@@ -15,6 +15,7 @@ struct ServiceEntry {
     std::string version;
     std::vector<std::string> capabilities;
     int concurrency = 1;
+    std::vector<std::string> own = {};
 };
 
 // One client's connection to its router, over all reconnects.
@@ -74,7 +75,13 @@ public:
     // Attaches a service, now and after each reconnect. `done` hears when the router has the name, or that it
     // has refused it.
     void attach(const ServiceEntry& service, std::function<void(std::optional<JetwayError>)> done) {
-        Value::Map entry{{"name", service.name}, {"weight", service.weight}};
+        Value::Map entry{{"name", service.name}};
+        if (service.weight != 1) {
+            entry.emplace_back("weight", service.weight);
+        }
+        if (!service.own.empty()) {
+            entry.emplace_back("own", service.own);
+        }
         if (!service.version.empty()) {
             entry.emplace_back("version", service.version);
         }
