@@ -27,11 +27,17 @@ std::size_t bytes_of(const std::map<std::string, std::string>& headers) {
 }  // namespace
 
 Conversation::~Conversation() {
+    is_closed_ = true;
     for (const RequestId id : pending_) {
         client_.cancel(id);
     }
     owner_->bytes.used -= unread_ + bytes_of(settings_.headers);
     --owner_->conversations.used;
+}
+
+// A program may write jobs and never ask for their answers. Those jobs must still run.
+bool Conversation::is_detached() const {
+    return !is_awaited_ && !(is_closed_ ? settings_.cancels_on_close : settings_.has_own_timeout);
 }
 
 std::string Conversation::remote() const {
@@ -73,8 +79,14 @@ base::Result<void> Conversation::apply(Settings& settings, std::string_view line
             return refused_line(line, "a timeout is above 0 and at most 1h");
         }
         settings.timeout = *timeout;
+        settings.has_own_timeout = true;
+    } else if (verb == "onClose") {
+        if (rest != "cancel") {
+            return refused_line(line, "expected `onClose cancel`");
+        }
+        settings.cancels_on_close = true;
     } else {
-        return refused_line(line, "expected header, replyTo, timeout or machine");
+        return refused_line(line, "expected header, replyTo, timeout, machine or onClose");
     }
     return {};
 }
@@ -108,6 +120,7 @@ std::string Conversation::settings() const {
     if (!settings_.machine.empty()) {
         text += "machine " + settings_.machine + '\n';
     }
+    text += settings_.cancels_on_close ? "onClose cancel\n" : "";
     return text + "timeout " + base::format_duration(settings_.timeout) + '\n';
 }
 
@@ -121,8 +134,9 @@ base::Result<void> Conversation::request(base::Bytes data, base::Instant now) {
     if (pending_.size() + answers_.size() >= most_requests || unread_ > most_unread) {
         return error("EAGAIN", "too many answers of this conversation wait to be read");
     }
-    const ServiceRequest request{remote(),           std::move(data),   settings_.headers,
-                                 settings_.reply_to, settings_.timeout, owner_};
+    ServiceRequest request{remote(),           std::move(data),   settings_.headers,
+                           settings_.reply_to, settings_.timeout, owner_};
+    request.is_detached = [this] { return is_detached(); };
     if (!settings_.reply_to.empty()) {
         ++sent_;
         return client_.send(request);
@@ -152,6 +166,7 @@ void Conversation::on_answer(RequestId id, base::Result<base::Bytes> answer) {
 }
 
 std::optional<base::Result<base::Bytes>> Conversation::take(std::size_t bytes) {
+    is_awaited_ = answers_.empty() || (is_awaited_ && !answers_.front());
     if (answers_.empty()) {
         return std::nullopt;
     }

@@ -42,8 +42,8 @@ public:
     // The destination of requests: `service`, or `service@machine`.
     std::string remote() const;
 
-    // Changes settings: header k=v, replyTo ADDRESS, timeout 5s, machine NAME. If one line is
-    // invalid, none of them counts.
+    // Changes settings: header k=v, replyTo ADDRESS, timeout 5s, machine NAME, onClose cancel.
+    // If one line is invalid, none of them counts.
     base::Result<void> command(std::string_view lines);
     std::string settings() const;  // as the commands that set them
     std::string status() const;
@@ -63,8 +63,11 @@ private:
         std::string reply_to;
         std::string machine;
         base::Duration timeout = std::chrono::seconds(30);
+        bool has_own_timeout = false;
+        bool cancels_on_close = false;
     };
     static base::Result<void> apply(Settings& settings, std::string_view line);
+    bool is_detached() const;
     void on_answer(RequestId id, base::Result<base::Bytes> answer);
 
     std::uint64_t number_;
@@ -78,6 +81,8 @@ private:
     std::size_t unread_ = 0;  // bytes in `answers_`
     std::uint64_t sent_ = 0;
     std::uint64_t received_ = 0;
+    bool is_awaited_ = false;  // a read has waited, and none has got data since
+    bool is_closed_ = false;
     Watchers watchers_;
 };
 

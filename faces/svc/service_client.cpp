@@ -80,8 +80,8 @@ base::Result<RequestId> ServiceClient::request(const ServiceRequest& request, ba
         return error("EAGAIN", "too many of your requests wait for an answer");
     }
     const RequestId id = pending_.add(
-        now + request.timeout,
-        {std::move(on_answer), request.owner, request.destination, request.has_reader});
+        now + request.timeout, {std::move(on_answer), request.owner, request.destination,
+                                request.has_reader, request.is_detached});
     if (const base::Result<void> sent = send(request, id); !sent) {
         take(id);
         return sent.error();
@@ -90,8 +90,9 @@ base::Result<RequestId> ServiceClient::request(const ServiceRequest& request, ba
 }
 
 void ServiceClient::abandon(RequestId id) {
-    if (const Pending* pending = pending_.find(id);
-        pending != nullptr && abandoned_.size() < most) {
+    const Pending* pending = pending_.find(id);
+    if (pending != nullptr && abandoned_.size() < most &&
+        !(pending->is_detached && pending->is_detached())) {
         abandoned_.push_back({pending->destination, id, pending->has_reader});
     }
 }

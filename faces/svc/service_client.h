@@ -32,6 +32,8 @@ struct ServiceRequest {
     base::Duration timeout = std::chrono::seconds(30);
     std::shared_ptr<Owner> owner;  // who asks
     bool has_reader = false;       // a read waits for its answer
+    // Asked when the request ends without an answer: true if the service shall still work on it.
+    std::function<bool()> is_detached{};
 };
 
 class ServiceClient {
@@ -83,6 +85,7 @@ private:
         std::shared_ptr<Owner> owner;
         std::string destination;
         bool has_reader = false;
+        std::function<bool()> is_detached{};
     };
     void abandon(RequestId id);
     std::vector<Abandoned> abandoned_;

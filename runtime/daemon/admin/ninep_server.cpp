@@ -123,7 +123,7 @@ NinepServer::~NinepServer() {
     carriers_.after_turn({});
 }
 
-// A conversation may send requests and never read. Those still run, except in a pool.
+// The requests that a conversation has given up still run, except in a pool.
 void NinepServer::cancel_abandoned() {
     for (const svc::ServiceClient::Abandoned& request : asks_.take_abandoned()) {
         const router::ServiceEntry* service = carriers_.router().table().service(
