@@ -214,6 +214,7 @@ void Router::check_drains() {
     const WorkerPools& pools = forwarder_.calls().pools();
     LocalServices::RouterActivity activity;
     if (!is_stopping()) {
+        stream_ends_.close_idle();
         activity.work = work_in_progress();
         connections_.for_each([this](Connection& client) {
             if (!client.session.empty() && client.terminal.up() &&

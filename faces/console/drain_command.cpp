@@ -102,6 +102,7 @@ bool is_called_off(const Json& answer, const std::string& service) {
 struct DrainOptions {
     std::string service{};   // empty: the whole router
     base::Duration quiet{};  // how long a service must have been quiet; zero: the router's default
+    std::optional<base::Duration> close_idle{};
     bool undo = false;
     bool json = false;
 };
@@ -120,6 +121,9 @@ public:
         }
         if (options_.quiet > base::Duration::zero()) {
             args["quietMs"] = base::to_microseconds(options_.quiet) / 1'000;
+        }
+        if (options_.close_idle && !options_.undo) {
+            args["closeIdleMs"] = base::to_microseconds(*options_.close_idle) / 1'000;
         }
         ask(host, std::move(args));
     }
@@ -205,6 +209,11 @@ Made make_drain(const Words& words) {
     }
     if (const auto read = read_duration(words.value("--quiet"), options.quiet); !read) {
         return read.error();
+    }
+    if (const std::string idle = words.value("--close-idle"); !idle.empty()) {
+        if (const auto read = read_duration(idle, options.close_idle.emplace()); !read) {
+            return read.error();
+        }
     }
     return CommandPtr(std::make_unique<DrainCommand>(std::move(options)));
 }

@@ -189,7 +189,7 @@ const std::vector<Verb>& own_verbs() {
                  "Exit codes: 0 drained, 1 no such service, 5 not in time, 6 not\n"
                  "permitted.\n",
          .examples = {"drain gpu-server --quiet 5s", "drain --all --timeout 1m",
-                      "drain gpu-server --undo"},
+                      "drain db --close-idle 5s", "drain gpu-server --undo"},
          .most = 1,
          .kinds = {Kind::service},
          .choices = {"all"},
@@ -197,6 +197,8 @@ const std::vector<Verb>& own_verbs() {
                      {"--undo", "", "put it back into use, as `undrain` does"},
                      {"--quiet", "DURATION",
                       "wait until the service was idle for this time, 1s by default"},
+                     {"--close-idle", "DURATION",
+                      "close connections that have carried nothing for this time"},
                      json_option},
          .timeout = std::chrono::seconds(30),
          .make = make_drain},

@@ -47,17 +47,26 @@ Result<void> drain(LocalServices& services, const ControlRequest& request, bool 
     const base::Duration quiet =
         std::chrono::milliseconds(std::min(number(request, "quietMs", 1000), greatest_quiet));
     const std::string service = argument(request, "service");
+    std::optional<base::Duration> idle_timeout;
+    if (const auto ms = request.number("closeIdleMs")) {
+        idle_timeout = std::chrono::milliseconds(std::min<std::uint64_t>(*ms, UINT32_MAX));
+    }
     if (request.flag("all")) {
         if (undo) {
             return services.undrain_all(now);
         }
         services.drain_all(quiet, false, now);
+        services.set_idle_timeout({}, idle_timeout);
         return {};
     }
     if (!request.texts.contains("service")) {
         return {};
     }
-    return undo ? services.undrain(service, now) : services.drain(service, quiet, now);
+    Result<void> done = undo ? services.undrain(service, now) : services.drain(service, quiet, now);
+    if (done && !undo) {
+        services.set_idle_timeout(service, idle_timeout);
+    }
+    return done;
 }
 
 // Without `policy`, the request changes nothing, and only asks for the present policies.

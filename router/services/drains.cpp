@@ -28,6 +28,15 @@ const Drains::Drain* Drains::of(std::string_view service) const {
     return all();
 }
 
+std::optional<base::Duration> Drains::idle_timeout(std::string_view service) const {
+    for (const Drain* drain : {of(service), all()}) {
+        if (drain != nullptr && drain->idle_timeout) {
+            return drain->idle_timeout;
+        }
+    }
+    return std::nullopt;
+}
+
 bool Drains::active() const {
     return (all_ && !all_->done) ||
            std::any_of(services_.begin(), services_.end(),

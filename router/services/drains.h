@@ -33,6 +33,7 @@ public:
         bool is_restored = false;  // it began before this router started
         base::Instant done_at{};
         bool serves_locally = false;  // only other machines stop choosing the services
+        std::optional<base::Duration> idle_timeout{};  // closes connections that are idle so long
     };
 
     void begin(const std::string& service, base::Duration quiet, base::Instant now) {
@@ -48,6 +49,8 @@ public:
 
     // The drain that applies to a service, or nullptr if the service is in use.
     const Drain* of(std::string_view service) const;
+    // After how long a drain closes the idle connections of a service, if one does.
+    std::optional<base::Duration> idle_timeout(std::string_view service) const;
     Drain* all() { return all_ ? &*all_ : nullptr; }
     const Drain* all() const { return all_ ? &*all_ : nullptr; }
     // Drains of single services, finished ones included.

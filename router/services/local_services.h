@@ -125,6 +125,10 @@ public:
     base::Result<void> undrain(const std::string& service, base::Instant now);
     void drain_all(base::Duration quiet, bool ending, base::Instant now);
     base::Result<void> undrain_all(base::Instant now);
+    // Lets the drain that has just begun close idle connections. An empty name means drain_all().
+    void set_idle_timeout(const std::string& service, std::optional<base::Duration> timeout) {
+        (service.empty() ? *drains_.all() : drains_.services().at(service)).idle_timeout = timeout;
+    }
 
     // The state of the router's connections. check_drains() needs it.
     struct Activity {

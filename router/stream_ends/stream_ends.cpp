@@ -406,6 +406,22 @@ void StreamEnds::apply_access_rules() {
     });
 }
 
+void StreamEnds::close_idle() {
+    for (const streams::Streams::View& stream : list()) {
+        const auto found = ends_.find(stream.id);
+        if (found == ends_.end() || stream.opened_here || stream.kept + stream.unread > 0) {
+            continue;
+        }
+        const StreamEnd::Record& record = found->second->record;
+        const auto timeout = of_.services.drains().idle_timeout(record.use.service);
+        if (timeout && record.use.purpose == Purpose::instance && !record.meter.awaits_response() &&
+            of_.now - std::max(stream.since, record.meter.last_bytes_at()) >= *timeout) {
+            const base::Error why{"shutdown", "a drain has closed this idle connection"};
+            cut_.emplace_back(found->second, why).first->cut(why);
+        }
+    }
+}
+
 base::Error StreamEnds::shutting_down() const {
     return {"shutdown", "the router of " + of_.options.machine + " is shutting down"};
 }

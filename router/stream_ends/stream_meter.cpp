@@ -35,6 +35,7 @@ void StreamMeter::count_in(std::shared_ptr<ServiceMeter> service) {
 StreamMeter::Seen StreamMeter::on_bytes(bool is_from_caller, base::ByteView bytes,
                                         base::Instant now) {
     (is_from_caller ? caller_bytes_ : server_bytes_) += bytes.size();
+    last_bytes_at_ = now;
     if (service_ != nullptr) {
         service_->bytes_in += is_from_caller ? bytes.size() : 0;
         service_->bytes_out += is_from_caller ? 0 : bytes.size();

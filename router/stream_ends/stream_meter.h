@@ -33,6 +33,8 @@ public:
 
     std::uint64_t caller_bytes() const { return caller_bytes_; }
     std::uint64_t server_bytes() const { return server_bytes_; }
+    base::Instant last_bytes_at() const { return last_bytes_at_; }
+    bool awaits_response() const { return watch_ && watch_->awaits_response(); }
 
 private:
     Seen count(Seen seen, std::uint64_t ServiceMeter::*failures, base::Instant now);
@@ -42,6 +44,7 @@ private:
     std::unique_ptr<tracing::Span> span_;
     std::uint64_t caller_bytes_ = 0;
     std::uint64_t server_bytes_ = 0;
+    base::Instant last_bytes_at_{};
 };
 
 }  // namespace jetway::router
