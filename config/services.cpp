@@ -4,8 +4,8 @@
 #include <string>
 #include <utility>
 
-#include "base/units.h"
 #include "base/spelling.h"
+#include "base/units.h"
 #include "config/deprecated.h"
 #include "config/machine.h"
 #include "config/settings.h"

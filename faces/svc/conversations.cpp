@@ -86,7 +86,7 @@ base::Result<void> Conversation::apply(Settings& settings, std::string_view line
         }
         settings.cancels_on_close = true;
     } else {
-        return refused_line(line, "expected header, replyTo, timeout, machine or onClose");
+        return refused_line(line, "expected header, replyTo, timeout or machine");
     }
     return {};
 }
