@@ -377,9 +377,11 @@ void append_goodbye(base::Bytes& to, const Goodbye& goodbye) {
     Packer(to).map(2).text("code").text(goodbye.code).text("message").text(goodbye.message);
 }
 
-Result<std::vector<ServiceEntry>> read_attach(base::ByteView body, std::size_t max_services) {
-    return read_services_map<std::vector<ServiceEntry>>(
-        body, "ATTACH", [&](Cursor& cursor) { return read_services(cursor, max_services); });
+Result<std::vector<ServiceEntry>> read_attach(base::ByteView body, std::size_t max_services,
+                                              bool sends_defaults) {
+    return read_services_map<std::vector<ServiceEntry>>(body, "ATTACH", [&](Cursor& cursor) {
+        return read_services(cursor, max_services, sends_defaults);
+    });
 }
 
 Result<std::vector<std::string>> read_detach(base::ByteView body, std::size_t max_services) {

@@ -70,7 +70,8 @@ Goodbye read_goodbye(base::ByteView body);
 void append_goodbye(base::Bytes& to, const Goodbye& goodbye);
 
 // The same errors as read_hello.
-base::Result<std::vector<ServiceEntry>> read_attach(base::ByteView body, std::size_t max_services);
+base::Result<std::vector<ServiceEntry>> read_attach(base::ByteView body, std::size_t max_services,
+                                                    bool sends_defaults = false);
 base::Result<std::vector<std::string>> read_detach(base::ByteView body, std::size_t max_services);
 void append_attach(base::Bytes& to, const std::vector<ServiceEntry>& services);
 void append_detach(base::Bytes& to, const std::vector<std::string>& names);

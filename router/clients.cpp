@@ -128,7 +128,8 @@ void Router::on_cancel(Connection& connection, base::ByteView body) {
 
 void Router::on_attach(Connection& connection, base::ByteView body) {
     const std::size_t most = options_.terminal.services;
-    base::Result<std::vector<envelope::ServiceEntry>> services = envelope::read_attach(body, most);
+    base::Result<std::vector<envelope::ServiceEntry>> services =
+        envelope::read_attach(body, most, !connection.session.empty());
     if (!services) {
         forwarder_.refuse_to(connection, Refusal::forbidden, services.error().detail, now_);
         return;
