@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "envelope/address.h"
 #include "router/control/answers.h"
@@ -371,6 +372,14 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     answer["cutOff"] = cut_off_json(router);
     answer["relays"] = router.options.relays;
     answer["keepsMembers"] = router.records->keeps_members();
+    std::set<std::string> revoked;
+    for (const auto& [statement, revocation] : router.revocations.all()) {
+        if (router.records->keeps_members() && revocation.machine != router.options.machine &&
+            !router.records->roster().has(revocation.machine)) {
+            revoked.insert(revocation.machine);
+        }
+    }
+    answer["revoked"] = revoked;
     Rows missing;
     for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
         Rows services;

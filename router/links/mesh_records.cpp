@@ -273,6 +273,8 @@ void MeshRecords::take_member(const envelope::MemberRecord& record, base::Instan
         record.incarnation <= gossip_.latest_incarnation(now) && roster_.merge(record, now)) {
         exchange_.spread_member(record.machine);
         has_new_members_ = true;
+    } else if (roster_.refutes(record)) {
+        exchange_.spread_member(record.machine);
     }
 }
 
@@ -280,6 +282,7 @@ void MeshRecords::restore(const std::vector<envelope::MemberRecord>& members, ba
     for (const envelope::MemberRecord& record : members) {
         take_member(record, now);
     }
+    roster_.on_restored();
 }
 
 // --- Revocations
@@ -293,6 +296,14 @@ base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, b
         of_.reports.push_back(
             {base::Report::Level::info, "machine revoked", {{"machine", revocation.machine}}});
         exchange_.spread(revocation);
+        bool is_linked = false;
+        peering_.neighbours().for_each([&](const Neighbour& neighbour) {
+            is_linked = is_linked || covers(revocation, neighbour.certificate);
+        });
+        if (roster_.on_revoked(revocation.machine, is_linked, now)) {
+            exchange_.spread_member(revocation.machine);
+            has_new_members_ = true;
+        }
         peering_.expel_revoked(revocation, now);
         revoked_.push_back(revocation.machine);
         review_policies_of(revocation.machine);

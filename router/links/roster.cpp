@@ -5,6 +5,12 @@
 
 namespace jetway::router {
 
+namespace {
+
+constexpr auto tombstone_seconds = static_cast<std::uint64_t>(Roster::missing_ttl.count());
+
+}  // namespace
+
 envelope::MemberRecord Roster::Member::record(base::Instant now) const {
     envelope::MemberRecord record = known;
     if (missing_since) {
@@ -34,11 +40,50 @@ envelope::MemberRecord Roster::Member::record(base::Instant now) const {
 // machine that has joined again under that name.
 bool Roster::has_left(const envelope::MemberRecord& record) const {
     const auto started = static_cast<std::int64_t>(record.incarnation / 1'000);
-    return record.missing_seconds >= static_cast<std::uint64_t>(missing_ttl.count()) ||
+    return record.missing_seconds >= tombstone_seconds || refutes(record) ||
            std::ranges::any_of(revocations_.all(), [&](const auto& one) {
                return one.second.machine == record.machine &&
                       started <= one.second.issued_until + 1;
            });
+}
+
+bool Roster::refutes(const envelope::MemberRecord& record) const {
+    const auto tombstone = tombstones_.find(record.machine);
+    return tombstone != tombstones_.end() && record.incarnation <= tombstone->second &&
+           record.missing_seconds < tombstone_seconds;
+}
+
+bool Roster::add_tombstone(const envelope::MemberRecord& record) {
+    const bool is_revoked = std::ranges::any_of(
+        revocations_.all(), [&](const auto& one) { return one.second.machine == record.machine; });
+    if (!is_revoked || record.incarnation <= tombstones_[record.machine]) {
+        return false;
+    }
+    tombstones_[record.machine] = record.incarnation;
+    const auto entry = members_.find(record.machine);
+    if (entry != members_.end() && entry->second.missing_since && has_left(entry->second.known)) {
+        members_.erase(entry);
+    }
+    return true;
+}
+
+// A machine that has joined again brings the revocation along. So one that came and went without
+// it had the old certificate.
+bool Roster::on_revoked(const std::string& machine, bool is_linked, base::Instant now) {
+    const auto entry = members_.find(machine);
+    if (entry == members_.end()) {
+        return false;
+    }
+    const Member& member = entry->second;
+    const envelope::MemberRecord record = member.record(now);
+    return (is_linked || (member.missing_since && !member.is_from_neighbour)) &&
+           !has_left(record) && add_tombstone(record);
+}
+
+void Roster::on_restored() {
+    for (auto& [machine, member] : members_) {
+        member.is_from_neighbour = false;
+    }
 }
 
 bool Roster::has_room(base::Instant now) {
@@ -80,6 +125,9 @@ bool Roster::on_lost(const std::string& machine, base::Instant now) {
 }
 
 bool Roster::merge(const envelope::MemberRecord& record, base::Instant now) {
+    if (record.missing_seconds >= tombstone_seconds) {
+        return add_tombstone(record);
+    }
     const auto known = members_.find(record.machine);
     const bool is_news =
         known == members_.end()
@@ -88,8 +136,9 @@ bool Roster::merge(const envelope::MemberRecord& record, base::Instant now) {
     if (!is_news || has_left(record)) {
         return false;
     }
-    members_[record.machine] = {
-        .known = record, .missing_since = now - std::chrono::seconds(record.missing_seconds)};
+    members_[record.machine] = {.known = record,
+                                .missing_since = now - std::chrono::seconds(record.missing_seconds),
+                                .is_from_neighbour = true};
     return true;
 }
 
@@ -104,7 +153,11 @@ std::optional<envelope::MemberRecord> Roster::find_missing(const std::string& ma
     const auto entry = members_.find(machine);
     if (entry == members_.end() || !entry->second.missing_since ||
         now - *entry->second.missing_since >= missing_ttl) {
-        return std::nullopt;
+        const auto tombstone = tombstones_.find(machine);
+        if (tombstone == tombstones_.end()) {
+            return std::nullopt;
+        }
+        return envelope::MemberRecord{machine, tombstone->second, tombstone_seconds, {}};
     }
     return entry->second.record(now);
 }

@@ -4,6 +4,10 @@
 // A machine is a member from when a router first reaches it, until it is revoked or has been missing
 // for 30 days. Neighbours tell each other of missing members. The roster only informs people: no
 // route and no permission depends on it.
+//
+// A revoked machine can restart, and link with a router that hasn't heard of the revocation. To the
+// others, it then seems to have joined again. That router corrects them with a tombstone: a record
+// of that incarnation that has been missing for the full 30 days.
 #pragma once
 
 #include <map>
@@ -35,9 +39,17 @@ public:
     bool merge(const envelope::MemberRecord& record, base::Instant now);
     // Forgets the missing members that are revoked, or have been missing for too long.
     void prune(base::Instant now);
+    // Call it for a new revocation. `is_linked`: the machine is a neighbour, with a certificate
+    // that the revocation covers. Returns true if there is a new tombstone.
+    bool on_revoked(const std::string& machine, bool is_linked, base::Instant now);
+    // True if the record is of a missing member, but a tombstone says otherwise.
+    bool refutes(const envelope::MemberRecord& record) const;
+    // Call it when the stored members have been merged.
+    void on_restored();
     void clear() { members_.clear(); }
 
     bool has(const std::string& machine) const { return members_.contains(machine); }
+    // The record for neighbours, which may be a tombstone.
     std::optional<envelope::MemberRecord> find_missing(const std::string& machine,
                                                        base::Instant now) const;
     // Both are sorted by name. A member that isn't missing has 0 `missing_seconds`.
@@ -49,15 +61,18 @@ private:
         envelope::MemberRecord known{};  // from before `catalog`
         std::shared_ptr<const envelope::Catalog> catalog{};
         std::optional<base::Instant> missing_since{};
+        bool is_from_neighbour = false;  // it may have overtaken an earlier revocation
 
         envelope::MemberRecord record(base::Instant now) const;
     };
 
     bool has_left(const envelope::MemberRecord& record) const;
+    bool add_tombstone(const envelope::MemberRecord& record);
     bool has_room(base::Instant now);
 
     const Revocations& revocations_;
     std::map<std::string, Member> members_;
+    std::map<std::string, std::uint64_t> tombstones_;  // incarnations, only of revoked machines
     base::Instant next_prune_{};
 };
 

@@ -108,6 +108,7 @@ interface Answers {
     machines: { machineId: string; reachable: boolean }[];
     cutOff: { machines: string[] }[];
     missing: { machineId: string; services: string[] }[];
+    revoked: string[];
     ways: { machineId: string; neighbour: string; cost: number }[];
   };
   routes: {

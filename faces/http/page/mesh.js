@@ -64,6 +64,7 @@ export class Mesh {
       machine.isReachable = reachable.has(machine.name);
       if (now - machine.listedAt > FORGET_MS) this.machines.delete(machine.name);
     }
+    for (const name of graph.revoked) this.machines.delete(name);
     this.#missing = graph.missing;
     this.setInstances(this.#announced);
   }
