@@ -126,7 +126,8 @@ std::optional<ChoiceRules> choice_of(const Placement& placement) {
 std::string settings_of(const std::string& name, const Placement& placement,
                         const services::Policy* policy) {
     using Key = services::Policy::Key;
-    std::string text = "    load-server-state-from-file global\n";
+    // Without checks, a server that was down before the reload would never come back.
+    std::string text = placement.is_checked ? "    load-server-state-from-file global\n" : "";
     if (!choice_of(placement)) {
         text += "    balance hash var(txn.user)\n    hash-type consistent\n";
     }

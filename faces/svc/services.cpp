@@ -49,6 +49,8 @@ std::vector<ServiceView> services_of(const router::Router& router) {
             instance.ninep = address && address->speaks_ninep();
             instance.version = entry.service.version;
             instance.weight = entry.service.weight;
+            const auto* listed = router.services().configured(service.name);
+            instance.has_listed_weight = listed != nullptr && listed->weight != 1;
             if (view.selected != nullptr) {
                 instance.cost = view.selected->cost;
                 instance.hops = view.selected->hops;

@@ -34,6 +34,7 @@ struct InstanceView {
     std::uint32_t weight = 1;
     std::uint32_t cost = 0;  // of the route
     std::uint32_t hops = 0;
+    bool has_listed_weight = false;  // this machine's file gives the service a weight other than 1
 
     std::string id() const { return instance_name(machine, number); }
 };

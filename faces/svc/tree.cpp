@@ -67,7 +67,9 @@ Text commands(const Location& at) {
             draining = draining || instance.health == envelope::Health::draining;
             if (!instance.address.empty()) {
                 text += "register " + service.name + ' ' + instance.address;
-                text += instance.weight != 1 ? " weight=" + std::to_string(instance.weight) : "";
+                if (instance.weight != 1 || instance.has_listed_weight) {
+                    text += " weight=" + std::to_string(instance.weight);
+                }
                 text += instance.version.empty() ? "" : " version=" + instance.version;
                 text += '\n';
             }

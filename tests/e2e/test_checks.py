@@ -2,6 +2,7 @@
 
 import http.server
 import json
+import select
 import socket
 import ssl
 import threading
@@ -102,6 +103,23 @@ machines:
         refused = run_jetway("register", "web", address, "--check", "command=true", socket=self.router.socket)
         self.assertIn("deployment file", refused.stderr)
         self.assertNotEqual(refused.returncode, 0)
+
+    def test_a_server_does_not_see_a_tcp_check_and_its_end_is_noticed(self):
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            self.start(f"      - {{name: web, address: 'tcp://127.0.0.1:{server.getsockname()[1]}'}}\n")
+            self.becomes("up", "")
+            self.assertEqual(select.select([server], [], [], 0)[0], [])
+        self.becomes("unhealthy", "refused")
+
+    def test_without_checks_only_a_failed_connection_takes_a_server_out_and_it_returns(self):
+        address = f"unix://{self.world.folder}/nobody.sock"
+        self.start(f"      - {{name: web, address: '{address}', check: off}}\n")
+        ask_json("register", "db", address, "--check", "off", socket=self.router.socket)
+        for service in ("web", "db"):
+            self.becomes("up", "", service)
+        self.assertNotEqual(run_jetway("connect", "web", stdin="", socket=self.router.socket).returncode, 0)
+        until(lambda: "instance out" in self.router.text())
+        self.becomes("up", "")
 
     def test_a_program_follows_the_instances_of_a_service(self):
         self.start("      - other\n")

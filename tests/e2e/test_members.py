@@ -2,6 +2,7 @@
 
 import json
 import signal
+import time
 import unittest
 
 from applied_mesh import RULE, AppliedMesh
@@ -46,6 +47,23 @@ class Members(AppliedMesh):
         missing = self.start("late").ask("graph")["missing"]
         self.assertEqual({row["machineId"]: row["services"] for row in missing},
                          {"hub": [], "app": [], "store": ["db"]})
+
+    def test_a_revoked_machine_that_meets_an_uninformed_member_has_not_joined_again(self):
+        self.mesh_with_db("stolen")
+        self.have_stored_addresses("store", "app", "stolen")
+        self.stop("app", "stolen")
+        self.succeeds(self.at("hub", "revoke", "stolen", "--file", self.file("hub")))
+        revocation, = until(lambda: self.routers["store"].ask("certificates")["revocations"])
+        self.stop("hub", "store")
+        until(lambda: time.time() > revocation["issuedUntilUnixMs"] / 1000 + 2)
+        self.start("app")
+        self.start("stolen")
+        self.is_whole()
+        self.start("store")
+        for machine in ("app", "store"):
+            until(lambda machine=machine: self.routers[machine].ask("graph")["revoked"] == ["stolen"])
+            until(lambda machine=machine: self.states(machine)["stolen"] == "revoked")
+        self.assertNotIn("stolen", [machine for _, machine, _ in self.findings("app")[1]])
 
     def test_all_restart_without_the_hub(self):
         self.mesh_with_db("laptop")

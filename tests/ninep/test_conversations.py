@@ -97,5 +97,44 @@ class Conversations(OneRouter):
         self.assertFalse(client.came.keys() & set(parked))
 
 
+class PoolJobs(OneRouter):
+    def jobs_that_run(self, setting=b"", reads=False):
+        """Writes two jobs for a busy worker, and closes the conversation."""
+        worker, client = self.router.client("render"), self.client()
+        until(lambda: "render" in client.ls("/"))
+        self.router.ask("policy", service="render", policy="pool")
+
+        def write(*jobs):
+            control = client.open("/render/clone", ORDWR)
+            data = client.open(f"/render/{client.pread(control).decode().strip()}/data", ORDWR)
+            for job in jobs:
+                client.pwrite(data, job)
+            return control, data
+        write(b"first")
+        job = worker.receive()
+        control, data = write(b"one", b"two")
+        client.pwrite(control, setting + b"\n")
+        if reads:
+            client.ask("Tflush", oldtag=client.start("Tread", fid=data, offset=0, count=100))
+        client.clunk(data)
+        client.clunk(control)
+        write(b"last")
+        ran = []
+        while bytes(job.data) != b"last":
+            ran.append(bytes(job.data))
+            worker.reply(job, b"")
+            job = worker.receive()
+        return ran[1:]
+
+    def test_jobs_outlive_a_conversation_that_never_reads(self):
+        self.assertEqual(self.jobs_that_run(), [b"one", b"two"])
+
+    def test_a_reader_that_gives_up_cancels_its_jobs(self):
+        self.assertEqual(self.jobs_that_run(reads=True), [])
+
+    def test_a_conversation_can_ask_for_cancellation(self):
+        self.assertEqual(self.jobs_that_run(b"onClose cancel"), [])
+
+
 if __name__ == "__main__":
     unittest.main()

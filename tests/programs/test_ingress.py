@@ -372,6 +372,15 @@ machines:
         make("second")
         until(lambda: "CN=second" in curl(f"https://{self.host}:{self.port_s}/x").stderr, 10, "the new certificate", every=0.1)
 
+    def test_an_endpoint_that_fails_its_checks_is_used_once_they_are_off(self):
+        self.rules["placements"]["visa"]["check"] = "/fail"
+        self.start()
+        until(lambda: self.ask("visa")[2].get("cell") != "visa")
+        self.rules["placements"]["visa"]["check"] = "off"
+        self.change()
+        until(lambda: self.ask("visa")[2].get("cell") == "visa")
+        self.assertNotRegex((self.folder / "haproxy.cfg").read_text(), f"server .*:{self.cells['visa']}.* check")
+
     def test_many_keys_are_taken_at_once(self):
         self.start()
         self.rules["keys"].update({f"key-{number}": "visa" for number in range(100_000)})

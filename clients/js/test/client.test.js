@@ -15,6 +15,14 @@ import { Program, Router } from "./mesh.js";
 
 const here = (name) => fileURLToPath(new URL(name, import.meta.url));
 
+test("a service's own values override the file's, even if they equal the defaults", async (test) => {
+  const router = await Router.start(test, [], "[{name: web, weight: 9, capabilities: [gpu]}]");
+  await router.client().serve("web", () => null, { version: "v1" });
+  await router.client().serve("web", () => null, { weight: 1, capabilities: [] });
+  const { data } = await router.client().request("router@machine-a", { request: "lookup", args: { service: "web" } });
+  assert.deepEqual(data.instances.map((row) => [row.weight, row.capabilities]), [[9, ["gpu"]], [1, []]]);
+});
+
 test("one asks, the other answers", async (test) => {
   const router = await Router.start(test);
   const service = router.client();

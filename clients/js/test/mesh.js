@@ -24,7 +24,7 @@ export class Router {
   addresses = {}; // by scheme
   #clients = [];
 
-  static async start(test, schemes = []) {
+  static async start(test, schemes = [], services = "[]") {
     assert(existsSync(JETWAY), `no jetway at ${JETWAY}: build it, or name it in JETWAY`);
     const router = new Router();
     test.after(() => router.end());
@@ -36,6 +36,7 @@ export class Router {
     writeFileSync(join(router.folder, "mesh.yml"), `${secure ? "security: {certificates: certificates}\n" : ""}machines:
   machine-a:
     admin: {listen: []}
+    services: ${services}
 ${terminals.length > 0 ? `    terminals:\n${terminals.join("")}` : ""}`);
     if (secure) {
       await run(JETWAY, ["certs", "mesh.yml", "--out", "certificates"], { cwd: router.folder });
