@@ -6,9 +6,12 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <iterator>
+#include <sstream>
 #include <utility>
 
 #include "base/ensure.h"
+#include "runtime/io/file.h"
 
 namespace jetway::io {
 namespace {
@@ -61,7 +64,26 @@ std::vector<SocketAddress> with_port(const std::vector<SocketAddress>& addresses
     return distinct;
 }
 
+bool has_order_of_c_ares(const std::vector<std::string>& sources) {
+    return sources.empty() || (sources.size() >= 2 && sources[0] == "files" && sources[1] == "dns");
+}
+
 }  // namespace
+
+std::vector<std::string> host_sources() {
+    constexpr std::size_t file_bytes_max = std::size_t{64} << 10U;
+    const base::Result<std::string> text = read_regular_file("/etc/nsswitch.conf", file_bytes_max);
+    std::vector<std::string> sources;
+    std::istringstream lines(text ? *text : "");
+    for (std::string line; std::getline(lines, line);) {
+        std::ranges::replace(line, ':', ' ');
+        std::istringstream words(line.substr(0, line.find('#')));
+        if (std::string database; words >> database && database == "hosts") {
+            sources.assign(std::istream_iterator<std::string>(words), {});
+        }
+    }
+    return sources;
+}
 
 Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done, base::Duration timeout)
     : loop_(loop),
@@ -70,6 +92,7 @@ Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done, base::Duration tim
       started_(loop.now()),
       timeout_(timeout),
       system_(tcp.host),
+      prefers_system_(!has_order_of_c_ares(host_sources())),
       timer_(loop, [this] { advance(); }),
       dns_(loop, [this] {
           if (found_ && on_done_) {
@@ -119,7 +142,7 @@ void Lookup::advance() {
 }
 
 std::optional<Lookup::Found> Lookup::outcome(base::Instant now) {
-    if (found_ && *found_) {
+    if (found_ && *found_ && !prefers_system_) {
         std::vector<SocketAddress> addresses = **found_;
         const auto recent = may_be_partial_ ? system_.recent_answer() : SystemLookup::Addresses();
         if (recent.empty()) {
@@ -135,12 +158,15 @@ std::optional<Lookup::Found> Lookup::outcome(base::Instant now) {
         return of_system;
     }
     if (found_ && (of_system || !asks_system_)) {
-        const bool is_unknown = of_system && of_system->error().code == "EAI_NONAME";
+        const bool is_unknown = !*found_ && of_system && of_system->error().code == "EAI_NONAME";
         return is_unknown ? Found(error_of(ARES_ENOTFOUND, wanted_.text())) : *found_;
     }
     if (now >= started_ + timeout_ / 3) {
         if (SystemLookup::Addresses recent = system_.recent_answer(); !recent.empty()) {
             return recent;
+        }
+        if (found_ && *found_) {
+            return found_;
         }
     }
     if (now >= started_ + timeout_) {

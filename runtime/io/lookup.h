@@ -5,6 +5,9 @@
 // or is slow, the C library is asked too (system_lookup.h), and the first answer wins. After a third
 // of the timeout, a recent answer for the same name is good enough.
 //
+// If nsswitch.conf doesn't begin with those two sources, an answer of c-ares counts only after the
+// C library has failed, or has used that third.
+//
 // `on_done` is called exactly once, never from the constructor, and may destroy the Lookup. The
 // destructor cancels: `on_done` isn't called any more.
 //
@@ -13,6 +16,7 @@
 
 #include <functional>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/result.h"
@@ -51,9 +55,13 @@ private:
     bool may_be_partial_ = false;  // c-ares may have given up on IPv4 or on IPv6
     SystemLookup system_;
     bool asks_system_ = false;
+    bool prefers_system_;
     Timer timer_;  // calls on_done, because c-ares must not be destroyed while it calls back
     DnsChannel dns_;
 };
+
+// The words after `hosts:` in /etc/nsswitch.conf. Blocking.
+std::vector<std::string> host_sources();
 
 // The endpoint with its host written as a number: one for each address of a name, and the endpoint
 // itself if there is nothing to look up. Blocking, for at most `patience`.

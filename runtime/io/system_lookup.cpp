@@ -86,7 +86,7 @@ struct SystemLookup::Table {
 };
 
 SystemLookup::SystemLookup(std::string host) : host_(std::move(host)), key_(host_) {
-    for (const char* path : {"/etc/hosts", "/etc/resolv.conf"}) {
+    for (const char* path : {"/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf"}) {
         struct stat file {};
         static_cast<void>(::stat(path, &file));
         key_ += ' ' + std::to_string(file.st_ino) + ' ' + std::to_string(file.st_size) + ' ' +

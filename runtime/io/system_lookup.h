@@ -5,7 +5,7 @@
 // shorter than the DNS server's delay would never get a fresh one.
 //
 // Promises: at most `threads_max` calls run in the process. Nothing is shared across a change of
-// /etc/hosts or /etc/resolv.conf. Different threads may use their own objects at once.
+// hosts, resolv.conf or nsswitch.conf. Different threads may use their own objects at once.
 #pragma once
 
 #include <memory>

@@ -21,18 +21,20 @@ SLOW_ANSWER = 3.5  # seconds; longer than a link's dial
 
 
 class Files:
-    """The hosts and resolv.conf of one router."""
+    """The hosts, resolv.conf and nsswitch.conf of one router."""
 
-    def __init__(self, world, name, hosts, resolv_conf):
+    def __init__(self, world, name, hosts, resolv_conf, sources):
         self.hosts = world.write(f"{name}.hosts", hosts)
         self.resolv_conf = world.write(f"{name}.resolv", resolv_conf)
+        self.nsswitch = world.write(f"{name}.nsswitch", f"hosts: {sources}\n")
 
     def inside(self, _machine):
-        script = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/resolv.conf && shift 2 && exec "$@"'
-        return ["unshare", "--mount", "sh", "-c", script, "sh", self.hosts, self.resolv_conf]
+        script = ('mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/resolv.conf && '
+                  'mount --bind "$3" /etc/nsswitch.conf && shift 3 && exec "$@"')
+        return ["unshare", "--mount", "sh", "-c", script, "sh", self.hosts, self.resolv_conf, self.nsswitch]
 
 
-Case = collections.namedtuple("Case", "host servers options hosts", defaults=("", ""))
+Case = collections.namedtuple("Case", "host servers options hosts sources", defaults=("", "", "files dns"))
 
 
 @unittest.skipIf(os.geteuid() != 0, "a resolver of one's own needs root")
@@ -84,7 +86,7 @@ class Lookups(TestCase):
 
     def files(self, name, case):
         servers = "".join(f"nameserver {server}\n" for server in case.servers)
-        return Files(self.world, name, case.hosts, f"{servers}{case.options}\n")
+        return Files(self.world, name, case.hosts, f"{servers}{case.options}\n", case.sources)
 
     def assert_all_link(self, **cases):
         """Each case is a router that dials the hub. getent shows that the C library finds the name."""
@@ -133,6 +135,7 @@ class Lookups(TestCase):
             ndots=Case("hub.corp", good, "search broken.test test\noptions ndots:5"),
             absolute=Case("HUB.corp.test.", good, "search other.test"),
             alias=Case("gate", good, hosts=f"::1 other\n{self.host}\tfirst.lan second GATE # the hub\r\n"),
+            order=Case("hub.corp.test", good, hosts=f"{free_addresses(1)[0][0]} hub.corp.test\n", sources="dns files"),
             lines=Case("gate", good, hosts=f"{self.host} gate\n{free_addresses(1)[0][0]} gate\n"),
         )
 
