@@ -6,16 +6,16 @@
 #include <array>
 #include <filesystem>
 #include <optional>
-#include <sstream>
 
-#include "base/plain_text.h"
 #include "cli/deployment_file.h"
 #include "cli/names_probe.h"
 #include "cli/output.h"
 #include "cli/systemd.h"
 #include "cli/verbs.h"
 #include "protocols/names/resolv_conf.h"
+#include "runtime/client/runtime.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
+#include "runtime/daemon/dns/resolv_watcher.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/file.h"
 #include "runtime/io/interface_hosts.h"
@@ -25,10 +25,7 @@ namespace jetway::cli {
 
 namespace {
 
-constexpr std::string_view resolv_conf = "/etc/resolv.conf";
-constexpr std::string_view kept_suffix = ".before-jetway";
-constexpr std::string_view mark =
-    "# Written by `jetway names`. `jetway names --undo` takes it back.\n";
+constexpr const char* watcher_unit = "jetway-names.service";
 constexpr std::size_t longest_file = std::size_t{1} << 20U;
 
 struct NamesOptions {
@@ -37,6 +34,8 @@ struct NamesOptions {
     std::string root;  // the folder with etc/ and run/; empty: this machine's
     bool apply = false;
     bool undo = false;
+    bool watch = false;
+    bool force = false;
 };
 
 std::string for_resolved(const config::NamesConfig& names) {
@@ -65,24 +64,12 @@ std::string for_unbound(const config::NamesConfig& names) {
            "\"\n    forward-addr: " + at.host + "@" + std::to_string(at.port) + "\n";
 }
 
-// Programs ask the next server if the router is stopped. They read three at most.
-std::string for_programs(const config::NamesConfig& names) {
-    std::string text = "nameserver " + names.listen.front().host + "\n";
-    int left = 2;
-    for (const config::Address& upstream : names.upstream) {
-        if (upstream.port == 53 && left-- > 0) {
-            text += "nameserver " + upstream.host + "\n";
-        }
-    }
-    return text;
-}
-
 // Who can send questions about the mesh to the router, and the file that says so.
 struct Asker {
     std::string_view folder;  // a machine with this folder has that DNS server
     std::string_view path;
-    std::string (*text)(const config::NamesConfig& names);
-    std::string_view unit;  // of that DNS server
+    std::string (*text)(const config::NamesConfig& names);  // null: ResolvFile has the text
+    std::string_view unit;                                  // of that DNS server
 };
 
 constexpr std::array<Asker, 5> askers = {
@@ -91,23 +78,10 @@ constexpr std::array<Asker, 5> askers = {
      {"/etc/unbound/unbound.conf.d", "/etc/unbound/unbound.conf.d/jetway.conf", for_unbound,
       "unbound"},
      {"", daemon::resolved_last_drop_in, for_resolved_with_servers, "systemd-resolved"},
-     {"", resolv_conf, for_programs, ""}}};
+     {"", daemon::resolv_conf_path, nullptr, ""}}};
 constexpr const Asker& resolved_asker = askers[0];
 constexpr const Asker& resolved_with_servers_asker = askers[3];
 constexpr const Asker& programs_asker = askers[4];
-
-std::vector<std::string> name_servers(const std::string& resolv_conf_text) {
-    std::vector<std::string> hosts;
-    std::istringstream lines(resolv_conf_text);
-    for (std::string line; std::getline(lines, line);) {
-        std::string keyword;
-        std::string host;
-        if (std::istringstream(line) >> keyword >> host && keyword == "nameserver") {
-            hosts.push_back(host);
-        }
-    }
-    return hosts;
-}
 
 bool is_running(const Asker& asker, const std::string& root) {
     return root.empty() && !asker.unit.empty() &&
@@ -116,7 +90,7 @@ bool is_running(const Asker& asker, const std::string& root) {
 
 // A DNS server counts only if programs ask it. Its folder can be there without it.
 const Asker& asker_of(const std::string& root, const std::string& original_resolv_conf) {
-    const std::vector<std::string> servers = name_servers(original_resolv_conf);
+    const std::vector<std::string> servers = names::name_servers(original_resolv_conf);
     const std::string server = servers.empty() ? "" : servers.front();
     const bool is_stub = server == "127.0.0.53" || server == "127.0.0.54";
     const bool is_local = base::is_loopback_host(server) ||
@@ -136,18 +110,21 @@ const Asker& asker_of(const std::string& root, const std::string& original_resol
     return installed != nullptr ? *installed : is_stub ? resolved_asker : programs_asker;
 }
 
-// Returns false if the user has to do it.
-bool restart_dns_server(const Asker& asker, const std::string& root) {
-    if (asker.unit.empty()) {
-        return true;
+std::string setting_for(const Asker& asker) {
+    const std::string place =
+        &asker == &programs_asker ? std::string(names::generated_host) + ":53" : "127.0.0.1:8600";
+    return "names: {listen: [\"" + place + "\"]}";
+}
+
+bool restart_dns_unit(const std::string& unit) {
+    run_systemctl({"reset-failed", unit});
+    return run_systemctl({"restart", unit});
+}
+
+void advise_restart(const Asker& asker) {
+    if (!asker.unit.empty()) {
+        print("Now run: systemctl restart " + std::string(asker.unit) + "\n");
     }
-    const std::string unit(asker.unit);
-    if (is_running(asker, root) && run_systemctl({"reset-failed", unit}) &&
-        run_systemctl({"restart", unit})) {
-        return true;
-    }
-    print("Now run: systemctl restart " + unit + "\n");
-    return false;
 }
 
 // Why systemd-resolved couldn't use the router. Empty if it can.
@@ -177,14 +154,15 @@ std::string why_not_for_resolved(const config::NamesConfig& names, const names::
 }
 
 // Why the router can't be the only DNS server of this machine. Empty if it can.
-std::string why_not_alone(const config::NamesConfig& names) {
+std::string why_not_alone(const config::NamesConfig& names, const daemon::ResolvFile& resolv) {
     if (names.listen.front().port != 53) {
         return "/etc/resolv.conf has no way to name a port, so the router must listen at port 53: "
                "write `names: {listen: [\"127.0.0.1:53\"]}` into the file";
     }
-    if (names.upstream.empty()) {
-        return "the router would get the questions for all names: write the DNS servers that are "
-               "in /etc/resolv.conf now into the file, as `names: {upstream: [\"ADDRESS:53\"]}`";
+    if (resolv.plan(names).servers(resolv.original()).empty()) {
+        return "the router would get the questions for all names, and /etc/resolv.conf has no "
+               "other DNS server: write one into the file, as "
+               "`names: {upstream: [\"ADDRESS:53\"]}`";
     }
     return {};
 }
@@ -196,40 +174,7 @@ bool path_exists(const std::string& path) {  // also a link that leads nowhere
 
 bool is_ours(const std::string& path) {
     const base::Result<std::string> text = io::read_file(path, longest_file);
-    return text && base::plain_text(*text).starts_with(mark);
-}
-
-// The text of the machine's own resolv.conf, also if this verb has replaced it.
-base::Result<std::string> original_resolv_conf(const std::string& root) {
-    std::string path = root + std::string(resolv_conf);
-    if (is_ours(path) && path_exists(path + std::string(kept_suffix))) {
-        path += kept_suffix;
-    }
-    std::error_code no_link;
-    if (const auto target = std::filesystem::read_symlink(path, no_link); target.is_absolute()) {
-        path = root + target.string();
-    }
-    base::Result<std::string> text = io::read_file(path, longest_file);
-    if (!text && text.error().code == "ENOENT") {
-        return std::string();
-    }
-    return text;
-}
-
-base::Result<std::string> setup_text(const Asker& asker, config::NamesConfig config,
-                                     const std::string& root) {
-    config.listen.front() = daemon::local_dns_address(config);
-    if (asker.path != resolv_conf) {
-        return asker.text(config);
-    }
-    const base::Result<std::string> original = original_resolv_conf(root);
-    if (!original) {
-        return original.error();
-    }
-    const std::string host_name = root.empty() ? io::host_name() : "";
-    return asker.text(config) +
-           names::resolver_settings({.resolv_conf = *original, .host_name = host_name},
-                                    config.domain);
+    return text && names::has_setup_mark(*text);
 }
 
 base::Result<void> write_setup(const std::string& path, const std::string& text) {
@@ -237,7 +182,7 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
         return folder;
     }
     if (path_exists(path) && !is_ours(path)) {
-        const std::string kept = path + std::string(kept_suffix);
+        const std::string kept = path + daemon::backup_suffix;
         std::error_code failed;
         std::filesystem::remove(kept, failed);
         std::filesystem::copy(path, kept, std::filesystem::copy_options::copy_symlinks, failed);
@@ -245,11 +190,11 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
             return base::Error{"EACCES", "can't keep a copy of " + path + ": " + failed.message()};
         }
     }
-    return io::write_file(path, std::string(mark) + text, 0644);
+    return io::write_file(path, std::string(names::setup_mark) + text, 0644);
 }
 
 base::Result<void> remove_setup(const std::string& path) {
-    const std::string kept = path + std::string(kept_suffix);
+    const std::string kept = path + daemon::backup_suffix;
     std::error_code failed;
     if (path_exists(kept)) {
         std::filesystem::rename(kept, path, failed);
@@ -260,21 +205,51 @@ base::Result<void> remove_setup(const std::string& path) {
                   : base::Result<void>();
 }
 
+// The file stays, without settings, until the server has restarted. So a command that is cut off
+// leaves a sign that the restart is due. Returns whether there was a file.
+base::Result<bool> take_back_drop_in(const Asker& asker, const std::string& root) {
+    const std::string path = root + std::string(asker.path);
+    if (!is_ours(path)) {
+        return false;
+    }
+    const std::string unit(asker.unit);
+    const auto backup = io::read_file(path + daemon::backup_suffix, longest_file);
+    base::Result<void> done = write_setup(path, backup ? *backup : "");
+    const bool should_run =
+        is_running(asker, root) || (root.empty() && run_systemctl({"is-failed", unit}));
+    const bool is_restarted = done && should_run && restart_dns_unit(unit);
+    done = remove_setup(path);
+    if (!done) {
+        return done.error();
+    }
+    print("Taken back: " + std::string(asker.path) + "\n");
+    if (!is_restarted) {
+        advise_restart(asker);
+    }
+    return true;
+}
+
+base::Result<bool> take_back_resolv_conf(const std::string& root) {
+    const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read(root);
+    base::Result<bool> taken = resolv ? resolv->give_back() : resolv.error();
+    print(taken && *taken ? "Taken back: /etc/resolv.conf\n" : "");
+    return taken;
+}
+
 // Takes back the files that this verb has written, unless something else has changed them since.
 // Returns whether there were any.
 base::Result<bool> take_back(const std::string& root, const Asker* except = nullptr) {
     bool any = false;
     for (const Asker& asker : askers) {
-        const std::string path = root + std::string(asker.path);
-        if (&asker == except || !is_ours(path)) {
+        if (&asker == except) {
             continue;
         }
-        if (const base::Result<void> removed = remove_setup(path); !removed) {
-            return removed.error();
+        const base::Result<bool> taken = &asker == &programs_asker ? take_back_resolv_conf(root)
+                                                                   : take_back_drop_in(asker, root);
+        if (!taken) {
+            return taken.error();
         }
-        print("Taken back: " + std::string(asker.path) + "\n");
-        restart_dns_server(asker, root);
-        any = true;
+        any = any || *taken;
     }
     return any;
 }
@@ -297,10 +272,11 @@ int fail_and_take_back(const std::string& why) {
 }
 
 // Puts the file that was just written into effect, and checks the result.
-int activate(const Asker& asker, const config::NamesConfig& names) {
+int activate(const Asker& asker, const config::NamesConfig& names, const DnsSample& before) {
     const bool carries_all = &asker == &resolved_with_servers_asker;
+    const bool is_first = &asker == &programs_asker;
     const RouterDns router =
-        probe_router_dns(names, carries_all ? RouterDns::forwards : RouterDns::answers);
+        probe_router_dns(names, carries_all || is_first ? RouterDns::forwards : RouterDns::answers);
     const std::string place = daemon::local_dns_address(names).place();
     if (carries_all && router != RouterDns::forwards) {
         return fail_and_take_back(
@@ -314,7 +290,24 @@ int activate(const Asker& asker, const config::NamesConfig& names) {
             "servers.\n"
             "While the router is stopped, they aren't asked.\n");
     }
-    const bool is_active = restart_dns_server(asker, "");
+    const bool is_active = is_first || is_running(asker, "");
+    if (!is_active) {
+        advise_restart(asker);
+    } else if (is_first) {
+        restart_dns_unit(watcher_unit);  // without the package, there is none
+    } else if (const std::string unit(asker.unit); !restart_dns_unit(unit)) {
+        return fail_and_take_back(unit + " didn't start again: `journalctl -u " + unit +
+                                  "` says why");
+    }
+    if (const std::string lost = find_lost_name(before); !lost.empty()) {
+        return fail_and_take_back(
+            "with this change, the machine's DNS no longer answers for " + lost + ": " +
+            (&asker == &resolved_asker ? "write its servers into `DNS=` of resolved.conf"
+             : names.upstream.empty()
+                 ? "check `names.domain` and `names.listen`"
+                 : "correct or remove `names.upstream`, and reload the router") +
+            ". To keep the change all the same, add --force");
+    }
     if (router == RouterDns::silent) {
         complain("warning: names don't resolve yet, because no router answers at " + place +
                  ": start the router, or reload it");
@@ -332,56 +325,80 @@ int activate(const Asker& asker, const config::NamesConfig& names) {
     return exit_yes;
 }
 
-int set_up(const NamesOptions& options) {
-    if (options.undo) {
-        return undo(options);
-    }
-    int exit_code = exit_yes;
+// On failure it prints why, and sets `exit_code`.
+std::optional<config::MachineConfig> read_names_machine(const NamesOptions& options,
+                                                        int& exit_code) {
     const auto deployment = read_deployment(options.file, exit_code);
     if (!deployment) {
-        return exit_code;
+        return std::nullopt;
     }
     const std::string name = !options.machine.empty()           ? options.machine
                              : !deployment->own_machine.empty() ? deployment->own_machine
                                                                 : io::host_name();
-    std::optional<config::MachineConfig> machine = deployment->machine(name);
+    const std::optional<config::MachineConfig> machine = deployment->machine(name);
     if (!machine) {
         complain(options.file + " has no machine `" + name + "`: expected --machine NAME");
-        return exit_usage;
+        exit_code = exit_usage;
+        return std::nullopt;
     }
-    machine = daemon::with_stored_mesh_file(*machine, io::folder_of(options.file));
-    const base::Result<std::string> original = original_resolv_conf(options.root);
-    const Asker& found = asker_of(options.root, original ? *original : "");
-    if (machine->names.listen.empty()) {
-        const std::string keys = &found == &programs_asker
-                                     ? R"(listen: ["127.0.0.1:53"], upstream: ["ADDRESS:53"])"
-                                     : R"(listen: ["127.0.0.1:8600"])";
-        complain("the router of " + name + " answers no DNS questions: write `names: {" + keys +
-                 "}` into " + options.file);
-        return exit_invalid;
+    return daemon::with_stored_mesh_file(*machine, io::folder_of(options.file));
+}
+
+// Runs until the takeover is undone. Only one without a record needs the deployment file.
+int watch_resolv_conf(const NamesOptions& options) {
+    client::Runtime runtime;
+    daemon::ResolvWatcher watcher(runtime.loop(), [](const base::Report& report) {
+        complain(report.event + ": " + report.fields.front().second);
+    });
+    for (int exit_code = exit_yes;;) {
+        const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read();
+        if (!resolv) {
+            return fail("names", resolv.error());
+        }
+        if (const std::optional<names::Takeover>& record = resolv->record()) {
+            watcher.on_poll(*resolv, *record);
+        } else if (const auto machine = read_names_machine(options, exit_code);
+                   machine && resolv->is_taken_over_for(machine->names)) {
+            watcher.on_poll(*resolv, resolv->plan(machine->names));
+        } else {
+            print("The router isn't set up in /etc/resolv.conf, so there is nothing to watch.\n");
+            return exit_code;
+        }
+        runtime.wait_until([] { return false; },
+                           runtime.now() + daemon::ResolvWatcher::poll_interval);
     }
-    const names::ResolvedConf resolved = daemon::read_resolved_conf(machine->names, options.root);
-    const Asker& asker = &found == &resolved_asker && !resolved.servers.empty()
-                             ? resolved_with_servers_asker
-                             : found;
-    if (const std::string why = &found == &programs_asker ? why_not_alone(machine->names)
-                                : &found == &resolved_asker
-                                    ? why_not_for_resolved(machine->names, resolved, options.root)
-                                    : "";
-        !why.empty()) {
-        complain(why);
-        return exit_invalid;
+}
+
+std::string drop_in_text(const Asker& asker, config::NamesConfig names) {
+    names.listen.front() = daemon::local_dns_address(names);
+    return asker.text(names);
+}
+
+// A first attempt that fails leaves no record for a watcher to act on.
+base::Result<void> write_resolv_conf(const config::NamesConfig& names, const std::string& root) {
+    const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read(root);
+    base::Result<void> done = resolv ? resolv->take_over(resolv->plan(names)) : resolv.error();
+    if (!done && resolv && !resolv->record() && !resolv->is_taken_over_for(names)) {
+        static_cast<void>(take_back_resolv_conf(root));
     }
-    const base::Result<std::string> text = setup_text(asker, machine->names, options.root);
-    if (!text) {
-        return fail("names", text.error());
+    return done;
+}
+
+int apply_setup(const Asker& asker, const config::MachineConfig& machine,
+                const std::string& original_resolv_conf, const NamesOptions& options) {
+    DnsSample before;
+    if (options.root.empty() && !options.force) {
+        before = sample_other_names(original_resolv_conf, machine);
+        // The file of an earlier run may be the reason why nothing resolves.
+        if (before.empty() && is_running(asker, "") && is_ours(std::string(asker.path)) &&
+            take_back_drop_in(asker, "")) {
+            before = sample_other_names(original_resolv_conf, machine);
+        }
     }
-    if (!options.apply) {
-        print("# " + std::string(asker.path) + "\n" + *text +
-              "\nTo write this file, add --apply. To take it back later, use --undo.\n");
-        return exit_yes;
-    }
-    const base::Result<void> applied = write_setup(options.root + std::string(asker.path), *text);
+    const base::Result<void> applied = &asker == &programs_asker
+                                           ? write_resolv_conf(machine.names, options.root)
+                                           : write_setup(options.root + std::string(asker.path),
+                                                         drop_in_text(asker, machine.names));
     if (!applied) {
         return fail("names", applied.error());
     }
@@ -390,33 +407,73 @@ int set_up(const NamesOptions& options) {
         return fail("names", others.error());
     }
     if (!options.root.empty()) {
-        restart_dns_server(asker, options.root);
+        advise_restart(asker);
         return exit_yes;
     }
-    return activate(asker, machine->names);
+    return activate(asker, machine.names, before);
+}
+
+bool await_setup_lock(const daemon::SetupLock& lock) {
+    client::Runtime runtime;
+    const base::Instant until = runtime.now() + std::chrono::minutes(1);
+    while (!lock.try_lock() && runtime.now() < until) {
+        runtime.wait_until([] { return false; }, runtime.now() + std::chrono::milliseconds(50));
+    }
+    return lock.try_lock();
+}
+
+int set_up(const NamesOptions& options) {
+    std::optional<daemon::SetupLock> lock;
+    if ((options.apply || options.undo) && options.root.empty() &&
+        !await_setup_lock(lock.emplace())) {
+        complain("another `jetway names` is still changing this machine's DNS: try again later");
+        return exit_timeout;
+    }
+    if (options.undo) {
+        return undo(options);
+    }
+    int exit_code = exit_yes;
+    const std::optional<config::MachineConfig> machine = read_names_machine(options, exit_code);
+    if (!machine) {
+        return exit_code;
+    }
+    const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read(options.root);
+    if (!resolv) {
+        return fail("names", resolv.error());
+    }
+    const Asker& found = asker_of(options.root, resolv->original());
+    if (machine->names.listen.empty()) {
+        complain("the router of " + machine->name + " answers no DNS questions: write `" +
+                 setting_for(found) + "` into " + options.file);
+        return exit_invalid;
+    }
+    const names::ResolvedConf resolved = daemon::read_resolved_conf(machine->names, options.root);
+    const Asker& asker = &found == &resolved_asker && !resolved.servers.empty()
+                             ? resolved_with_servers_asker
+                             : found;
+    if (const std::string why = &found == &programs_asker ? why_not_alone(machine->names, *resolv)
+                                : &found == &resolved_asker
+                                    ? why_not_for_resolved(machine->names, resolved, options.root)
+                                    : "";
+        !why.empty()) {
+        complain(why);
+        return exit_invalid;
+    }
+    if (options.apply) {
+        return apply_setup(asker, *machine, resolv->original(), options);
+    }
+    print("# " + std::string(asker.path) + "\n" +
+          (&asker == &programs_asker ? resolv->text_for(resolv->plan(machine->names))
+                                     : drop_in_text(asker, machine->names)) +
+          "\nTo write this file, add --apply. To take it back later, use --undo.\n");
+    return exit_yes;
 }
 
 }  // namespace
 
 std::string names_setting() {
-    const base::Result<std::string> original = original_resolv_conf("");
-    if (&asker_of("", original ? *original : "") != &programs_asker) {
-        return R"(names: {listen: ["127.0.0.1:8600"]})";
-    }
-    std::vector<std::string> hosts = name_servers(original ? *original : "");
-    std::erase_if(hosts, [](const std::string& host) {
-        return host.find_first_not_of("0123456789abcdefABCDEF.:") != std::string::npos;
-    });
-    if (hosts.empty()) {
-        hosts.emplace_back("127.0.0.1");  // resolv.conf(5) has this default
-    }
-    std::string upstream;
-    for (const std::string& host : hosts) {
-        upstream += (upstream.empty() ? "\"" : ", \"") +
-                    config::Address{.host = host, .port = 53}.place() + "\"";
-    }
-    // 127.0.0.1:53 may belong to a DNS server that this verb can't configure.
-    return R"(names: {listen: ["127.0.0.153:53"], upstream: [)" + upstream + "]}";
+    const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read();
+    return setting_for(asker_of("", resolv ? resolv->original() : ""));
 }
 
 int apply_names(const std::string& file, const std::string& machine) {
@@ -428,7 +485,7 @@ void add_names(CLI::App& verb, Context& context) {
         "Afterwards, `psql -h db` reaches the service `db`. It finds out whether this machine has\n"
         "systemd-resolved, dnsmasq, unbound or only /etc/resolv.conf. Without --apply, it only\n"
         "shows what it would write. With it, it restarts that DNS server, and checks that names\n"
-        "resolve.\n\n"
+        "resolve, inside and outside the mesh.\n\n"
         "Examples:\n"
         "  jetway names deployment.yml --machine machine-a\n"
         "  jetway names deployment.yml --apply\n"
@@ -442,11 +499,16 @@ void add_names(CLI::App& verb, Context& context) {
     CLI::Option* undo = verb.add_flag("--undo", options->undo, "undo --apply")->excludes(apply);
     verb.add_option("--root", options->root, "the folder of another system, such as an image")
         ->type_name("DIR");
+    verb.add_flag("--force", options->force, "keep the change even if other names stop resolving")
+        ->needs(apply);
+    verb.add_flag("--watch", options->watch,
+                  "keep the router in /etc/resolv.conf, if the router itself can't write there")
+        ->excludes(apply, undo, verb.get_option("--root"));
     verb.callback([options, file, undo, &context] {
         if (file->empty() && undo->empty()) {
             throw CLI::RequiredError("FILE");
         }
-        context.exit_code = set_up(*options);
+        context.exit_code = options->watch ? watch_resolv_conf(*options) : set_up(*options);
     });
 }
 

@@ -6,6 +6,7 @@
 
 #include "runtime/client/runtime.h"
 #include "runtime/daemon/dns/dns_exchange.h"
+#include "runtime/daemon/dns/resolv_file.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/lookup.h"
 
@@ -61,7 +62,78 @@ RouterDns ask_router_dns(const config::NamesConfig& config) {
                                                           : RouterDns::answers;
 }
 
+// Asks for all names of `sample` at once. The servers take turns, as with the C library.
+DnsSample resample(const std::string& resolv_conf, const DnsSample& sample,
+                   base::Duration timeout) {
+    constexpr std::size_t servers_max = 3;
+    std::vector<io::Endpoint> servers;
+    for (const base::Address& server : names::Takeover().servers(resolv_conf)) {
+        if (servers.size() < servers_max) {
+            servers.push_back(io::Endpoint::tcp(server.host, server.port));
+        }
+    }
+    client::Runtime runtime;
+    DnsSample answers;
+    std::size_t pending = 0;
+    daemon::DnsForwarder forwarder(runtime.loop());
+    forwarder.set_servers(servers);
+    for (const auto& entry : sample) {
+        names::Code& code = answers[entry.first] = names::Code::failed;
+        const base::Bytes message = address_query(entry.first);
+        if (const std::optional<names::Query> query = names::read_query(message)) {
+            ++pending;
+            forwarder.ask({.query = *query, .message = message, .over_tcp = true},
+                          [&code, &pending](const daemon::DnsReply& reply) {
+                              code = reply.code;
+                              --pending;
+                          });
+        }
+    }
+    runtime.wait_until([&pending] { return pending == 0; }, runtime.now() + timeout);
+    return answers;
+}
+
 }  // namespace
+
+DnsSample sample_other_names(const std::string& resolv_conf, const config::MachineConfig& machine) {
+    constexpr std::size_t sample_max = 16;
+    constexpr base::Duration timeout = std::chrono::milliseconds(2'500);  // for three servers
+    const std::string public_name = "example.com";
+    std::vector<std::string> hosts = names::search_domains({resolv_conf, {}});
+    for (const base::Address& seed : machine.seeds) {
+        hosts.push_back(seed.host);
+    }
+    DnsSample sample{{public_name, names::Code::failed}};
+    for (const std::string& host : hosts) {
+        const std::string name = host.substr(0, host.find_last_not_of('.') + 1);
+        if (sample.size() < sample_max && !name.empty() && names::is_valid_name(name) &&
+            io::numeric_addresses(io::Endpoint::tcp(name, 0)).empty()) {
+            sample.emplace(name, names::Code::failed);
+        }
+    }
+    sample.erase(machine.names.domain);
+    sample = resample(resolv_conf, sample, timeout);
+    // Without the Internet, NXDOMAIN for the public name still shows that a server works.
+    std::erase_if(sample, [&public_name](const auto& entry) {
+        return entry.first == public_name ? names::is_server_failure(entry.second)
+                                          : entry.second != names::Code::ok;
+    });
+    return sample;
+}
+
+std::string find_lost_name(const DnsSample& before) {
+    DnsSample lost = before;
+    retry_until([&lost] {
+        const base::Result<daemon::ResolvFile> file = daemon::ResolvFile::read();
+        const DnsSample after = resample(file ? file->current() : "", lost, names_probe_timeout);
+        std::erase_if(lost, [&after](const auto& entry) {
+            return after.at(entry.first) == entry.second ||
+                   after.at(entry.first) == names::Code::ok;
+        });
+        return lost.empty();
+    });
+    return lost.empty() ? "" : lost.begin()->first;
+}
 
 RouterDns probe_router_dns(const config::NamesConfig& names, RouterDns wanted) {
     RouterDns found = RouterDns::silent;

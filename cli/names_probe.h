@@ -2,8 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
 
 #include "config/deployment.h"
+#include "protocols/names/message.h"
 
 namespace jetway::cli {
 
@@ -14,5 +18,14 @@ RouterDns probe_router_dns(const config::NamesConfig& names, RouterDns wanted);
 
 // True if a name of the mesh resolves within a few seconds, by way of /etc/resolv.conf.
 bool mesh_names_resolve(const config::NamesConfig& names);
+
+// A sample of names outside the mesh, with the code that the machine's DNS servers gave for each.
+using DnsSample = std::map<std::string, names::Code>;
+
+// Asks the servers of `resolv_conf` for example.com, its search domains, and the seeds. Names
+// without a useful answer are left out.
+DnsSample sample_other_names(const std::string& resolv_conf, const config::MachineConfig& machine);
+// A name for which the servers of /etc/resolv.conf keep giving a worse answer. Empty if none.
+std::string find_lost_name(const DnsSample& before);
 
 }  // namespace jetway::cli

@@ -34,6 +34,23 @@ Directive read_directive(const std::string& line) {
 
 }  // namespace
 
+std::vector<std::string> values_of(std::string_view text, const char* keyword) {
+    std::vector<std::string> values;
+    std::istringstream lines{std::string(text)};
+    for (std::string line; std::getline(lines, line);) {
+        const Directive directive = read_directive(line);
+        if (line.starts_with(keyword) && directive.keyword == keyword &&
+            !directive.values.empty()) {
+            values.push_back(directive.values.front());
+        }
+    }
+    return values;
+}
+
+std::vector<std::string> name_servers(std::string_view resolv_conf) {
+    return values_of(resolv_conf, "nameserver");
+}
+
 std::vector<std::string> search_domains(const ResolverSetup& setup) {
     std::vector<std::string> domains;
     if (const std::size_t dot = setup.host_name.find('.'); dot != std::string_view::npos) {
@@ -42,7 +59,8 @@ std::vector<std::string> search_domains(const ResolverSetup& setup) {
     std::istringstream lines{std::string(setup.resolv_conf)};
     for (std::string line; std::getline(lines, line);) {
         Directive directive = read_directive(line);
-        if (directive.keyword == "search" || directive.keyword == "domain") {
+        if ((directive.keyword == "search" || directive.keyword == "domain") &&
+            !directive.values.empty()) {
             domains = std::move(directive.values);  // the last of these lines counts
         }
     }

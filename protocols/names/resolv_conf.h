@@ -12,6 +12,11 @@ struct ResolverSetup {
     std::string_view host_name;    // its domain is the search list if the file has none
 };
 
+// The first value of each line that starts with `keyword`. The C library skips indented lines.
+std::vector<std::string> values_of(std::string_view text, const char* keyword);
+// The hosts of the `nameserver` lines. An IPv6 address can have a zone.
+std::vector<std::string> name_servers(std::string_view resolv_conf);
+
 // The domains that the resolver appends to names, as the file writes them.
 std::vector<std::string> search_domains(const ResolverSetup& setup);
 

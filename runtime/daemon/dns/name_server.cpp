@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "base/address.h"
+#include "runtime/daemon/dns/resolv_watcher.h"
 #include "runtime/io/file.h"
+#include "runtime/io/interface_hosts.h"
 
 namespace jetway::daemon {
 
@@ -41,6 +43,14 @@ base::Result<std::vector<io::Endpoint>> upstream_servers(const config::NamesConf
     return servers;
 }
 
+bool is_own_dns_listener(const config::NamesConfig& config, const config::Address& server) {
+    return std::ranges::any_of(config.listen, [&server](const config::Address& own) {
+        return own == server || (own.port == server.port && base::is_wildcard_host(own.host) &&
+                                 (base::is_loopback_host(server.host) ||
+                                  std::ranges::count(io::interface_hosts(), server.host) > 0));
+    });
+}
+
 Doors::Files door_files(const config::MachineConfig& machine, const std::string& folder) {
     if (machine.state.empty()) {
         return {};
@@ -72,6 +82,9 @@ NameServer::NameServer(Carriers& carriers, ByteStreams& streams)
       domains_(carriers, responder_.protected_names()),
       listen_timer_(carriers.loop(), [this] { open_missing(); }),
       check_timer_(carriers.loop(), [this] { check_setup(); }),
+      resolv_timer_(carriers.loop(), [this] { follow_resolv_conf(); }),
+      resolv_watcher_(std::make_unique<ResolvWatcher>(
+          carriers.loop(), [this](const base::Report& report) { carriers_.report(report); })),
       clients_(carriers.loop(), client_limit) {}
 
 NameServer::~NameServer() = default;
@@ -107,10 +120,14 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
                             [&](const auto& address) { return address.place() == one.first; });
     });
     forwarder_.set_servers(*servers);
+    servers_ = fresh.upstream;
     discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
                  (machine.links.empty() && !machine.listen.empty());
     responder_.set_options(options_of(fresh));
-    domains_.configure(machine, state_folders(machine.state, folder));
+    configure_domains_ = [this, own = machine, state = state_folders(machine.state, folder)] {
+        domains_.configure(own, state);
+    };
+    configure_domains_();
     clashes_computed_.reset();
     const bool listens = !fresh.listen.empty();
     if (!listens || fresh.endpoints) {
@@ -124,6 +141,7 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     state_ = machine.state;
     open_missing();
     if (listens) {
+        follow_resolv_conf();
         check_timer_.set(carriers_.loop().now() + learning);
     }
     if (listens && fresh.domain.ends_with(".local")) {
@@ -134,6 +152,40 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
                            {"do", "choose another `names.domain`, such as mesh.internal"}}});
     }
     return {};
+}
+
+void NameServer::follow_resolv_conf() {
+    if (config_.listen.empty()) {
+        return;
+    }
+    resolv_timer_.set(carriers_.loop().now() + ResolvWatcher::poll_interval);
+    const base::Result<ResolvFile> file = ResolvFile::read();
+    if (!file) {
+        return;
+    }
+    // The short name of a protected service is protected in each search domain.
+    if (const auto search = names::search_domains({file->current(), {}});
+        std::exchange(search_domains_, search) != search) {
+        configure_domains_();
+        clashes_computed_.reset();
+    }
+    if (!file->is_taken_over_for(config_)) {
+        return;  // the servers stay after --undo, for programs that read resolv.conf only once
+    }
+    const names::Takeover takeover = file->plan(config_);
+    if (const auto servers = takeover.servers(file->upstream_source());
+        std::exchange(servers_, servers) != servers) {
+        std::vector<io::Endpoint> others;
+        for (const config::Address& server : servers) {
+            if (!is_own_dns_listener(config_, server)) {
+                others.push_back(io::Endpoint::tcp(server.host, server.port));
+            }
+        }
+        forwarder_.set_servers(others);
+    }
+    if (::access("/etc", W_OK) == 0) {
+        resolv_watcher_->on_poll(*file, takeover);
+    }
 }
 
 void NameServer::check_setup() {

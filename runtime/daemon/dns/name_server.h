@@ -1,5 +1,6 @@
 // NameServer: answers DNS questions over UDP and TCP. protocols/names/responder.h says what the names in the
-// mesh's domain stand for. All other names are asked of the servers in `names.upstream`.
+// mesh's domain stand for. All other names are asked of the servers in `names.upstream`, or of
+// those that the machine had without the router (resolv_file.h, resolved_upstream.h).
 //
 // Every few minutes it looks up a name as the programs of this machine do. If that question doesn't
 // come here, an event says so.
@@ -30,6 +31,8 @@
 #include "runtime/io/timer.h"
 
 namespace jetway::daemon {
+
+class ResolvWatcher;
 
 class NameServer final : private names::Directory {
 public:
@@ -63,6 +66,7 @@ private:
     void ask(base::ByteView message, bool over_tcp, const Reply& reply);
 
     void check_setup();
+    void follow_resolv_conf();
 
     bool is_complete() const override;
     bool may_be_ours(std::string_view domain) const;
@@ -94,6 +98,11 @@ private:
     std::optional<std::uint64_t> clashes_computed_;  // of the route table
     io::Timer listen_timer_;
     io::Timer check_timer_;
+    io::Timer resolv_timer_;
+    std::unique_ptr<ResolvWatcher> resolv_watcher_;
+    std::vector<config::Address> servers_;     // as `names.upstream` and resolv.conf have them
+    std::vector<std::string> search_domains_;  // of resolv.conf
+    std::function<void()> configure_domains_;
     std::unique_ptr<io::Lookup> check_;
     ClientTable<DnsConnection> clients_;
 };

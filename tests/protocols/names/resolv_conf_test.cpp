@@ -14,6 +14,7 @@ TEST_SUITE("names.resolv_conf") {
               "search mesh x y\noptions ndots:2 edns0\n");
         CHECK(after("search x\ndomain y\noptions rotate\n") == "search mesh y\n");
         CHECK(after("search x Mesh\nsortlist 10.0.0.0\n") == "search mesh x\nsortlist 10.0.0.0\n");
+        CHECK(after("search x\nsearch\n") == "search mesh x\n");
         CHECK(after("", "a.corp.example") == "search mesh corp.example\n");
         CHECK(after("search .\n", "a.corp.example") == "search mesh\n");
     }

@@ -1,0 +1,54 @@
+// Takeover: the router stands first in /etc/resolv.conf, in front of the machine's own servers.
+// This decides where the router forwards to, and what the file says. runtime/daemon/dns/resolv_file.h
+// reads and writes the files.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/address.h"
+#include "protocols/names/resolv_conf.h"
+
+namespace jetway::names {
+
+// The first line of each file that `jetway names` writes.
+inline constexpr std::string_view setup_mark =
+    "# Written by `jetway names`. `jetway names --undo` takes it back.\n";
+// Where `--names` makes the router listen. 127.0.0.1 may belong to another DNS server.
+inline constexpr std::string_view generated_host = "127.0.0.153";
+
+bool has_setup_mark(std::string_view text);
+
+struct Takeover {
+    std::string router{};  // its IP address; the port is 53
+    std::string domain{};
+    std::vector<base::Address> upstream{};       // `names.upstream`
+    std::vector<std::string> initial_servers{};  // the machine's own, when `upstream` was chosen
+    bool is_mounted = false;                     // /etc/resolv.conf is a mount point
+
+    std::string text() const;
+    static std::optional<Takeover> parse(std::string_view text);
+
+    // True if `upstream` is empty, or is the copy of the machine's servers that 0.2.0 made.
+    bool follows_machine() const;
+    // Where the router forwards to, given the machine's own resolv.conf. A chosen `upstream` comes
+    // first. Servers that the machine has got since then follow, because it may have moved.
+    std::vector<base::Address> servers(std::string_view original) const;
+    // The new resolv.conf, without the mark.
+    std::string resolv_conf(const ResolverSetup& original) const;
+
+    // False if another program has rewritten the file.
+    bool is_in_effect(std::string_view current) const;
+    // That program's text, without the lines that it has carried over from ours.
+    std::string without_router(std::string_view current) const;
+
+    friend bool operator==(const Takeover&, const Takeover&) = default;
+};
+
+// True if the file names a resolver that takes its own upstream from the resolv.conf that it finds,
+// as systemd-resolved and Tailscale do. It and the router would forward to each other.
+bool has_stacking_resolver(std::string_view resolv_conf);
+
+}  // namespace jetway::names
