@@ -275,7 +275,7 @@ int run(const RunOptions& options) {
     std::optional<Heartbeat> heartbeat;
     // Handles signals before a socket is open. So a program that sees the socket can stop us
     // cleanly.
-    const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP}, [&](int number) {
+    const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP, SIGURG}, [&](int number) {
         if (number == SIGHUP) {
             io::notify_manager("RELOADING=1");
             reload = std::make_unique<PendingReload>(loop, *server,
@@ -283,6 +283,11 @@ int run(const RunOptions& options) {
             server->warn_of_next_start(
                 next_start_warning(options.file, machine, remarks.starts_as));
             log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
+        } else if (number == SIGURG) {  // from jetway.service. Earlier releases ignore this signal
+            server->reload_refused();
+            server->report({Level::error,
+                            "reload refused, nothing changed",
+                            {{"why", "`jetway check " + options.file + "` has failed"}}});
         } else {
             reload = nullptr;
             io::notify_manager("STOPPING=1");

@@ -8,7 +8,7 @@ from internet import Internet
 from system import ROOT, System, jetway_packages, libraries_of, router_package, until
 
 FILE = "/etc/jetway/deployment.yml"
-UNITS = "jetway-ingress jetway-haproxy jetway.socket jetway"
+UNITS = "jetway-names jetway-ingress jetway-haproxy jetway.socket jetway"
 ADDRESS = "198.51.100.1"
 ROUTING = 'routes: [{to: "http://127.0.0.1:3000"}]\n'
 # It takes 3 s for /held, from when the router begins to stop.
@@ -175,6 +175,38 @@ machines:
             self.assertIn(words, self.shell(f"! {init} 2>&1"))
             self.shell(remedy)
         self.assertIn("The router runs.", self.shell(init))
+
+    def test_an_invalid_file_is_counted_at_a_reload_and_starts_no_storm(self) -> None:
+        good = 'admin: {listen: ["127.0.0.1:9900"]}\nmachines: {box: {}}\n'
+        self.start_with(good)
+        self.system.write(FILE, "machine: {}\n")
+        self.shell("! systemctl reload jetway")
+        self.wait_for("curl http://127.0.0.1:9900/metrics | grep 'configuration_loads_total.*refused.* 1$'")
+        self.shell("systemctl stop jetway; systemd-run --unit test-caller jetway status")
+        self.wait_for("systemctl status jetway | grep -E '[0-9] sleep 5'")
+        self.system.write(FILE, good)
+        self.wait_for("jetway status")
+
+    def start_dns(self, host: str, answer: str) -> None:
+        self.shell(f"""systemd-run --unit test-dns-{host} --service-type forking dnsmasq --no-resolv --pid-file= \\
+                           --bind-interfaces --listen-address={host} --address=/example.com/{answer}""")
+
+    def test_names_come_back_after_dhcp(self) -> None:
+        self.addCleanup(self.shell, "jetway names --undo")
+        self.start_dns("127.0.0.11", "192.0.2.1")
+        self.start_dns("127.0.0.12", "192.0.2.2")
+        self.shell(f"""rm -f /etc/resolv.conf; echo nameserver 127.0.0.11 >/etc/resolv.conf
+                       jetway init --address {ADDRESS}:9001 --names; echo nameserver 127.0.0.12 >/etc/resolv.conf""")
+        self.wait_for("getent ahostsv4 ns; getent ahostsv4 www.example.com | grep 192.0.2.2")
+        self.shell(f"systemctl stop {UNITS}; echo nameserver 127.0.0.11 >/etc/resolv.conf; systemctl start jetway")
+        self.wait_for("getent ahostsv4 ns; getent ahostsv4 www.example.com | grep 192.0.2.1")
+
+    def test_names_leave_a_resolved_alone_that_lives_on_its_fallback(self) -> None:
+        self.start_dns(ADDRESS, "192.0.2.1")
+        self.system.write("/etc/systemd/resolved.conf", f"[Resolve]\nFallbackDNS={ADDRESS}\n")
+        self.shell("ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf; systemctl restart systemd-resolved")
+        self.assertIn("`DNS=`", self.shell(f"! jetway init --address {ADDRESS}:9001 --names 2>&1"))
+        self.shell("getent ahostsv4 www.example.com")
 
     def test_names_resolve_beside_a_global_server_of_resolved(self):
         self.shell(f"""systemd-run --unit test-dns dnsmasq --keep-in-foreground --no-resolv --bind-interfaces \\
