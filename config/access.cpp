@@ -1,5 +1,6 @@
 #include "config/access.h"
 
+#include <algorithm>
 #include <set>
 
 #include "config/machine.h"
@@ -8,6 +9,57 @@
 #include "envelope/pattern.h"
 
 namespace jetway::config {
+
+namespace {
+
+// True if both have a `*`, and some name matches both.
+bool patterns_overlap(std::string_view a, std::string_view b) {
+    if (a.find('*') == std::string_view::npos || b.find('*') == std::string_view::npos) {
+        return false;
+    }
+    const std::size_t head = std::min(a.find('*'), b.find('*'));
+    const std::size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
+    return a.starts_with(b.substr(0, head)) && a.ends_with(b.substr(b.size() - tail));
+}
+
+// The indexes of the keys, in the order in which their rules apply. That is the written order, but a
+// merged pattern never hides one that overrides it, as `"*"` would hide the map's own `"db-*"`.
+std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems& problems) {
+    std::vector<std::size_t> order;
+    std::vector<std::size_t> merged_patterns;  // sorted like `order`
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        const YamlNode& key = keys[i];
+        const auto competes = [&](std::size_t other) {
+            return keys[other].merge_rank > key.merge_rank &&
+                   patterns_overlap(keys[other].text, key.text);
+        };
+        if (key.text.find('*') == std::string::npos) {
+            order.push_back(i);
+            continue;
+        }
+        const auto rival = std::ranges::find_if(merged_patterns, competes);
+        const auto cover = std::find_if(rival, merged_patterns.end(), [&](std::size_t other) {
+            return competes(other) && envelope::matches(keys[other].text, key.text);
+        });
+        if (rival != merged_patterns.end()) {
+            problems.warn(key.place,
+                          "access: " + in_quotes(key.text) + " overlaps the merged " +
+                              in_quotes(keys[*rival].text) +
+                              (rival == cover ? ", and overrides it"
+                                              : ", which applies first, except at routers before "
+                                                "0.3.0") +
+                              ": write both rules out, in the order that you mean");
+        }
+        order.insert(
+            cover == merged_patterns.end() ? order.end() : std::ranges::find(order, *cover), i);
+        if (key.merge_rank > 0) {
+            merged_patterns.insert(cover, i);
+        }
+    }
+    return order;
+}
+
+}  // namespace
 
 std::string AccessType::text(const std::vector<envelope::AccessRule>& rules) {
     std::string text;
@@ -28,7 +80,7 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
     Problems& problems = section.problems();
     const Section all(*node, "a map such as `{db: {call: [machine-a]}}`", problems);
     std::vector<envelope::AccessRule> rules;
-    for (std::size_t i = 0; all.is_map() && i < node->keys.size(); ++i) {
+    for (const std::size_t i : rule_order(node->keys, problems)) {
         const YamlNode& service = node->keys[i];
         if (envelope::reserved_name(service.text)) {
             problems.add(service.place, "access: " + in_quotes(service.text) +
@@ -38,6 +90,11 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
                          "access: expected a service or a pattern such as `db-*`, "
                          "not " +
                              in_quotes(service.text));
+        }
+        if (node->items[i].kind == YamlNode::Kind::null) {
+            problems.warn(service.place, "access: the rule for " + in_quotes(service.text) +
+                                             " is empty, so it allows every machine: add `call` or "
+                                             "`offer`, or write `{}` if you mean that");
         }
         const Section rule(node->items[i], "a map with `call` or `offer`", problems);
         rule.check_keys(names_of(keys_of("access rule")));

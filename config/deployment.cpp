@@ -37,11 +37,13 @@ public:
         }
     }
 
-    // `admin.remote` at the top of the file or in a machine.
+    // `admin.remote` at the top of the file or in a machine. With discovery, the file doesn't list
+    // all machines.
     void check_remote(const YamlNode& section) {
         const YamlNode* admin = section.find("admin");
         const YamlNode* remote = admin == nullptr ? nullptr : admin->find("remote");
-        if (remote == nullptr || remote->kind != YamlNode::Kind::sequence) {
+        if (remote == nullptr || remote->kind != YamlNode::Kind::sequence ||
+            std::ranges::any_of(machines_, finds_others)) {
             return;
         }
         for (const YamlNode& name : remote->items) {

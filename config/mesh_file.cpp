@@ -161,6 +161,7 @@ CheckedMeshFile parse_mesh_file(std::string_view text) {
         read_shared_settings(top, "tracing", file.settings);
         report_lookalikes(text, problems);
     }
+    checked.file.warnings = problems.take_warnings();
     checked.problems = problems.take();
     return checked;
 }

@@ -25,6 +25,7 @@ struct MeshFile {
     bool restricts_policies = false;  // `policy_authors: owners`
     // The shared settings. `written` says which of them the file has.
     MachineConfig settings;
+    std::vector<Problem> warnings;
 
     // Each value with its key, in the file's syntax: {"access", "db: {call: [app]}"}.
     std::vector<std::pair<std::string, std::string>> values() const;

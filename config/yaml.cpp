@@ -22,12 +22,30 @@ Place place_at(const YAML::Mark& mark) {
     return {std::max(mark.line, 0) + 1, std::max(mark.column, 0) + 1};
 }
 
-std::size_t count_nodes(const YamlNode& node) {
-    std::size_t count = 1 + node.keys.size();
-    for (const YamlNode& item : node.items) {
-        count += count_nodes(item);
+struct TreeSize {
+    std::size_t nodes = 0;
+    std::size_t text_bytes = 0;
+
+    void add(const TreeSize& more) {
+        nodes += more.nodes;
+        text_bytes += more.text_bytes;
     }
-    return count;
+};
+
+TreeSize tree_size(const YamlNode& node) {
+    TreeSize size{1, node.text.size()};
+    for (const auto* children : {&node.keys, &node.items}) {
+        for (const YamlNode& child : *children) {
+            size.add(tree_size(child));
+        }
+    }
+    return size;
+}
+
+// The limit grows with the file, so that aliases can't make a small one take much memory.
+TreeSize tree_size_max(std::size_t file_bytes) {
+    return {.nodes = std::min(200'000 + 4 * file_bytes, max_yaml_nodes),
+            .text_bytes = 4'000'000 + 16 * file_bytes};
 }
 
 std::size_t depth_of(const YamlNode& node) {
@@ -36,6 +54,10 @@ std::size_t depth_of(const YamlNode& node) {
         deepest = std::max(deepest, depth_of(item));
     }
     return deepest + 1;
+}
+
+std::string too_deep() {
+    return "nested deeper than " + std::to_string(max_yaml_depth) + " levels";
 }
 
 // `!!str` for `tag:yaml.org,2002:str`.
@@ -64,8 +86,8 @@ char mask_question_marks(std::string& text) {
 // a handler can't stop the parser in another way.
 class TreeBuilder : public YAML::EventHandler {
 public:
-    TreeBuilder(Problems& problems, char question_mark)
-        : problems_(problems), question_mark_(question_mark) {}
+    TreeBuilder(Problems& problems, char question_mark, TreeSize limit)
+        : problems_(problems), question_mark_(question_mark), limit_(limit) {}
 
     YamlNode take() { return std::move(root_); }
 
@@ -89,6 +111,7 @@ public:
         }
         check_tag(tag, {"!!str", "!!int", "!!float", "!!bool", "!!merge"}, mark);
         YamlNode node = start(YamlNode::Kind::scalar, mark);
+        spend({.text_bytes = value.size()}, mark);
         node.text = value;
         std::replace(node.text.begin(), node.text.end(), question_mark_, '?');
         finish(std::move(node), anchor);
@@ -99,7 +122,7 @@ public:
         if (found == anchors_.end()) {
             throw YAML::ParserException(mark, "an alias can't stand inside its own anchor");
         }
-        spend(count_nodes(found->second), mark);
+        spend(tree_size(found->second), mark);
         if (open_.size() + depth_of(found->second) > max_yaml_depth) {
             throw YAML::ParserException(mark, too_deep());
         }
@@ -129,6 +152,7 @@ private:
         std::optional<YamlNode> key;  // of a map: the key whose value comes next
         std::map<std::string, int> lines_of_keys;
         std::vector<YamlNode> merged;  // of a map: the values of `<<`
+        std::size_t keys_before_merge = 0;
     };
 
     // A value without a tag has `?`, or `!` if it is in quotes.
@@ -136,40 +160,66 @@ private:
                    const YAML::Mark& mark) {
         if (!tag.empty() && tag != "?" && tag != "!" &&
             std::find(known.begin(), known.end(), short_tag(tag)) == known.end()) {
+            spend({.text_bytes = tag.size()}, mark);  // %TAG can make each one long
             problems_.add(place_at(mark), "the tag " + in_quotes(short_tag(tag)) +
                                               " isn't supported here: write the value itself, in "
                                               "quotes if it starts with `!`");
         }
     }
 
-    // Keys that the map has already win: its own, and those that were merged before.
-    void merge(Open& map, YamlNode source) {
-        if (source.kind != YamlNode::Kind::map) {
-            problems_.add(source.place,
-                          "`<<` merges maps: expected a map such as `*anchor`, or a list of them");
+    // The map's own values win, and then those of the source that comes first.
+    void merge(Open& map) {
+        YamlNode own = std::exchange(map.node, {});
+        map.node.kind = own.kind;
+        map.node.place = own.place;
+        std::map<std::string, std::size_t> positions;
+        const auto add = [&](YamlNode& from, std::size_t i) {
+            const auto [at, is_new] = positions.emplace(from.keys[i].text, positions.size());
+            if (is_new) {
+                map.node.keys.push_back(std::move(from.keys[i]));
+                map.node.items.push_back(std::move(from.items[i]));
+            } else if (&from == &own) {
+                from.keys[i].merge_rank = map.node.keys[at->second].merge_rank;
+                map.node.keys[at->second] = std::move(from.keys[i]);
+                map.node.items[at->second] = std::move(from.items[i]);
+            }
+        };
+        for (std::size_t i = 0; i < map.keys_before_merge; ++i) {
+            add(own, i);
         }
-        for (std::size_t i = 0; i < source.keys.size(); ++i) {
-            if (map.lines_of_keys.emplace(source.keys[i].text, source.keys[i].place.line).second) {
-                map.node.keys.push_back(std::move(source.keys[i]));
-                map.node.items.push_back(std::move(source.items[i]));
+        std::uint32_t last_rank = 0;
+        for (YamlNode& source : map.merged) {
+            if (source.kind != YamlNode::Kind::map) {
+                problems_.add(
+                    source.place,
+                    "`<<` merges maps: expected a map such as `*anchor`, or a list of them");
+            }
+            const std::uint32_t first_rank = last_rank + 1;
+            for (std::size_t i = 0; i < source.keys.size(); ++i) {
+                source.keys[i].merge_rank += first_rank;
+                last_rank = std::max(last_rank, source.keys[i].merge_rank);
+                add(source, i);
             }
         }
+        for (std::size_t i = map.keys_before_merge; i < own.keys.size(); ++i) {
+            add(own, i);
+        }
     }
 
-    static std::string too_deep() {
-        return "nested deeper than " + std::to_string(max_yaml_depth) + " levels";
-    }
-
-    void spend(std::size_t nodes, const YAML::Mark& mark) {
-        spent_ += nodes;
-        if (spent_ > max_yaml_nodes) {
+    void spend(const TreeSize& size, const YAML::Mark& mark) {
+        spent_.add(size);
+        if (spent_.nodes > limit_.nodes) {
             throw YAML::ParserException(
-                mark, "more than " + std::to_string(max_yaml_nodes) + " values, aliases included");
+                mark, "more than " + std::to_string(limit_.nodes) + " values, aliases included");
+        }
+        if (spent_.text_bytes > limit_.text_bytes) {
+            throw YAML::ParserException(mark, "more than " + std::to_string(limit_.text_bytes) +
+                                                  " bytes of text, aliases included");
         }
     }
 
     YamlNode start(YamlNode::Kind kind, const YAML::Mark& mark) {
-        spend(1, mark);
+        spend({.nodes = 1}, mark);
         YamlNode node;
         node.kind = kind;
         node.place = place_at(mark);
@@ -189,8 +239,8 @@ private:
     void close() {
         Open closed = std::move(open_.back());
         open_.pop_back();
-        for (YamlNode& source : closed.merged) {
-            merge(closed, std::move(source));
+        if (!closed.merged.empty()) {
+            merge(closed);
         }
         finish(std::move(closed.node), closed.anchor);
     }
@@ -200,7 +250,7 @@ private:
             YAML::Mark mark;
             mark.line = node.place.line - 1;
             mark.column = node.place.column - 1;
-            spend(count_nodes(node), mark);
+            spend(tree_size(node), mark);
             anchors_[anchor] = node;
         }
         if (open_.empty()) {
@@ -239,7 +289,10 @@ private:
         if (key.text != "<<") {
             parent.node.keys.push_back(std::move(key));
             parent.node.items.push_back(std::move(value));
-        } else if (value.kind == YamlNode::Kind::sequence) {
+            return;
+        }
+        parent.keys_before_merge = parent.node.keys.size();
+        if (value.kind == YamlNode::Kind::sequence) {
             parent.merged = std::move(value.items);
         } else {
             parent.merged.push_back(std::move(value));
@@ -251,9 +304,35 @@ private:
     std::vector<Open> open_;
     std::map<YAML::anchor_t, YamlNode> anchors_;
     YamlNode root_;
-    std::size_t spent_ = 0;
+    TreeSize limit_;
+    TreeSize spent_;
     int documents_ = 0;
 };
+
+// yaml-cpp scans up to the closing bracket before it reports an opening one, and keeps hundreds of
+// bytes for each. So if many are open, this tries the text up to there: they may be in quotes.
+void refuse_deep_brackets(const std::string& text) {
+    constexpr std::size_t open_max = 1'024;
+    std::size_t open = 0;
+    const auto end = std::ranges::find_if(text, [&open](char c) {
+        open += c == '[' || c == '{' ? 1U : 0U;
+        open -= open > 0 && (c == ']' || c == '}') ? 1U : 0U;
+        return open > open_max;
+    });
+    if (end == text.end()) {
+        return;
+    }
+    std::istringstream stream(std::string(text.begin(), end));
+    Problems ignored;
+    TreeBuilder builder(ignored, '?', tree_size_max(text.size()));
+    try {
+        YAML::Parser(stream).HandleNextDocument(builder);
+    } catch (const YAML::ParserException& error) {
+        if (error.msg == too_deep()) {
+            throw;
+        }
+    }
+}
 
 // YAML forbids control characters, and yaml-cpp ends the text at one of them.
 bool has_control_characters(std::string_view text, Problems& problems) {
@@ -303,9 +382,10 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems) {
     source.resize(source.find_last_not_of(" \t\n") + 1);
     const char question_mark = mask_question_marks(source);
     try {
+        refuse_deep_brackets(source);
         std::istringstream stream(source);
         YAML::Parser parser(stream);
-        TreeBuilder builder(problems, question_mark);
+        TreeBuilder builder(problems, question_mark, tree_size_max(text.size()));
         while (parser.HandleNextDocument(builder)) {
         }
         return builder.take();

@@ -2,11 +2,13 @@
 //
 // parse_yaml never throws. It limits the size, the depth and the number of nodes, and counts each
 // alias as if its text were written out. If a map has the same key twice, the second one is a
-// problem, and the first one counts. Merge keys (`<<: *anchor`) are resolved. A tag that isn't of
-// YAML's core schema is a problem. Callers interpret the values.
+// problem, and the first one counts. Merge keys (`<<: *anchor`) are resolved, and each key stands
+// where it is first written or merged. A tag that isn't of YAML's core schema is a problem. Callers
+// interpret the values.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -24,6 +26,9 @@ struct YamlNode {
     std::string text;             // scalar
     std::vector<YamlNode> keys;   // map: unique scalars; the value of keys[i] is items[i]
     std::vector<YamlNode> items;  // sequence or map
+    // Of a key: 0 unless it has its position from `<<`. The keys of a merged map have a higher rank
+    // than those of the maps that override it.
+    std::uint32_t merge_rank = 0;
 
     const YamlNode* find(std::string_view key) const;  // the value of a map's key, or nullptr
 

@@ -124,7 +124,9 @@ void report_syntax_error(std::string_view text, Place at, const std::string& err
             return;
         }
     }
-    problems.add(at, "not valid YAML: " + error + quoting_hint(line_at(text, at.line), at.column));
+    const bool is_limit = error.ends_with("aliases included");
+    problems.add(at, "not valid YAML: " + error +
+                         (is_limit ? "" : quoting_hint(line_at(text, at.line), at.column)));
 }
 
 void report_lookalikes(std::string_view text, Problems& problems) {

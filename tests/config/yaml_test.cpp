@@ -123,6 +123,40 @@ TEST_SUITE("config.yaml") {
         CHECK(first_problem(read(bomb)).find("aliases included") != std::string::npos);
     }
 
+    TEST_CASE("a merged key stands where it is first named, and the map's own value wins") {
+        const Read result = read("{a: own, <<: [{b: one, a: one, c: one}, {d: two, b: two}], "
+                                 "e: own, c: own}");
+        REQUIRE(result.root);
+        std::string entries;
+        for (const YamlNode& key : result.root->keys) {
+            entries += key.text + "=" + result.root->find(key.text)->text + " ";
+        }
+        CHECK(entries == "a=own b=one c=own d=two e=own ");
+    }
+
+    TEST_CASE("aliases can't multiply a long text or a long list") {
+        const auto repeated = [](const std::string& item) {
+            std::string list = "[";
+            for (int i = 0; i < 700; ++i) {
+                list += item + ",";
+            }
+            return list + "]";
+        };
+        const std::string word(10'000, 'x');
+        for (const std::string& value : {word, "{? " + word + ": 1}", repeated("x")}) {
+            CHECK(first_problem(read("a: &a " + value + "\nb: " + repeated("*a")))
+                      .ends_with("aliases included"));
+        }
+    }
+
+    TEST_CASE("a megabyte of rules with aliases parses, and so do brackets in quotes") {
+        std::string text = "x: &all [a, b, c, d, e, f, g, h]\ny: '" + std::string(2'000, '[') + "'";
+        while (text.size() < std::size_t{1} << 20U) {
+            text += "\nservice-" + std::to_string(text.size()) + ": {call: *all, offer: [store]}";
+        }
+        CHECK(read(text).problems.empty());
+    }
+
     TEST_CASE("a text cut short at any byte never throws") {
         const std::string text =
             "a: &x {k: [1, 'two', \"th\\nree\"]}\nb: *x\nc: |\n  block\n  text\n? d\n: !!str e\n";
