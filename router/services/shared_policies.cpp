@@ -1,19 +1,25 @@
 #include "router/services/shared_policies.h"
 
+#include "envelope/pattern.h"
+
 namespace jetway::services {
 
 bool SharedPolicies::may_set(const envelope::AccessRules& access, std::string_view service,
                              std::string_view machine) const {
     // All routers must keep the same records, so a machine's own file can't name more authors.
-    const envelope::AccessRule* shared = access.find_both(service).front();
+    const auto [shared, own] = access.find_both(service);
     const bool has_owners = shared != nullptr && shared->offer;
-    return machine == issuer ||
-           (access.may_offer(service, machine) && (!are_restricted || has_owners));
+    if (machine == issuer) {
+        // `apply` must be able to clear a command that overrides a policy of mesh.yml.
+        return own == nullptr || !own->offer || envelope::matches_any(*own->offer, machine) ||
+               by_service.contains(service);
+    }
+    return access.may_offer(service, machine) && (!are_restricted || has_owners);
 }
 
 std::string SharedPolicies::why_not_set(const envelope::AccessRules& access,
                                         std::string_view service, std::string_view machine) const {
-    if (!are_restricted) {
+    if (!are_restricted || machine == issuer) {
         return access.why_not_offer(service, machine).value_or("") +
                ", so set its policy at a machine that may";
     }

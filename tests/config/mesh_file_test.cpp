@@ -57,6 +57,39 @@ TEST_SUITE("config.mesh_file") {
         CHECK(access.why_not_offer("db", "x")->ends_with("offer: [y, z]})"));
     }
 
+    TEST_CASE("a merge key costs no strict rule its effect, and overlaps get a warning") {
+        for (const std::string rules : {"<<: {'*-prod': {call: [hub]}}, 'db-*': {}",
+                                        "<<: {'*': {}}, 'db-*': {call: [hub]}",
+                                        "<<: {'*': {}}, 'db-*': {call: [hub]}, '*': {}",
+                                        "<<: {<<: {'*': {}}, 'db-*': {call: [hub]}}"}) {
+            const MeshFile file = parse_mesh_file("access: {" + rules + "}").file;
+            const envelope::AccessRules access{.rules = file.access};
+            CAPTURE(rules);
+            CHECK(access.may_call("db-prod", "hub"));
+            CHECK_FALSE(access.may_call("db-prod", "laptop"));
+            CHECK(file.warnings.size() == 1);
+        }
+        CHECK(parse_mesh_file("access: {<<: {'a*': {}}, 'b*': {}, ab: {}}").file.warnings.empty());
+    }
+
+    TEST_CASE("a rule without a value gets a warning") {
+        CHECK(parse_mesh_file("access:\n  db:\n  web: {}").file.warnings.size() == 1);
+    }
+
+    TEST_CASE("a machine's own offer list also binds the issuer") {
+        const router::Options options =
+            shared_config("access: {web: {offer: [store]}}")
+                .combine(joined_machine("access: {db: {offer: [store]}}\n"))
+                .router;
+        CHECK_FALSE(options.shared_policies.may_set(options.access, "db", "hub"));
+        CHECK(options.shared_policies.may_set(options.access, "db", "store"));
+        CHECK(options.shared_policies.may_set(options.access, "web", "hub"));
+    }
+
+    TEST_CASE("a joined file can name an administrator that it doesn't list") {
+        CHECK(joined_machine("admin: {remote: [hub]}\n").router.control.remote.size() == 1);
+    }
+
     TEST_CASE("rules that a router doesn't understand allow no call") {
         for (const char* text : {"access: {db: {call: [store], hours: [9, 17]}}", "firewall: {}",
                                  "policy_authors: admins", "access: [", "access: 5"}) {
