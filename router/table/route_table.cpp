@@ -460,7 +460,11 @@ void RouteTable::choose_policy(ServiceEntry& service) {
     const auto of_mesh = shared.by_service.find(service.name);
     const bool is_shared = of_mesh != shared.by_service.end();
     if (is_shared) {
-        service.policy = std::make_shared<const services::Policy>(of_mesh->second);
+        services::Policy policy = of_mesh->second;
+        if (policy.domain.empty()) {
+            policy.domain = service.policy->domain;  // a new way to balance doesn't rename it
+        }
+        service.policy = std::make_shared<const services::Policy>(std::move(policy));
         service.policy_revision = std::max<std::uint64_t>(service.policy_revision, 1);
         service.policy_machine = shared.issuer;
     }
