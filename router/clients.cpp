@@ -90,7 +90,9 @@ void Router::greet_service(Connection& connection, const envelope::Hello& hello)
 
 void Router::continue_session(Connection& client, const ClientSession& session) {
     for (const std::string& name : session.services) {
-        if (!why_not_attach(client, {{.name = name, .capabilities = {}, .version = {}}})) {
+        if (!options_.access.may_offer(name, options_.machine)) {
+            expect({envelope::make_address(name, options_.machine)}, now_);  // see why_not_attach()
+        } else if (!why_not_attach(client, {{.name = name, .capabilities = {}, .version = {}}})) {
             client.note_detached(name);
         }
     }
@@ -167,6 +169,7 @@ void Router::on_work(Connection& connection, base::ByteView body) {
     // A client can't claim work for a service that it may not offer.
     const auto is_foreign = [&](const std::string& name) {
         return !envelope::valid_name(name) || envelope::reserved_name(name) ||
+               !options_.access.may_offer(name, options_.machine) ||
                why_not_attach(connection, {{.name = name, .capabilities = {}, .version = {}}});
     };
     std::erase_if(report->services, [&](const auto& one) { return is_foreign(one.name); });

@@ -85,7 +85,9 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
                                       " may not be registered at this machine: the deployment "
                                       "does not list it there (strict_services)"};
     }
-    if (const auto why = deployment_.access.why_not_offer(instance.service, deployment_.machine)) {
+    // An instance that a later rule has excluded may renew its lease, so that it can return.
+    if (const auto why = deployment_.access.why_not_offer(instance.service, deployment_.machine);
+        why && (instance.until == base::never || !find(instance.service, instance.address))) {
         return Error{"forbidden", *why};
     }
     const auto address = envelope::parse_instance_address(instance.address);
