@@ -2,6 +2,7 @@
 
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "router/services/words.h"
 
 namespace jetway::cli {
 
@@ -32,7 +33,51 @@ void add_graph_facts(MeshFacts& facts, const envelope::Json& graph) {
     }
 }
 
+// The reverse of AccessRule::text().
+envelope::AccessRule rule_of_text(std::string_view text) {
+    envelope::AccessRule rule{.service = std::string(services::next_part(text, ":"))};
+    std::vector<std::string>* list = nullptr;
+    while (!text.empty()) {
+        const std::string_view word = services::next_part(text, " ,[]{}");
+        if (word == "call:" || word == "offer:") {
+            list = &(word == "call:" ? rule.call : rule.offer).emplace();
+        } else if (list != nullptr && !word.empty()) {
+            list->emplace_back(word);
+        }
+    }
+    return rule;
+}
+
 }  // namespace
+
+OwnRules read_own_rules(client::Client& router, const MeshFacts& mesh, base::Duration timeout) {
+    std::set<std::string> providers;
+    for (const auto& [service, machines] : mesh.instances) {
+        providers.insert(machines.begin(), machines.end());
+    }
+    std::vector<std::string> left = mesh.reachable;
+    std::erase_if(left, [&](const std::string& one) { return !providers.contains(one); });
+    OwnRules own;
+    while (!left.empty()) {
+        // Each answer also lists all rules of mesh.yml, so only a few are held at a time.
+        const std::vector<std::string> batch(
+            left.end() - std::min<std::ptrdiff_t>(std::ssize(left), 16), left.end());
+        left.resize(left.size() - batch.size());
+        for (const auto& [machine, answer] :
+             client::control_all(router, "config", batch, timeout)) {
+            if (!answer) {
+                continue;
+            }
+            for (const envelope::Json& row : console::list_at(*answer, "settings")) {
+                if (console::text_at(row, "key") == "access" &&
+                    console::text_at(row, "source") == "deployment.yml") {
+                    own[machine].rules.push_back(rule_of_text(console::text_at(row, "value")));
+                }
+            }
+        }
+    }
+    return own;
+}
 
 base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration timeout) {
     std::map<std::string, envelope::Json> answers;

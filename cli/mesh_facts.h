@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "envelope/access.h"
 #include "envelope/mesh_document.h"
 #include "runtime/client/control.h"
 
@@ -25,6 +26,11 @@ struct MeshFacts {
 };
 
 base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration timeout);
+
+// The access rules in the deployment files of machines, by machine.
+using OwnRules = std::map<std::string, envelope::AccessRules>;
+// Asks the machines that have instances. Those that don't answer are left out.
+OwnRules read_own_rules(client::Client& router, const MeshFacts& mesh, base::Duration timeout);
 
 // The mesh configuration that the router of a machine has. An empty name stands for our own router.
 base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Client& router,

@@ -4,6 +4,7 @@
 
 #include "base/near_miss.h"
 #include "envelope/pattern.h"
+#include "router/services/words.h"
 
 namespace jetway::cli {
 
@@ -15,8 +16,9 @@ std::vector<std::string> difference_of(const config::MeshFile& before,
     const auto new_values = after.values();
     std::vector<std::string> lines;
     const auto add_missing = [&lines](const std::string& sign, const auto& from, const auto& in) {
+        const std::set known(in.begin(), in.end());
         for (const auto& value : from) {
-            if (std::ranges::count(in, value) == 0) {
+            if (!known.contains(value)) {
                 lines.push_back(sign + value.first + ": " + value.second);
             }
         }
@@ -29,18 +31,71 @@ std::vector<std::string> difference_of(const config::MeshFile& before,
     return lines;
 }
 
+// Finds the rule of a service without a search through all rules of a large file.
+class RuleIndex {
+public:
+    explicit RuleIndex(const config::MeshFile& file) {
+        for (const envelope::AccessRule& rule : file.access) {
+            if (rule.service.find('*') == std::string::npos) {
+                by_name_.emplace(rule.service, &rule);
+            } else {
+                patterns_.rules.push_back(rule);
+            }
+        }
+    }
+
+    envelope::AccessRules rules_of(const std::string& service) const {
+        const auto named = by_name_.find(service);
+        const auto* rule = named != by_name_.end() ? named->second : patterns_.find(service);
+        return rule != nullptr ? envelope::AccessRules{.rules = {*rule}} : envelope::AccessRules{};
+    }
+
+private:
+    std::map<std::string_view, const envelope::AccessRule*> by_name_;
+    envelope::AccessRules patterns_;
+};
+
+// The own rules of each machine that has an instance. Without instances, one empty set of rules.
+std::vector<const envelope::AccessRules*> rules_at_instances(const std::string& service,
+                                                             const MeshFacts& mesh,
+                                                             const OwnRules& own) {
+    static const envelope::AccessRules none;
+    const auto instances = mesh.instances.find(service);
+    if (instances == mesh.instances.end()) {
+        return {&none};
+    }
+    std::vector<const envelope::AccessRules*> all;
+    all.reserve(instances->second.size());
+    for (const std::string& machine : instances->second) {
+        all.push_back(own.contains(machine) ? &own.at(machine) : &none);
+    }
+    return all;
+}
+
+// For one service.
 class AccessChanges {
 public:
-    AccessChanges(const config::MeshFile& before, const config::MeshFile& after,
+    AccessChanges(envelope::AccessRules before, envelope::AccessRules after,
+                  std::vector<const envelope::AccessRules*> at_instances,
                   const std::vector<std::string>& machines)
-        : before_{.rules = before.access}, after_{.rules = after.access}, machines_(machines) {}
+        : before_(std::move(before)),
+          after_(std::move(after)),
+          at_instances_(std::move(at_instances)),
+          machines_(machines) {}
 
     void add(const std::string& service, std::vector<std::string>& lines) const {
         if (before_.protects(service) != after_.protects(service)) {
-            lines.push_back(service +
-                            (after_.protects(service)
-                                 ? " becomes protected, which ends its open connections once"
-                                 : " becomes open"));
+            const bool has_own_rule = std::ranges::all_of(
+                at_instances_, [&](const auto* own) { return own->protects(service); });
+            if (!after_.protects(service)) {
+                lines.push_back(service + (has_own_rule
+                                               ? " stays protected by the deployment files of its "
+                                                 "machines, and callers need a rule in theirs"
+                                               : " becomes open"));
+            } else if (!has_own_rule) {
+                lines.push_back(service +
+                                " becomes protected, which ends its open connections once");
+            }
         }
         add(service, "call", &envelope::AccessRules::may_call, lines);
         add(service, "offer", &envelope::AccessRules::may_offer, lines);
@@ -54,8 +109,13 @@ private:
         std::vector<std::string> gain;
         std::vector<std::string> lose;
         for (const std::string& machine : machines_) {
+            // An instance's router enforces `call`, but can't keep others from offering.
+            const auto admits = [&](const envelope::AccessRules* own) {
+                return verb != "call" || own->may_call(service, machine);
+            };
             if (const bool is_allowed = (after_.*may)(service, machine);
-                is_allowed != (before_.*may)(service, machine)) {
+                is_allowed != (before_.*may)(service, machine) &&
+                std::ranges::any_of(at_instances_, admits)) {
                 (is_allowed ? gain : lose).push_back(machine);
             }
         }
@@ -69,6 +129,7 @@ private:
 
     envelope::AccessRules before_;
     envelope::AccessRules after_;
+    std::vector<const envelope::AccessRules*> at_instances_;
     const std::vector<std::string>& machines_;
 };
 
@@ -79,33 +140,80 @@ void warn_unless_matched(const std::string& pattern, const std::string& kind,
                             [&](const auto& name) { return envelope::matches(pattern, name); })) {
         return;
     }
-    const std::optional<std::string> meant = base::near_miss(pattern, {names.begin(), names.end()});
-    const std::string warning =
-        "`" + pattern + "` matches no " + kind + (meant ? ": did you mean `" + *meant + "`?" : "");
-    if (std::ranges::count(warnings, warning) == 0) {
-        warnings.push_back(warning);
-    }
+    constexpr std::size_t suggestions_max = 100;  // each one looks at all names
+    const std::optional<std::string> meant =
+        warnings.size() < suggestions_max ? base::near_miss(pattern, {names.begin(), names.end()})
+                                          : std::nullopt;
+    warnings.push_back("`" + pattern + "` matches no " + kind +
+                       (meant ? ": did you mean `" + *meant + "`?" : ""));
 }
 
 void warn_of_names(const config::MeshFile& file, const std::vector<std::string>& services,
                    const std::vector<std::string>& machines, std::vector<std::string>& warnings) {
+    std::set<std::pair<std::string, std::string>> checked;
+    const auto check = [&](const std::string& pattern, const std::string& kind, const auto& names) {
+        if (checked.emplace(pattern, kind).second) {
+            warn_unless_matched(pattern, kind, names, warnings);
+        }
+    };
+    std::vector<std::string> patterns;
     for (const envelope::AccessRule& rule : file.access) {
-        warn_unless_matched(rule.service, "service", services, warnings);
-        const auto first = std::ranges::find_if(file.access, [&rule](const auto& earlier) {
-            return envelope::matches(earlier.service, rule.service);
-        });
-        if (&*first != &rule && rule.service.find('*') != std::string::npos) {
-            warnings.push_back("the rule for `" + rule.service + "` has no effect, because `" +
-                               first->service + "` comes first: change their order");
+        check(rule.service, "service", services);
+        if (rule.service.find('*') != std::string::npos) {
+            const auto first = std::ranges::find_if(patterns, [&rule](const auto& earlier) {
+                return envelope::matches(earlier, rule.service);
+            });
+            if (first != patterns.end()) {
+                warnings.push_back("the rule for `" + rule.service + "` has no effect, because `" +
+                                   *first + "` comes first: change their order");
+            }
+            patterns.push_back(rule.service);
         }
         for (const auto& list : {rule.call, rule.offer}) {
             for (const std::string& pattern : list.value_or(std::vector<std::string>())) {
-                warn_unless_matched(pattern, "machine", machines, warnings);
+                check(pattern, "machine", machines);
             }
         }
     }
     for (const auto& [service, policy] : file.policies) {
-        warn_unless_matched(service, "service", services, warnings);
+        check(service, "service", services);
+    }
+}
+
+// A policy of mesh.yml replaces the present one as a whole, except for the domain of a machine's file.
+void warn_of_replaced(const config::MeshFile& before, const config::MeshFile& after,
+                      const MeshFacts& mesh, std::vector<std::string>& warnings) {
+    for (const auto& [service, policy] : after.policies) {
+        const auto old = before.policies.find(service);
+        const bool is_command = mesh.commanded.contains(service);
+        const auto& in_force = is_command ? mesh.commanded : mesh.policies;
+        const auto present = in_force.find(service);
+        if (present == in_force.end() ||
+            (old != before.policies.end() && (!is_command || old->second == policy))) {
+            continue;
+        }
+        base::Result<services::Policy> replaced = services::parse_policy(present->second.text);
+        if (!replaced) {
+            continue;
+        }
+        if (!is_command && !after.restricts_policies && policy.domain.empty()) {
+            replaced->domain.clear();
+        }
+        const std::string text = replaced->text();
+        const std::string kept = policy.text() + " ";
+        std::string lost;
+        for (std::string_view rest = text; !rest.empty();) {
+            const std::string option = " " + std::string(services::next_part(rest, " "));
+            if (option.find('=') != std::string::npos &&
+                kept.find(option + " ") == std::string::npos) {
+                lost += option;
+            }
+        }
+        if (!lost.empty()) {
+            warnings.push_back("the new policy of " + service + " lacks `" + lost.substr(1) +
+                               "` from " + present->second.set_at +
+                               ". To keep that, write it under `services`");
+        }
     }
 }
 
@@ -135,7 +243,7 @@ void warn_of_losses(const config::MeshFile& file, const MeshFacts& mesh, const s
 }  // namespace
 
 Preview preview_changes(const config::MeshFile& before, const config::MeshFile& after,
-                        const MeshFacts& mesh, const std::string& issuer) {
+                        const MeshFacts& mesh, const std::string& issuer, const OwnRules& own) {
     Preview preview{.difference = difference_of(before, after),
                     .access = {},
                     .warnings = {},
@@ -148,6 +256,10 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
     for (const auto& [service, at] : mesh.instances) {
         services.push_back(service);
     }
+    for (const config::Problem& warning : after.warnings) {
+        preview.warnings.push_back("line " + std::to_string(warning.line) + ": " + warning.text);
+    }
+    warn_of_replaced(before, after, mesh, preview.warnings);
     warn_of_names(after, services, machines, preview.warnings);
     warn_of_losses(after, mesh, issuer, preview.warnings);
     if (before.settings.names.domain != after.settings.names.domain) {
@@ -165,9 +277,12 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
             }
         }
     }
-    const AccessChanges changes(before, after, machines);
+    const RuleIndex old_rules(before);
+    const RuleIndex new_rules(after);
     for (const std::string& service : concerned) {
-        changes.add(service, preview.access);
+        AccessChanges(old_rules.rules_of(service), new_rules.rules_of(service),
+                      rules_at_instances(service, mesh, own), machines)
+            .add(service, preview.access);
     }
     const envelope::AccessRules access{.rules = after.access};
     const services::SharedPolicies authors{.issuer = issuer,

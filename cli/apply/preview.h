@@ -11,13 +11,14 @@ namespace jetway::cli {
 
 struct Preview {
     std::vector<std::string> difference;  // "- seeds: …" and "+ seeds: …"
-    std::vector<std::string> access;      // whose access changes, by the shared rules alone
+    std::vector<std::string> access;      // whose access changes
     std::vector<std::string> warnings;
     // The services whose policy in the file is new, and so replaces one that a command has set.
     std::vector<std::string> replaced_commands;
 };
 
 Preview preview_changes(const config::MeshFile& before, const config::MeshFile& after,
-                        const MeshFacts& mesh, const std::string& issuer);
+                        const MeshFacts& mesh, const std::string& issuer,
+                        const OwnRules& own = {});
 
 }  // namespace jetway::cli
