@@ -128,6 +128,16 @@ public:
         return found;
     }
 
+    // A copy, so that the caller can remove clients.
+    std::vector<Client*> all() const {
+        std::vector<Client*> clients;
+        clients.reserve(clients_.size());
+        for (const auto& [key, client] : clients_) {
+            clients.push_back(key);
+        }
+        return clients;
+    }
+
     void add(std::unique_ptr<Client> client) {
         Client* key = client.get();
         clients_.emplace(key, std::move(client));

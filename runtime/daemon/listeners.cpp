@@ -100,6 +100,30 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
     return wanted;
 }
 
+const WantedListener* find_listener(const std::vector<WantedListener>& all,
+                                    const std::string& key) {
+    const auto found = std::ranges::find(all, key, &WantedListener::key);
+    return found != all.end() ? &*found : nullptr;
+}
+
+std::optional<std::set<std::string>> plain_link_listeners(const std::vector<WantedListener>& all,
+                                                          transport::InnerTls inner_tls) {
+    std::set<std::string> plain;
+    bool any_requires_tls = false;
+    for (const WantedListener& one : all) {
+        if (one.serves != Serves::neighbours) {
+            continue;
+        }
+        if (one.target.is_encrypted() ||
+            (one.target.is_websocket() && inner_tls == transport::InnerTls::required)) {
+            any_requires_tls = true;
+        } else {
+            plain.insert(one.key());
+        }
+    }
+    return any_requires_tls ? std::optional(plain) : std::nullopt;
+}
+
 base::Result<std::unique_ptr<transport::Listener>> Listeners::open_at(
     const WantedListener& wanted, const io::Endpoint& endpoint) {
     const bool certificate = wanted.serves == Serves::neighbours;

@@ -8,6 +8,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,6 +48,14 @@ struct WantedListener {
 // address if the deployment has no other.
 std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machine,
                                              const std::string& socket, bool admin);
+
+// Null if none has this key.
+const WantedListener* find_listener(const std::vector<WantedListener>& all, const std::string& key);
+
+// The keys of the listeners whose links may be without TLS. Nothing if no listener requires TLS:
+// then a link also outlives the listener that it came by.
+std::optional<std::set<std::string>> plain_link_listeners(const std::vector<WantedListener>& all,
+                                                          transport::InnerTls inner_tls);
 
 class Listeners {
 public:

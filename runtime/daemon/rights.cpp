@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <optional>
@@ -204,6 +205,17 @@ base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts
     machine.router.locals = std::move(locals);
     machine.router.control = std::move(control);
     return {};
+}
+
+void keep_rules_of_removed_terminals(const config::MachineConfig& old,
+                                     config::MachineConfig& fresh) {
+    for (const router::LocalTerminal& terminal : old.router.locals) {
+        const auto has_name = [&terminal](const auto& one) { return one.name == terminal.name; };
+        if (!terminal.name.empty() && std::ranges::none_of(fresh.locals, has_name) &&
+            std::ranges::none_of(fresh.debugs, has_name)) {
+            fresh.router.locals.push_back(terminal);
+        }
+    }
 }
 
 }  // namespace jetway::daemon

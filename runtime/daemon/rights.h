@@ -42,4 +42,9 @@ void for_each_token_file(config::MachineConfig& machine, const Visit& visit) {
 // one line or can be read by others. Then nothing has changed.
 base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts);
 
+// Programs stay connected when a reload removes or renames their terminal, so its rules must stay,
+// too. Call it after look_up_rights().
+void keep_rules_of_removed_terminals(const config::MachineConfig& old,
+                                     config::MachineConfig& fresh);
+
 }  // namespace jetway::daemon

@@ -21,14 +21,24 @@ constexpr base::Duration between_denials = std::chrono::minutes(1);
 class AdminServer::Connection {
 public:
     Connection(AdminServer& server, std::unique_ptr<io::Stream> stream, bool write,
-               http::Entrance entrance)
+               http::Entrance entrance, std::string listener)
         : server_(server),
           http_(server.carriers_.loop(), std::move(stream), {}, patience,
                 {.on_request = [this](const http::HttpRequest& request) { on_request(request); },
                  .on_end = [this](bool stalled) { server_.remove(this, stalled); }}),
           arrival_(arrival_of_client(http_.stream(), write)),
           entrance_(std::move(entrance)),
-          owner_(router::owner_of(arrival_)) {}
+          owner_(router::owner_of(arrival_)),
+          listener_(std::move(listener)) {}
+
+    void apply_listener_rules(const std::vector<WantedListener>& listeners) {
+        const WantedListener* at = find_listener(listeners, listener_);
+        if (at == nullptr || (at->target.is_encrypted() && !arrival_.encrypted)) {
+            return leave();
+        }
+        arrival_.in_process = at->write && !arrival_.user;
+        entrance_ = at->entrance;
+    }
 
     const router::Arrival& arrival() const { return arrival_; }
     const std::string& owner() const { return owner_; }
@@ -73,6 +83,7 @@ private:
     router::Arrival arrival_;
     http::Entrance entrance_;
     std::string owner_;
+    std::string listener_;  // its key
 };
 
 AdminServer::AdminServer(Carriers& carriers)
@@ -83,10 +94,17 @@ AdminServer::AdminServer(Carriers& carriers)
 AdminServer::~AdminServer() = default;
 
 void AdminServer::accept(std::unique_ptr<io::Stream> stream, bool write,
-                         const http::Entrance& entrance) {
+                         const http::Entrance& entrance, const std::string& listener) {
     if (clients_.make_room(router::owner_of(arrival_of_client(*stream, write)), carriers_.router(),
                            "httpClients", "HTTP connections")) {
-        clients_.add(std::make_unique<Connection>(*this, std::move(stream), write, entrance));
+        clients_.add(
+            std::make_unique<Connection>(*this, std::move(stream), write, entrance, listener));
+    }
+}
+
+void AdminServer::apply_listener_rules(const std::vector<WantedListener>& listeners) {
+    for (Connection* client : clients_.all()) {
+        client->apply_listener_rules(listeners);
     }
 }
 

@@ -11,6 +11,7 @@
 #include "faces/http/site.h"
 #include "runtime/daemon/admin/command_run.h"
 #include "runtime/daemon/clients.h"
+#include "runtime/daemon/listeners.h"
 
 namespace jetway::daemon {
 
@@ -27,7 +28,11 @@ public:
 
     // Serves a new connection. `write`: clients over TCP and TLS may change the router. On a Unix
     // socket, the rights of the client's user decide.
-    void accept(std::unique_ptr<io::Stream> stream, bool write, const http::Entrance& entrance);
+    void accept(std::unique_ptr<io::Stream> stream, bool write, const http::Entrance& entrance,
+                const std::string& listener = {});
+    // After a reload: gives each connection the token and rights that its listener has now, or closes
+    // it if the listener is gone or wants TLS.
+    void apply_listener_rules(const std::vector<WantedListener>& listeners);
 
     router::ProcessFigures::Clients clients() const {
         router::ProcessFigures::Clients clients = clients_.counters();
