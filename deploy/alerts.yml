@@ -3,13 +3,27 @@
 groups:
   - name: jetway-routers
     rules:
-      # A machine without a route leaves /sd/prometheus, so `up` can't tell.
+      # A machine without a route leaves /sd/prometheus, so `up` can't tell. The terms are: routers
+      # that others miss, those that have just gone, and those that were missing and still can't be scraped.
       - alert: JetwayRouterMissing
-        expr: max by (machine) (max_over_time(jetway_info[1h])) unless max by (machine) (jetway_info)
+        expr: >-
+          max by (machine) (
+            label_replace(max by (peer) (jetway_machine_missing), "machine", "$1", "peer", "(.+)")
+            or max_over_time(jetway_info[1h])
+            or (max_over_time(ALERTS{alertname="JetwayRouterMissing"}[1h]) and on (machine) up{service=""} == 0)
+            or (max_over_time(ALERTS{alertname="JetwayRouterMissing"}[1h]) unless on () jetway_info)
+          ) unless on (machine) jetway_info
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "The router of {{ $labels.machine }} is down or cut off."
+
+      - alert: JetwayRouterLocked
+        expr: jetway_configuration_locked == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.machine }} refuses all calls, because it can't read the rules of mesh.yml."
 
       - alert: JetwayLinkDown
         expr: jetway_link_state{state="down"} == 1
@@ -40,8 +54,14 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.machine }} has not been renewed in time. See `jetway members`."
 
+      # It lasts until the router has applied a file, or 15 minutes if the timestamps aren't stored.
       - alert: JetwayReloadRefused
-        expr: increase(jetway_configuration_loads_total{result="refused"}[15m]) > 0
+        expr: >-
+          jetway_configuration_loads_total{result="refused"} and (
+            jetway_configuration_last_load_timestamp_seconds{result="refused"}
+              > ignoring (result) group_left jetway_configuration_last_load_timestamp_seconds{result="applied"}
+            or (increase(jetway_configuration_loads_total[15m]) > 0 unless jetway_configuration_last_load_timestamp_seconds)
+          )
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.machine }} refused a changed deployment file, and runs with the old one."
@@ -69,8 +89,11 @@ groups:
         annotations:
           summary: "More than 5 % of the calls to {{ $labels.service }} fail."
 
+      # The jobs of a pool are expected to take long.
       - alert: JetwayServiceSlow
-        expr: histogram_quantile(0.95, sum by (service, le) (rate(jetway_service_response_seconds_bucket[5m]))) > 1
+        expr: >-
+          histogram_quantile(0.95, sum by (service, le) (rate(jetway_service_response_seconds_bucket[5m]))) > 1
+          unless on (service) jetway_pool_waiting_jobs
         for: 10m
         labels: {severity: warning}
         annotations:

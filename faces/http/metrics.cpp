@@ -294,7 +294,9 @@ private:
         const Json& direct = at(all_, "direct");
         gauge("jetway_direct_link_up", "1 for each machine to which traffic takes a direct link.");
         for (const Json& link : at(direct, "links")) {
-            out_.add({{"machine", text(link, "machineId")}}, text(link, "state") == "up" ? 1 : 0);
+            // The label `machine` of a target from /sd/prometheus replaces this one.
+            const std::string peer = text(link, "machineId");
+            out_.add({{"machine", peer}, {"peer", peer}}, text(link, "state") == "up" ? 1 : 0);
         }
         counter("jetway_direct_link_events_total",
                 "Attempts for direct links, and how they ended.");
@@ -359,6 +361,12 @@ private:
         gauge("jetway_machines", "Machines by whether they can be reached.");
         out_.add({{"state", "reachable"}}, number(routes, "machines"));
         out_.add({{"state", "awaited"}}, number(routes, "awaited"));
+        gauge("jetway_machine_missing", "1 for each machine of the mesh that has no route.");
+        for (const Json& machine : at(all_, "missingMachines")) {
+            if (machine.is_string()) {
+                out_.add({{"peer", machine.get<std::string>()}}, 1);
+            }
+        }
         gauge("jetway_routes", "Routes to machines by state.");
         for (const std::string_view state : {"selected", "alternative", "unfeasible"}) {
             out_.add({{"state", state}}, number(routes, state));
@@ -396,6 +404,11 @@ private:
               "When the deployment file was last applied, or refused; 0: never.");
         out_.add({{"result", "applied"}}, number(configuration, "lastLoadedUnixMs") * milli);
         out_.add({{"result", "refused"}}, number(configuration, "lastFailedUnixMs") * milli);
+        gauge("jetway_configuration_locked",
+              "1 while the router refuses all calls, because it can't read the rules of mesh.yml.");
+        if (const Json& locked = at(all_, "locked"); locked.is_boolean()) {
+            out_.add({}, locked == true ? 1 : 0);
+        }
         gauge("jetway_certificate_expiry_timestamp_seconds",
               "When this machine's certificate expires.");
         const Json& certificate = at(all_, "certificate");

@@ -189,7 +189,9 @@ HttpResponse readiness(const base::Result<Json>& answer) {
     }
     const std::string state = answer->value("state", "");
     if (state == "running") {
-        return text("ready\n");
+        return answer->value("locked", false)
+                   ? text("locked: it can't read the rules of mesh.yml\n", 503)
+                   : text("ready\n");
     }
     return text(state == "ending" ? "shutting down\n" : "draining\n", 503);
 }

@@ -3,10 +3,12 @@
 // routes. So its size doesn't grow with them.
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "envelope/digest.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
+#include "router/links/mesh_records.h"
 #include "router/links/traffic.h"
 
 namespace jetway::router {
@@ -166,6 +168,23 @@ Json service_metrics_json(const RouterState& router) {
              {"bytesOut", meter.bytes_out}});
     }
     return rows;
+}
+
+// The members, and the machines of the deployment file, to which this router has no route.
+Json missing_machines_json(const RouterState& router) {
+    constexpr std::size_t names_max = 256;
+    std::set<std::string> names;
+    for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
+        names.insert(member.machine);
+    }
+    for (const Json& part : cut_off_json(router)) {
+        for (const Json& machine : part["machines"]) {
+            names.insert(machine.get<std::string>());
+        }
+    }
+    std::vector<std::string> listed(names.begin(), names.end());
+    listed.resize(std::min(listed.size(), names_max));
+    return listed;
 }
 
 // The instances whose breaker at this router is open.
@@ -377,6 +396,8 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["direct"] = direct_counters_json(router);
     answer["relays"] = router.options.relays;
     answer["routes"] = routes_json(router.gossip);
+    answer["missingMachines"] = missing_machines_json(router);
+    answer["locked"] = !router.options.access.why_locked.empty();
     answer["services"] = router.forwarder.table().service_count();
     Json causes = Json::object();
     for (std::size_t i = 0; i < event_count; ++i) {

@@ -43,3 +43,45 @@ tests:
       - expr: count by (machine) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{machine="bad"}', value: 1}]
+  - interval: 5m  # an alert lasts as long as its cause
+    input_series:
+      - {series: 'jetway_info{machine="hub"}', values: 1+0x40}
+      - {series: 'jetway_info{machine="dead"}', values: 1 stale}
+      - {series: 'jetway_machine_missing{machine="hub",peer="dead"}', values: _ 1+0x39}
+      - {series: 'jetway_info{machine="revoked"}', values: 1 stale}
+      - {series: 'jetway_machine_missing{machine="hub",peer="revoked"}', values: _ 1+0x20 stale}
+      - {series: 'jetway_info{machine="back"}', values: 1 stale _x20 1+0x18}
+      - {series: 'jetway_machine_missing{machine="hub",peer="back"}', values: _ 1+0x20 stale}
+      - {series: 'jetway_info{machine="mute"}', values: 1 stale}
+      - {series: 'up{machine="mute"}', values: 1 0+0x39}
+      - {series: 'jetway_configuration_locked{machine="hub"}', values: 1+0x40}
+      - {series: 'jetway_configuration_locked{machine="back"}', values: 1+0x30 0+0x9}
+      - {series: 'jetway_configuration_loads_total{machine="hub",result="refused"}', values: 0 1+0x39}
+      - {series: 'jetway_configuration_last_load_timestamp_seconds{machine="hub",result="applied"}', values: 1+0x40}
+      - {series: 'jetway_configuration_last_load_timestamp_seconds{machine="hub",result="refused"}', values: 0 2+0x39}
+      - {series: 'jetway_configuration_loads_total{machine="back",result="refused"}', values: 0+0x38 1 1}
+      - {series: 'jetway_configuration_last_load_timestamp_seconds{machine="back",result="applied"}', values: 1+0x39 3}
+      - {series: 'jetway_configuration_last_load_timestamp_seconds{machine="back",result="refused"}', values: 0+0x38 2 2}
+    promql_expr_test:
+      - expr: count by (alertname, machine) (ALERTS{alertstate="firing"})
+        eval_time: 200m
+        exp_samples:
+          - {labels: '{alertname="JetwayRouterMissing",machine="dead"}', value: 1}
+          - {labels: '{alertname="JetwayRouterMissing",machine="mute"}', value: 1}
+          - {labels: '{alertname="JetwayRouterLocked",machine="hub"}', value: 1}
+          - {labels: '{alertname="JetwayReloadRefused",machine="hub"}', value: 1}
+  - interval: 1m  # the router that Prometheus asks is down, so nobody can miss it
+    input_series:
+      - {series: 'jetway_info{machine="hub"}', values: 1 stale}
+    promql_expr_test:
+      - expr: count by (machine) (ALERTS{alertstate="firing"})
+        eval_time: 200m
+        exp_samples: [{labels: '{machine="hub"}', value: 1}]
+  - interval: 1m  # a pool with jobs of 2 s is healthy
+    input_series:
+      - {series: 'jetway_service_response_seconds_bucket{service="render",le="1"}', values: 0+0x20}
+      - {series: 'jetway_service_response_seconds_bucket{service="render",le="2.5"}', values: 0+30x20}
+      - {series: 'jetway_service_response_seconds_bucket{service="render",le="+Inf"}', values: 0+30x20}
+      - {series: 'jetway_pool_waiting_jobs{machine="a",service="render"}', values: 0+0x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 20m, exp_samples: []}

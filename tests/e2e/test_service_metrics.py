@@ -71,6 +71,14 @@ class ServiceMetrics(ObservedLine):
             until(lambda label=label: self.metric("c", "errors_total", label + ',cause="timeout"') == 1, what=label)
             self.assertEqual(self.metric("c", "requests_total", label), 1)
 
+    def test_a_router_names_the_machines_that_it_misses(self):
+        def missing():
+            return re.findall(r'^jetway_machine_missing{peer="(.*)"} 1$', self.page("a"), re.M)
+        _, _, c = self.start()
+        until(lambda: missing() == [])
+        c.kill()
+        until(lambda: missing() == ["c"], 30)
+
     @time_limit(240)
     def test_promtool_accepts_the_metrics_and_the_rules_fire(self):
         if why := prometheus.why_not():

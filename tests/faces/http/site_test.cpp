@@ -264,6 +264,19 @@ TEST_SUITE("admin.site") {
         CHECK(body["error"]["code"] == "no-route");
     }
 
+    TEST_CASE("a router that refuses all calls isn't ready, and a metric says so") {
+        const Json statistics{{"state", "running"}, {"locked", true}};
+        CHECK(respond(question(request("GET", "/readyz")), statistics).status == 503);
+        const std::string page = respond(question(request("GET", "/metrics")), statistics).body;
+        CHECK(page.find("\njetway_configuration_locked 1\n") != std::string::npos);
+    }
+
+    TEST_CASE("a direct link names its peer in a label that no target has") {
+        const Json statistics = Json::parse(R"({"direct": {"links": [{"machineId": "b"}]}})");
+        const std::string page = respond(question(request("GET", "/metrics")), statistics).body;
+        CHECK(page.find(R"(jetway_direct_link_up{machine="b",peer="b"})") != std::string::npos);
+    }
+
     TEST_CASE("ready is a router that runs, and neither drains nor ends") {
         const Question asked = question(request("GET", "/readyz"));
         CHECK(respond(asked, Json{{"state", "running"}}).status == 200);
