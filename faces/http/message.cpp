@@ -25,10 +25,14 @@ constexpr base::Duration usual_timeout = std::chrono::seconds(5);
 constexpr base::Duration longest_timeout = std::chrono::minutes(1);
 
 // The ingress doesn't pass these on. They are about the body, or only for the way in.
-constexpr std::array<std::string_view, 13> not_passed_on = {
-    "accept",       "accept-encoding", "authorization", "content-encoding", "content-length",
-    "content-type", "cookie",          "date",          "expect",           "host",
-    "server",       "x-routing-key",   "x-user-id"};
+constexpr std::array<std::string_view, 14> not_passed_on = {
+    "accept",         "accept-encoding",
+    "authorization",  "content-encoding",
+    "content-length", "content-type",
+    "cookie",         "date",
+    "expect",         "host",
+    "server",         "x-routing-key",
+    "x-user-id",      "x-jetway-connection"};
 
 // The router chooses the server, writes the request's body and decodes that of the response.
 constexpr std::array<std::string_view, 4> set_by_router = {"accept-encoding", "content-length",

@@ -29,6 +29,7 @@ constexpr std::string_view global = R"(    expose-experimental-directives
 constexpr std::string_view ingress_defaults = R"(
 defaults usual
     mode http
+    no option abortonclose
     option idle-close-on-response
     timeout http-request 10s
     timeout http-keep-alive 60s
@@ -43,7 +44,7 @@ constexpr std::string_view frontend_start = R"(
 backend clients from usual
     stick-table type ipv6 size 100k expire 1h store conn_cur
 
-# The frontend watches for clients that hang up. Only backends with the same option act on that.
+# The frontend watches for resets. A backend with this option would also drop clients that half-close.
 defaults watching from usual
     option abortonclose
 
@@ -138,8 +139,8 @@ constexpr std::string_view after_rules = R"(
 
 backend services from usual
     timeout server 70s
-    # A client that hangs up cancels its request.
-    option abortonclose
+    # Jetway watches this connection, since a client that hangs up cancels its request.
+    http-request set-header X-Jetway-Connection "%[src] %[src_port] %[dst] %[dst_port]"
     # A client can't take all places.
     stick-table type ipv6 size 100k expire 1h store conn_cur
     http-request track-sc1 var(sess.client),ipmask(32,64)

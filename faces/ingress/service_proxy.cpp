@@ -13,6 +13,7 @@ constexpr std::string_view proxy_defaults = R"(    nbthread 1
 
 defaults usual
     mode http
+    no option abortonclose
     option idle-close-on-response
     timeout http-request 1h
     timeout http-keep-alive 10m

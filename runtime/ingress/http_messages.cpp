@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "faces/ingress/hang_up.h"
+#include "router/services/words.h"
 #include "runtime/daemon/admin/http_connection.h"
 
 namespace jetway::ingress {
@@ -14,6 +16,19 @@ constexpr http::HttpSession::Limits limits{.head = 32U << 10U,
                                            .idle = std::chrono::minutes(5)};
 constexpr base::Duration patience_with_readers = std::chrono::seconds(60);
 
+// HAProxy's socket to the client. The field has the IP address and port of the client, then its own.
+io::LocalPeers::Ends client_connection(const http::HttpHead& head) {
+    const std::string* field = head.only("x-jetway-connection");
+    std::string_view words = field != nullptr ? std::string_view(*field) : std::string_view();
+    io::LocalPeers::Ends ends;
+    for (std::string* end : {&ends.peer, &ends.local}) {
+        const std::string ip(services::next_part(words, " "));
+        *end = ip.find(':') == std::string::npos ? ip : "[" + ip + "]";
+        end->append(":").append(services::next_part(words, " "));
+    }
+    return ends;
+}
+
 }  // namespace
 
 class HttpMessages::Connection {
@@ -23,13 +38,9 @@ public:
           http_(owner.runtime_.loop(), std::move(stream), limits, patience_with_readers,
                 {.on_request = [this](const http::HttpRequest& request) { on_request(request); },
                  .on_end = [this, number](bool) { owner_.remove(number); },
-                 .ends_on_hang_up = true}) {}
-    ~Connection() {
-        if (owner_.router_.waits_for(asked_)) {
-            owner_.router_.cancel_handler(message_.destination, asked_);
-        }
-        owner_.router_.forget(asked_);
-    }
+                 .ends_on_hang_up = true}),
+          check_(owner.runtime_.loop(), [this] { check_client(); }) {}
+    ~Connection() { cancel(); }
     Connection(const Connection&) = delete;
     Connection& operator=(const Connection&) = delete;
 
@@ -41,6 +52,11 @@ private:
         }
         message_ = std::move(std::get<http::MessageRequest>(read));
         list_ = {};
+        client_ = client_connection(request.head);
+        if (owner_.sockets_.find(client_)) {  // HAProxy may be in another network namespace
+            hang_up_ = HangUpDetector(request.head.minor > 0);
+            check_.set(owner_.runtime_.loop().now() + HangUpDetector::check_interval);
+        }
         envelope::EnvelopeFields fields;
         fields.destination = message_.destination;
         fields.headers = message_.headers;
@@ -48,6 +64,37 @@ private:
         asked_ = owner_.router_.ask(
             fields, owner_.runtime_.loop().now() + message_.timeout,
             [this](const base::Result<envelope::EnvelopeView>& view) { return on_answer(view); });
+    }
+
+    HangUpDetector::Client client_state() const {
+        using Client = HangUpDetector::Client;
+        const auto socket = owner_.sockets_.find(client_);
+        if (!socket || !socket->has_peer_ended) {
+            return socket ? Client::present : Client::gone;
+        }
+        const auto peer = owner_.sockets_.find({.local = client_.peer, .peer = client_.local});
+        return !peer ? Client::sent_fin : peer->user ? Client::present : Client::gone;
+    }
+
+    void check_client() {
+        const base::Instant now = owner_.runtime_.loop().now();
+        const HangUpDetector::Action action = hang_up_.on_check(client_state(), now);
+        if (action == HangUpDetector::Action::cancel) {
+            // Without a response, HAProxy would count a failure of the server.
+            cancel();
+            return http_.answer(http::http_error(400, "cancelled", "the client has hung up"));
+        }
+        if (action == HangUpDetector::Action::probe) {
+            http_.send_continue();
+        }
+        check_.set(now + HangUpDetector::check_interval);
+    }
+
+    void cancel() {
+        if (owner_.router_.waits_for(asked_)) {
+            owner_.router_.cancel_handler(message_.destination, asked_);
+        }
+        owner_.router_.forget(std::exchange(asked_, 0));
     }
 
     // Returns true if more answers can follow.
@@ -60,6 +107,7 @@ private:
             return true;
         }
         asked_ = 0;
+        check_.cancel();
         const bool over = message_.everywhere() && view.error().code == "timeout";
         http_.answer(over ? list_.response(message_) : http::respond(message_, view));
         return false;
@@ -70,6 +118,9 @@ private:
     http::MessageRequest message_;
     http::MessageList list_;
     std::uint64_t asked_ = 0;  // the request that the router hasn't answered yet
+    io::LocalPeers::Ends client_;
+    HangUpDetector hang_up_{false};
+    io::Timer check_;
 };
 
 HttpMessages::HttpMessages(client::Runtime& runtime, const client::RouterAccess& access,

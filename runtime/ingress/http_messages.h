@@ -12,6 +12,7 @@
 #include "faces/http/message.h"
 #include "runtime/client/client.h"
 #include "runtime/io/listener.h"
+#include "runtime/io/local_peers.h"
 
 namespace jetway::ingress {
 
@@ -37,6 +38,7 @@ private:
     client::Runtime& runtime_;
     client::Client router_;
     std::set<std::string> services_;
+    io::LocalPeers sockets_;
     std::uint64_t last_ = 0;
     std::map<std::uint64_t, std::unique_ptr<Connection>> connections_;
     std::vector<std::unique_ptr<Connection>> ended_;

@@ -58,6 +58,12 @@ LocalPeers::~LocalPeers() {
 }
 
 std::optional<uid_t> LocalPeers::user_of(const Stream& connection) {
+    // The peer's socket, as the peer sees it.
+    const auto socket = find({.local = connection.peer_name(), .peer = connection.local_name()});
+    return socket ? socket->user : std::nullopt;
+}
+
+std::optional<LocalPeers::Socket> LocalPeers::find(const Ends& ends) {
     Query query{};
     query.header.nlmsg_len = sizeof(query);
     query.header.nlmsg_type = SOCK_DIAG_BY_FAMILY;
@@ -67,10 +73,8 @@ std::optional<uid_t> LocalPeers::user_of(const Stream& connection) {
     query.request.idiag_states = ~0U;
     inet_diag_sockid& id = query.request.id;
     id.idiag_cookie[0] = id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
-    // The peer's socket, as the peer sees it.
-    const int family = write_address(connection.peer_name(), id.idiag_src, id.idiag_sport);
-    if (family == AF_UNSPEC ||
-        write_address(connection.local_name(), id.idiag_dst, id.idiag_dport) != family) {
+    const int family = write_address(ends.local, id.idiag_src, id.idiag_sport);
+    if (family == AF_UNSPEC || write_address(ends.peer, id.idiag_dst, id.idiag_dport) != family) {
         return std::nullopt;
     }
     query.request.sdiag_family = static_cast<__u8>(family);
@@ -92,9 +96,14 @@ std::optional<uid_t> LocalPeers::user_of(const Stream& connection) {
     // machine, the kernel may find a listener here that has the same port.
     const bool known =
         size >= static_cast<ssize_t>(sizeof(answer.header) + sizeof(answer.message)) &&
-        answer.header.nlmsg_type == SOCK_DIAG_BY_FAMILY && answer.message.idiag_inode != 0 &&
-        answer.message.idiag_state != TCP_LISTEN;
-    return known ? std::optional<uid_t>(answer.message.idiag_uid) : std::nullopt;
+        answer.header.nlmsg_type == SOCK_DIAG_BY_FAMILY && answer.message.idiag_state != TCP_LISTEN;
+    if (!known) {
+        return std::nullopt;
+    }
+    const inet_diag_msg& found = answer.message;
+    return Socket{
+        .user = found.idiag_inode != 0 ? std::optional<uid_t>(found.idiag_uid) : std::nullopt,
+        .has_peer_ended = found.idiag_state == TCP_CLOSE_WAIT};
 }
 
 }  // namespace jetway::io

@@ -23,6 +23,17 @@ public:
     // namespace.
     std::optional<uid_t> user_of(const Stream& connection);
 
+    struct Ends {
+        std::string local;  // IP:PORT
+        std::string peer;
+    };
+    struct Socket {
+        std::optional<uid_t> user;  // nothing once its program has closed it
+        bool has_peer_ended = false;
+    };
+    // The connected socket of any program in this network namespace.
+    std::optional<Socket> find(const Ends& ends);
+
 private:
     int netlink_;
     std::uint32_t asked_ = 0;  // the number of the latest question

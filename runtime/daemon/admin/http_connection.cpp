@@ -42,6 +42,13 @@ void HttpConnection::answer(const http::HttpResponse& response) {
     timer_.set(loop_.now());
 }
 
+void HttpConnection::send_continue() {
+    constexpr std::string_view response = "HTTP/1.1 100 Continue\r\n\r\n";
+    if (stream_.writable()) {
+        stream_.write({response.begin(), response.end()});
+    }
+}
+
 // Writes the output of the session, and reads on when it has room for input.
 void HttpConnection::flush() {
     while (stream_.writable()) {

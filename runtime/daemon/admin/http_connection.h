@@ -33,6 +33,8 @@ public:
     // Gives the session the answer that it waits for. The answer is written in a later turn of the
     // loop, because the session may be in the middle of this one.
     void answer(const http::HttpResponse& response);
+    // Sends the interim response 100, unless an earlier response is still being written.
+    void send_continue();
     // Closes it once everything is written. on_end isn't called.
     void leave() { stream_.end(); }
 
