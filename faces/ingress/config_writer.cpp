@@ -92,6 +92,12 @@ void ConfigWriter::add_servers(const std::string& backend, std::vector<Server> s
 }
 
 HaproxyConfig ConfigWriter::finish() && {
+    if (!config_.server_map.empty()) {
+        config_.server_map.emplace_back("forbidden _\n");  // LocalAccess sets it
+        ServerChoice test = self_test(folder_.self_test());
+        add(test.settings);
+        std::ranges::move(test.map, std::back_inserter(config_.server_map));
+    }
     const std::string global = "global\n    default-path origin " + quote(folder_.path) +
                                "\n    stats socket " + quote(folder_.admin()) +
                                " mode 600 level admin\n"

@@ -26,6 +26,7 @@ struct Folder {
     std::string server_state() const { return path + "/servers.state"; }  // health over a reload
     std::string admin() const { return path + "/admin.sock"; }
     std::string master() const { return path + "/master.sock"; }
+    std::string self_test() const { return path + "/test.sock"; }
 };
 
 struct Server {
@@ -42,6 +43,7 @@ struct Server {
     std::string tls_name{};           // for SNI, from tls_name_of(); may be empty
     bool is_standby = false;          // it has no turn, and takes what the others can't
     std::uint32_t split_version = 0;  // the version whose share it serves; 0 without a split
+    std::string local_service{};      // set for an instance on the machine of the ingress
 
     friend bool operator==(const Server&, const Server&) = default;
 };

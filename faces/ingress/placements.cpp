@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "faces/ingress/local_access.h"
 #include "faces/ingress/quoting.h"
 
 namespace jetway::ingress {
@@ -160,8 +161,8 @@ std::string own_settings_of(const Placement& placement) {
     return text;
 }
 
-// The admin socket can't change the kind of a server's address, or its options. So the result, a
-// comment, makes HAProxy reload when they change.
+// The admin socket can't change the kind of a server's address, or its options. So the resulting
+// lines have a comment that makes HAProxy reload when they change.
 std::string add_instances(std::vector<Server>& servers, const std::string& name,
                           services::Wanted wanted, const Services& services) {
     const auto service = services.find(name);
@@ -174,7 +175,8 @@ std::string add_instances(std::vector<Server>& servers, const std::string& name,
         }
     }
     return "    # " + name + (service->second.is_via_router ? " through the router" : "") +
-           limit_options(service->second.policy.breaker) + "\n";
+           limit_options(service->second.policy.breaker) + "\n" +
+           (service->second.is_via_router ? "" : refusal_rule(name));
 }
 
 }  // namespace
@@ -199,11 +201,11 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
                    const Services& services, const ResolvedEndpoints& resolved) {
     const services::Policy* policy = sole_policy(placement, services);
     std::vector<Server> servers = static_servers(placement, resolved);
-    std::string own_settings = own_settings_of(placement);
+    std::string settings = settings_of(name, placement, policy);
     for (const std::string& service : placement.services) {
-        own_settings += add_instances(servers, service, {}, services);
+        settings += add_instances(servers, service, {}, services);
     }
-    writer.add_backend(backend_of(name), own_settings, settings_of(name, placement, policy),
+    writer.add_backend(backend_of(name), own_settings_of(placement), std::move(settings),
                        choice_of(placement), std::move(servers));
     if (policy == nullptr) {
         return;
@@ -212,11 +214,12 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
     for (const Detour& detour : detours_of(placement.services.front(), *policy)) {
         const auto target = services.find(detour.service);
         std::vector<Server> chosen;
-        const std::string comment = add_instances(chosen, detour.service, detour.wanted, services);
-        writer.add_backend(backend_of(name) + ":" + std::to_string(++number), comment,
-                           settings_of(name, placement,
-                                       target != services.end() ? &target->second.policy : nullptr),
-                           choice_of(placement), std::move(chosen));
+        const std::string lines = add_instances(chosen, detour.service, detour.wanted, services);
+        writer.add_backend(
+            backend_of(name) + ":" + std::to_string(++number), {},
+            lines + settings_of(name, placement,
+                                target != services.end() ? &target->second.policy : nullptr),
+            choice_of(placement), std::move(chosen));
     }
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "faces/ingress/config_writer.h"
+#include "faces/ingress/quoting.h"
 #include "router/services/candidate.h"
 
 namespace jetway::ingress {
@@ -18,6 +19,7 @@ constexpr std::size_t mask_bits = 31;
 constexpr std::uint64_t full_mask = (std::uint64_t{1} << mask_bits) - 1;
 constexpr std::uint64_t turns_max = 4'096;
 constexpr int compared_servers_max = 16;
+constexpr std::uint32_t self_test_servers = 8;
 
 // One backend's entries in the map. Each key is `VALUE@TABLE-BACKEND`.
 class Tables {
@@ -45,7 +47,7 @@ std::string set_var(const std::string& name, const std::string& expression) {
     return "    http-request set-var(" + name + ") " + expression + "\n";
 }
 
-// Bob Jenkins's integer hash and a final factor, as HAProxy 3 applies them to a server's id.
+// Bob Jenkins's integer hash and a final factor, as layout 3 applies them to a server's id.
 std::uint32_t mix(std::uint32_t value) {
     value = (value + 0x7ed55d16U) + (value << 12U);
     value = (value ^ 0xc761c23cU) ^ (value >> 19U);
@@ -99,13 +101,15 @@ std::string hash_key(const Tables& tables) {
            "),div(txn.bit),set-var(txn.left)"
            // Keeps the lowest bit, and rotates it back.
            ",neg,and(txn.left),mul(txn.bit),mod(" +
-           full + "),mul(txn.steers),concat(-,proc.ring)" + tables.look_up("key", "|") +
+           full + "),mul(txn.steers),concat(-,txn.ring)" + tables.look_up("key", "|") +
            ",concat(|,txn.session),word(1,|),b64dec";
 }
 
 std::string retry_steering(Tables& tables, const std::vector<Server>& servers) {
-    std::string text = set_var("txn.tried", "int(0)") +
-                       set_var("txn.absent", "str(all)" + tables.look_up("absent", "0"));
+    std::string text =
+        set_var("txn.tried", "int(0)") +
+        set_var("txn.ring", "str(ring),map(" + std::string(Folder::server_map_name) + ",2)") +
+        set_var("txn.absent", "str(all)" + tables.look_up("absent", "0"));
     std::uint64_t absent = full_mask;
     for (std::size_t i = 0; i < servers.size(); ++i) {
         const Server& server = servers[i];
@@ -229,11 +233,51 @@ std::string sni_option(const Server& server) {
 
 std::string_view choice_globals() {
     return R"(    .if version_atleast(3.0)
-    set-var proc.ring str(3)
-    .else
-    set-var proc.ring str(2)
+    set-var proc.features str(pool-conn-name)
     .endif
 )";
+}
+
+std::string ring_entry(std::string_view layout) {
+    return "ring " + std::string(layout) + "\n";
+}
+
+// The status is one that no monitoring takes for a failure of a server.
+ServerChoice self_test(const std::string& socket) {
+    const std::string address = quote("unix@" + socket);
+    std::vector<Server> servers;
+    std::string lines;
+    for (std::uint32_t id = 1; id <= self_test_servers; ++id) {
+        servers.push_back({.name = "try" + std::to_string(id), .address = address, .id = id});
+        lines += "    server " + servers.back().name + " " + address +
+                 server_options(servers.back()) + "\n";
+    }
+    ServerChoice test = server_choice("self-test", {.session_key = "path"}, servers);
+    test.settings = "\nfrontend self-test-entry from usual\n    bind " + address + R"( mode 600
+    http-request return status 404 if { path /try }
+    default_backend self-test
+
+backend self-test from endpoints
+    option http-server-close
+    timeout server 2s
+    retry-on 404
+    retries )" + std::to_string(self_test_servers) +
+                    "\n" + test.settings +
+                    R"(    http-request set-var(txn.ring) path,ltrim(/)
+    http-request set-var(proc.steering) str(tested)
+    http-request set-path /try
+    http-response set-header X-Result tried=%[var(txn.tried)]
+)" + lines;
+    return test;
+}
+
+std::string self_test_request(std::string_view layout) {
+    return "GET /" + std::string(layout) + " HTTP/1.0\r\n\r\n";
+}
+
+bool has_passed_self_test(std::string_view response) {
+    return response.find("tried=" + std::to_string((1U << self_test_servers) - 1)) !=
+           std::string_view::npos;
 }
 
 }  // namespace jetway::ingress

@@ -133,7 +133,8 @@ std::vector<Server> servers_of(const Service& service, services::Wanted wanted,
              .is_encrypted = instance->is_encrypted,
              .tls_name = instance->tls_name,
              .is_standby = share == 0,
-             .split_version = groups.size() > 1 ? instance->version : 0});
+             .split_version = groups.size() > 1 ? instance->version : 0,
+             .local_service = instance->local_service});
     }
     return servers;
 }
@@ -213,9 +214,13 @@ std::string quiet_stream_settings() {
 )";
 }
 
-std::string_view shared_sections() {
+std::string shared_sections() {
     return R"(
 defaults endpoints from usual
+    .if version_atleast(3.0)
+    default-server)" +
+           std::string(pool_name_option) + R"(
+    .endif
     option redispatch 1
     http-error status 502 content-type text/plain string "the endpoint broke off\n" hdr X-Error bad-response
     http-error status 503 content-type text/plain string "no endpoint is up\n" hdr X-Error no-endpoint hdr Retry-After 1

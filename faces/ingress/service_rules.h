@@ -22,7 +22,8 @@ struct Instance {
     std::uint32_t cost = 0;   // of the route there
     bool is_ejected = false;  // its breaker is open
     bool is_encrypted = false;
-    std::string tls_name{};  // as Server has it
+    std::string tls_name{};       // as Server has it
+    std::string local_service{};  // as Server has it
 
     friend bool operator==(const Instance&, const Instance&) = default;
 };
@@ -30,7 +31,8 @@ struct Instance {
 struct Service {
     services::Policy policy{};
     std::vector<Instance> instances{};
-    bool is_via_router = false;  // also for instances on this machine
+    bool is_via_router = false;       // also for instances on this machine
+    bool is_local_forbidden = false;  // access rules keep this machine from its own instances
 
     friend bool operator==(const Service&, const Service&) = default;
 };
@@ -72,7 +74,7 @@ std::string_view body_wait_settings();
 // Keeps a quiet gRPC call or event stream open.
 std::string quiet_stream_settings();
 // The tables that backends need, and `defaults endpoints`, which needs `defaults usual`.
-std::string_view shared_sections();
+std::string shared_sections();
 // Lines of a frontend: only requests that are harmless to repeat are sent again.
 std::string_view repeatable_rules();
 

@@ -277,6 +277,11 @@ Json lookup_head(const RouterState& router, const ControlRequest& request, const
         head["policy"] = policy;
         head["viaRouter"] = needs_router(router, service);
         policy += needs_router(router, service) ? "+" : "";
+        const Options& options = router.options;
+        const bool is_forbidden = !options.access.may_call(service, options.machine) ||
+                                  !options.access.may_offer(service, options.machine);
+        head["localForbidden"] = is_forbidden;
+        policy += is_forbidden ? "!" : "";
     }
     base::Bytes bytes;
     instances.append_to(bytes);

@@ -76,6 +76,9 @@ Control::Control(io::Loop& loop, ingress::Folder folder, Start start, std::funct
 void Control::apply(ingress::HaproxyConfig config, Done on_done) {
     on_done_ = std::move(on_done);
     config_ = std::move(config);
+    if (!config_.server_map.empty()) {
+        config_.server_map.push_back(ingress::ring_entry(ring_));
+    }
     last_words_.clear();
     base::Result<void> written;
     for (const auto& [file, text] : {std::pair(folder_.map(), joined(config_.map)),
@@ -106,7 +109,7 @@ bool Control::has_requests() {
 }
 
 bool Control::has_it(const std::string& answer) const {
-    return answer.find("<" + config_.name + ">") != std::string::npos;
+    return answer.find(config_.name) != std::string::npos;
 }
 
 // If nobody answers, HAProxy doesn't run.
@@ -127,8 +130,36 @@ void Control::ask(const std::string& socket, const std::string& command, Then th
 }
 
 void Control::look() {
-    ask(folder_.admin(), "get var proc.rules\n",
-        [this](const std::string& answer) { has_it(answer) ? swap() : reload(); });
+    ask(folder_.admin(), "get var proc.rules; get var proc.steering\n",
+        [this](const std::string& answer) {
+            if (!has_it(answer)) {
+                return reload();
+            }
+            // Somebody else may have restarted it, with another release.
+            is_ring_tested_&& answer.find("tested") != std::string::npos ? swap() : test_ring(0);
+        });
+}
+
+// Tries the layouts from this one on. The result goes into the file, too, for the next process.
+void Control::test_ring(std::size_t layout) {
+    has_failed_self_test_ = layout == ingress::ring_layouts.size();
+    if (config_.server_map.empty() || has_failed_self_test_) {
+        is_ring_tested_ = false;
+        return swap();
+    }
+    command_ = std::make_unique<Command>(
+        loop_, folder_.self_test(), ingress::self_test_request(ingress::ring_layouts.at(layout)),
+        [this, layout](const base::Result<std::string>& response) {
+            if (!response || !ingress::has_passed_self_test(*response)) {
+                return test_ring(layout + 1);
+            }
+            is_ring_tested_ = true;
+            ring_ = ingress::ring_layouts.at(layout);
+            config_.server_map.back() = ingress::ring_entry(ring_);
+            const base::Result<void> written = io::write_file(
+                folder_.server_map(), joined(config_.server_map), private_file, io::Durable::no);
+            written ? swap() : finish(written.error());
+        });
 }
 
 // --- The keys
@@ -145,11 +176,12 @@ void Control::swap() {
                  : Upload{std::string(ingress::Folder::map_name), &config_.map, &known_map_};
     ask(folder_.admin(), "prepare map " + upload.name + "\n",
         [this, upload](const std::string& answer) {
-            const std::size_t number = answer.find(": ");
+            const std::size_t number = answer.find_first_of("0123456789");
             if (number == std::string::npos) {
                 return fail(answer);
             }
-            add_keys(upload, 0, std::to_string(std::stoul(answer.substr(number + 2))));
+            add_keys(upload, 0,
+                     answer.substr(number, answer.find_first_of(" \n", number) - number));
         });
 }
 
@@ -179,19 +211,21 @@ void Control::add_keys(const Upload& upload, std::size_t from, const std::string
 
 // With `is_check`, the commands have been sent, and none may be left.
 void Control::sync_servers(bool is_check) {
-    ask(folder_.admin(), "show servers state\n", [this, is_check](const std::string& state) {
-        const ServerChanges changes = server_changes(state, config_.backends);
-        if (is_check && !changes.needed.empty()) {
-            return finish(base::Error{
-                "EAGAIN", "HAProxy has not done `" + changes.needed.front() + "`: " + last_words_});
-        }
-        std::deque<std::string> commands;
-        if (!is_check) {
-            commands.assign(changes.needed.begin(), changes.needed.end());
-            commands.insert(commands.end(), changes.tidying.begin(), changes.tidying.end());
-        }
-        send_commands(std::move(commands), !changes.needed.empty());
-    });
+    ask(folder_.admin(), "show servers state; get var proc.features\n",
+        [this, is_check](const std::string& state) {
+            const ServerChanges changes = server_changes(state, config_.backends);
+            if (is_check && !changes.needed.empty()) {
+                return finish(base::Error{
+                    "EAGAIN",
+                    "HAProxy has not done `" + changes.needed.front() + "`: " + last_words_});
+            }
+            std::deque<std::string> commands;
+            if (!is_check) {
+                commands.assign(changes.needed.begin(), changes.needed.end());
+                commands.insert(commands.end(), changes.tidying.begin(), changes.tidying.end());
+            }
+            send_commands(std::move(commands), !changes.needed.empty());
+        });
 }
 
 void Control::send_commands(std::deque<std::string> commands, bool needs_check) {
@@ -308,7 +342,9 @@ void Control::wait_for_it() {
         return is_lock_busy_ ? spawn() : fail("HAProxy has ended at its start: see its log");
     }
     ask(folder_.master(), "show proc\n", [this](const std::string& processes) {
-        if (processes.find("[failed: 0]") == std::string::npos) {
+        // Without this count, a refusal shows when the time is over.
+        if (processes.find("[failed: ") != std::string::npos &&
+            processes.find("[failed: 0]") == std::string::npos) {
             return fail("HAProxy refuses the new configuration: " +
                         (last_words_.empty() ? "see its log" : last_words_));
         }
@@ -316,7 +352,7 @@ void Control::wait_for_it() {
             if (has_it(answer)) {
                 known_map_ = config_.map;
                 known_server_map_ = config_.server_map;
-                return sync_servers(false);
+                return test_ring(0);
             }
             again_.set(loop_.now() + between_looks);
         });

@@ -25,6 +25,9 @@ namespace jetway::haproxy {
 bool is_installed();
 constexpr std::string_view not_installed =
     "HAProxy is not installed: on Debian, install the package haproxy";
+constexpr std::string_view unsteered_retries =
+    "this HAProxy has failed the self-test for retries, so a retry avoids only the previous "
+    "instance";
 
 class Control {
 public:
@@ -49,6 +52,8 @@ public:
     // True if HAProxy has requests in flight. Each call asks HAProxy, and returns its previous
     // answer, so call it repeatedly. Before the first answer, it is true.
     bool has_requests();
+    // See faces/ingress/server_choice.h.
+    bool has_failed_self_test() const { return has_failed_self_test_; }
 
 private:
     struct Upload {
@@ -60,6 +65,7 @@ private:
 
     void ask(const std::string& socket, const std::string& command, Then then);
     void look();
+    void test_ring(std::size_t layout);
     void swap();
     void add_keys(const Upload& upload, std::size_t from, const std::string& version);
     void reload();
@@ -81,6 +87,9 @@ private:
 
     std::vector<std::string> known_map_;  // the one that HAProxy has
     std::vector<std::string> known_server_map_;
+    std::string_view ring_ = ingress::ring_layouts.front();
+    bool is_ring_tested_ = false;
+    bool has_failed_self_test_ = false;
     Done on_done_;
     Change change_ = Change::keys;
     base::Instant until_{};

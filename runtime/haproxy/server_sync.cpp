@@ -57,6 +57,11 @@ void update(const std::string& place, const ingress::Server& server, const Serve
 
 ServerChanges server_changes(std::string_view state, const std::vector<ingress::Backend>& wanted) {
     std::map<std::string, ServerState> present = read_states(state);
+    // `default-server` doesn't apply to the servers that a command adds.
+    const std::string defaults(state.find("pool-conn-name", state.rfind("proc.features")) !=
+                                       std::string_view::npos
+                                   ? ingress::pool_name_option
+                                   : "");
     ServerChanges changes;
     for (const ingress::Backend& backend : wanted) {
         const std::string prefix = backend.name + "/";
@@ -66,7 +71,7 @@ ServerChanges server_changes(std::string_view state, const std::vector<ingress::
             if (known.empty()) {
                 changes.needed.push_back("add server " + place + " " +
                                          ingress::quote(server.address, ingress::Syntax::command) +
-                                         ingress::server_options(server));
+                                         ingress::server_options(server).append(defaults));
                 changes.needed.push_back("enable server " + place);
             } else if (!server.address.empty()) {  // else the last address stays in use
                 update(place, server, known.mapped(), changes.needed);

@@ -13,7 +13,7 @@ struct ServerChanges {
     std::vector<std::string> needed;
     std::vector<std::string> tidying;  // a server that has connections can't be deleted yet
 };
-// `state` is the answer to `show servers state`.
+// `state` is the answer to `show servers state; get var proc.features`.
 ServerChanges server_changes(std::string_view state, const std::vector<ingress::Backend>& wanted);
 
 // A file of states with only the servers that fail their checks.

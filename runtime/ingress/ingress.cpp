@@ -14,6 +14,7 @@
 #include "faces/console/moment.h"
 #include "faces/console/text.h"
 #include "faces/ingress/placements.h"
+#include "runtime/haproxy/access_sweep.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/ingress/endpoint_resolver.h"
 #include "runtime/ingress/file_watch.h"
@@ -49,6 +50,7 @@ public:
           haproxy_(runtime_.loop(), {folder_},
                    options.starts_haproxy ? haproxy::Control::Start::detached
                                           : haproxy::Control::Start::never),
+          sweep_(runtime_.loop(), {folder_}, local_access_),
           resolver_(runtime_.loop(), output, [this] { apply(); }),
           signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { ended_ = true; }),
           look_(runtime_.loop(), [this] { look(); }),
@@ -200,6 +202,7 @@ private:
                                                    [this] { apply(); });
         }
         if (mesh_ != nullptr) {
+            services.merge(local_access_.services());
             mesh_->follow(services);
         }
     }
@@ -228,7 +231,12 @@ private:
             haproxy_config(wanted_->routing, site,
                            mesh_ != nullptr ? mesh_->services() : Services(), resolver_.resolved());
         config.map = haproxy_map(wanted_->routing, wanted_->loaded);
-        haproxy_.apply(std::move(config), [this, rules = wanted_](const auto& done) {
+        const bool sweeps =
+            mesh_ != nullptr && local_access_.update(config.backends, mesh_->services());
+        haproxy_.apply(std::move(config), [this, sweeps, rules = wanted_](const auto& done) {
+            if (sweeps) {  // even if HAProxy keeps its old configuration
+                sweep_.start();
+            }
             applying_ = false;
             done ? on_accepted(rules, *done) : on_refused(rules, done.error());
         });
@@ -267,6 +275,12 @@ private:
 
     void on_accepted(const std::shared_ptr<const Rules>& rules, haproxy::Control::Change change) {
         complained_.clear();
+        if (change != haproxy::Control::Change::keys) {
+            local_access_.on_reloaded(runtime_.loop().now());
+            if (haproxy_.has_failed_self_test()) {
+                output_.complain("warning: " + std::string(haproxy::unsteered_retries));
+            }
+        }
         const std::shared_ptr<const Rules> before = std::exchange(accepted_, rules);
         if (rules == wanted_ && before != rules) {
             resolver_.keep_only(rules->routing);
@@ -344,6 +358,8 @@ private:
     std::unique_ptr<PlaneLink> plane_;
     std::optional<SpanRelay> spans_;
     haproxy::Control haproxy_;
+    LocalAccess local_access_;
+    haproxy::AccessSweep sweep_;
     EndpointResolver resolver_;
     io::Signals signals_;
     io::Timer look_;

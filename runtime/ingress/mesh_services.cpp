@@ -102,7 +102,8 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
     known->second = revision;
     const auto policy = services::parse_policy(console::text_at(answer, "policy"));
     Service now{.policy = policy ? *policy : services::Policy(),
-                .is_via_router = console::flag_at(answer, "viaRouter")};
+                .is_via_router = console::flag_at(answer, "viaRouter"),
+                .is_local_forbidden = console::flag_at(answer, "localForbidden")};
     for (const Json& instance : console::list_at(answer, "instances")) {
         now.instances.push_back(instance_of(service, instance, now.is_via_router));
     }
@@ -141,7 +142,8 @@ Instance MeshServices::instance_of(const std::string& service, const Json& row, 
         .weight = static_cast<std::uint32_t>(
             std::clamp<std::uint64_t>(console::number_at(row, "weight"), 1, UINT16_MAX)),
         .version = services::version_number(console::text_at(row, "version")),
-        .is_ejected = console::flag_at(row, "ejected")};
+        .is_ejected = console::flag_at(row, "ejected"),
+        .local_service = machine == router_.machine_id() ? service : ""};
     if (address) {
         set_tls(instance, *address);
     }

@@ -2,7 +2,9 @@
 
 import collections
 import concurrent.futures
+import os
 import select
+import shutil
 import unittest
 
 from proxied import Proxied
@@ -50,6 +52,15 @@ class OtherInstances(Proxied):
         endpoints = [self.server("a", 503), down, self.server("b", 502), self.server("c")]
         self.start_ingress(routes=[{"to": "web"}], placements={"web": {"endpoints": endpoints}})
         until(lambda: "is DOWN" in self.ingress.text(), what="the failed check")
+        self.assert_no_instance_is_tried_twice("ingress")
+
+    def test_a_haproxy_with_an_unknown_hash_gets_a_warning_and_still_retries(self):
+        script = f'#!/bin/sh\nsed -i s/sdbm/djb2/ {self.folder}/haproxy.cfg\nexec {shutil.which("haproxy")} "$@"\n'
+        self.world.write("haproxy", script).chmod(0o755)
+        endpoints = [self.server("a", 503), self.server("b"), self.server("c")]
+        self.start_ingress(before=("env", f"PATH={self.world.folder}:{os.environ['PATH']}"),
+                           routes=[{"to": "web"}], placements={"web": {"endpoints": endpoints}})
+        self.assertIn("failed the self-test", self.ingress.text())
         self.assert_no_instance_is_tried_twice("ingress")
 
     def test_the_ingress_takes_the_attempts_of_the_service(self):

@@ -290,6 +290,11 @@ void ServiceProxy::on_applied(const base::Result<haproxy::Control::Change>& done
     if (*done == haproxy::Control::Change::started) {
         carriers_.report(
             {base::Report::Level::info, "HAProxy started", {{"folder", folder_.path}}});
+        if (haproxy_->has_failed_self_test()) {
+            carriers_.report({base::Report::Level::warning,
+                              "retries can repeat an instance",
+                              {{"why", std::string(haproxy::unsteered_retries)}}});
+        }
     }
     failure_.clear();
     applied_ = std::move(services);
