@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import asyncio
-import signal
+import functools
 import ssl
 import threading
 from collections import deque
@@ -17,9 +17,11 @@ from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Option
 from . import client as _asyncio
 from . import forks, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
-from .engine import Engine, Lending, in_main_thread
+from .engine import Engine, Lending
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
 from .records import REQUEST, SEND
+from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
+from .signals import Listener
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 
@@ -46,6 +48,12 @@ class Client:
         self._loop: Optional[asyncio.AbstractEventLoop] = None  # None once the thread is about to end
         self._work: Deque[Tuple[Callable[[Engine, Any], Call], _Waiter]] = deque()  # calls for the thread to begin
         self._lending: Optional[Lending] = None
+        self._loop_ended = Latch()
+
+    @functools.cached_property  # a program may have an attribute of its own with this name
+    def stopping(self) -> Latch:
+        """True once a signal or close() has begun the shutdown. An endless handler should then return."""
+        return self._client.stopping
 
     @property
     def address(self) -> str:
@@ -116,23 +124,16 @@ class Client:
         ends at once.
         """
         thread = self._start()
-        before = {}
-        if in_main_thread():
-            for number in (signal.SIGTERM, signal.SIGINT):
-                if _asyncio.is_default(signal.getsignal(number)):
-                    before[number] = signal.signal(number, lambda *_: self._on_thread(self._client.stop))
-                    forks.restore_in_children(number, before[number], uses_wakeup_fd=False)
-        try:
-            thread.join()
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
-                forks.forget_signal(number)
+        client = self._client
+        run_on_thread(self._loop_ended, Listener(lambda: self._on_thread(client.stop), lambda: self._on_thread(
+            lambda: client._ending.log_jobs(client.engine()))))
+        thread.join()
 
-    def close(self, timeout: float = 8.0) -> None:
+    def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
 
-        It can shorten a shutdown that has begun, but not prolong it. In a handler it returns at once.
+        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, that of an earlier close()
+        holds. In a handler it returns at once.
         """
         if self._thread is None:
             self._client.begin_close(timeout)
@@ -140,6 +141,7 @@ class Client:
             self._on_thread(lambda: self._client.begin_close(timeout))
             in_plain_handler = self._lending is not None and self._lending.is_handler_thread()
             if not in_plain_handler and threading.current_thread() is not self._thread:
+                self._loop_ended.wait()
                 self._thread.join()
 
     def __enter__(self) -> "Client":
@@ -268,9 +270,15 @@ class Client:
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed
         asyncio.set_event_loop(loop)
         try:
-            loop.run_until_complete(live())
+            living = loop.create_task(live())
+            while not living.done():
+                try:
+                    loop.run_until_complete(living)
+                except (SystemExit, KeyboardInterrupt):  # from a callback: calls that wait must still end
+                    self._on_thread(lambda: self._client.begin_close(CLOSE_TIMEOUT))
         finally:
             self._loop = None
+            self._loop_ended.set()
             loop.close()
             self._refuse_calls()
 

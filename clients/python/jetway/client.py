@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
+import functools
 import os
-import signal
 import ssl
 import weakref
 from types import TracebackType
-from typing import Any, AsyncGenerator, Callable, Dict, Iterator, List, Optional, Sequence, Type, TypeVar
+from typing import Any, AsyncGenerator, Callable, Dict, List, Optional, Sequence, Type, TypeVar
 
-from . import forks, streams, trace
+from . import streams, trace
 from .defaults import CAPABILITIES, WEIGHT
-from .engine import Engine, in_main_thread
+from .engine import Engine
 from .find_router import named_router
 from .protocol import FOREVER, Call, Envelope, JetwayError
+from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
 
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
@@ -42,13 +42,17 @@ class Client:
         if shutdown_timeout is not None and not shutdown_timeout >= 0:
             raise ValueError(f"shutdown_timeout is {shutdown_timeout}, and must be None or at least 0")
         self.timeout = timeout
-        self._shutdown_timeout = FOREVER if shutdown_timeout is None else shutdown_timeout
-        self._signals = 0
+        self._ending = Shutdown(FOREVER if shutdown_timeout is None else shutdown_timeout)
         token = os.environ.get("JETWAY_TOKEN", "") if token is None else token
         self._options = (named_router(router), token, tls, tls_name, on_connect, on_error)
         self._engine: Optional[Engine] = None
         self.closed = False
         clients.add(self)
+
+    @functools.cached_property  # a program may have an attribute of its own with this name
+    def stopping(self) -> Latch:
+        """True once a signal or close() has begun the shutdown. An endless handler should then return."""
+        return self._ending.has_begun
 
     @property
     def address(self) -> str:
@@ -123,17 +127,16 @@ class Client:
         After a signal it finishes all jobs, within `shutdown_timeout`. A second signal gives them up, and a third one
         ends at once.
         """
-        engine = self.engine()
-        with _signals(engine.loop, self.stop):
-            await asyncio.shield(engine.ended)
+        await run_on_loop(self.engine(), self.stop, self._ending)
 
-    async def close(self, timeout: float = 8.0) -> None:
+    async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
 
-        It can shorten a shutdown that has begun, but not prolong it.
+        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, that of an earlier close()
+        holds. In a handler it returns at once.
         """
         self.begin_close(timeout)
-        if self._engine is not None:
+        if self._engine is not None and not self._engine.is_in_handler():
             await asyncio.shield(self._engine.ended)
 
     async def __aenter__(self: _Self) -> _Self:
@@ -148,22 +151,12 @@ class Client:
     def begin_close(self, timeout: float) -> None:
         """Begins to close. It is over when the engine has `ended`."""
         self.closed = True
-        if self._engine is not None:
-            self._engine.core.close(self._engine.loop.time(), timeout)
-            self._engine.proceed()
+        self._ending.close(self._engine, timeout)
 
     def stop(self) -> None:
         """A signal came: begins the shutdown, or hurries it."""
         self.closed = True
-        self._signals += 1
-        engine = self._engine
-        if engine is None:
-            return
-        if self._signals == 1:
-            engine.core.shut_down(engine.loop.time(), self._shutdown_timeout)
-        else:
-            engine.core.hurry(engine.loop.time())
-        engine.proceed()
+        self._ending.on_signal(self._engine)
 
     def forked(self) -> None:
         """The program is a forked child now. The connection stays with its parent."""
@@ -193,33 +186,6 @@ class Client:
             engine.core.cancel(call)
             engine.proceed()
             raise
-
-
-@contextlib.contextmanager
-def _signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> Iterator[None]:
-    """Calls stop() at SIGTERM and SIGINT, unless the program has handlers of its own."""
-    before = {}
-    if in_main_thread():
-        for number in (signal.SIGTERM, signal.SIGINT):
-            handler = signal.getsignal(number)
-            if is_default(handler):
-                before[number] = handler
-                loop.add_signal_handler(number, stop)
-                forks.restore_in_children(number, handler, uses_wakeup_fd=True)
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            loop.remove_signal_handler(number)
-            signal.signal(number, handler)
-            forks.forget_signal(number)
-
-
-def is_default(handler: Any) -> bool:
-    """Whether this signal handler is Python's own, or the one that asyncio.run() sets for SIGINT."""
-    function = getattr(handler, "func", handler)
-    return (handler in (signal.SIG_DFL, signal.default_int_handler) or
-            type(getattr(function, "__self__", None)).__module__ == "asyncio.runners")
 
 
 clients: "weakref.WeakSet[Any]" = weakref.WeakSet()  # all that live, also those of `jetway.blocking`

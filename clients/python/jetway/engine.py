@@ -78,7 +78,7 @@ class Engine:
         self._has_finished_job = False  # since the last proceed()
         self._is_ending = False
         self._inherited = False         # this is the copy in a forked child
-        self._connecting = self.loop.create_task(self._keep_connected())
+        self._connect()
 
     def forked(self) -> None:
         """The program is a forked child now. This copy lets go of the connection, and does nothing more."""
@@ -179,6 +179,18 @@ class Engine:
 
     # The connection.
 
+    def _connect(self) -> None:
+        if not (self._is_ending or self._inherited):
+            self._connecting = self.loop.create_task(self._keep_connected())
+            self._connecting.add_done_callback(self._connect_when_lost)
+
+    def _connect_when_lost(self, _: object) -> None:
+        """A program that ends cancels all tasks, as asyncio.run() does. close() still needs a connection."""
+        if self._stream is not None:
+            self._pause.add_done_callback(self._connect_when_lost)
+        elif not self._is_ending:
+            self.loop.call_later(BEAT, self._connect)
+
     async def _keep_connected(self) -> None:
         trace.enter(None)  # a handler may have made this client
         while True:
@@ -195,7 +207,7 @@ class Engine:
                                 "JETWAY_SOCKET")
             except (OSError, ValueError) as error:  # ValueError: a host name that can't be one
                 self.lose(None, getattr(error, "strerror", None) or str(error))
-            await asyncio.sleep(await self._pause)
+            await asyncio.sleep(await asyncio.shield(self._pause))
 
     async def _open(self) -> None:
         self._where = "this machine's router"
@@ -346,6 +358,7 @@ class Engine:
         except BaseException as error:  # also CancelledError: whoever asked must hear of it
             problem = self._error_of(job, error)
             if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
+                self._tasks[job].add_done_callback(asyncio.Task.exception)  # it is logged already
                 raise  # this ends the program
         finally:
             if timer is not None:
@@ -354,6 +367,9 @@ class Engine:
             self.core.finish(job, self.loop.time(), result, problem)
             self._has_finished_job = True
             self.proceed()
+
+    def is_in_handler(self) -> bool:
+        return asyncio.current_task() in self._tasks.values()
 
     def _error_of(self, job: Job, error: BaseException) -> JetwayError:
         if isinstance(error, JetwayError):
@@ -391,6 +407,10 @@ class Engine:
                       "it called something that keeps Python's lock: do that in another process")
             self._log(logging.WARNING, "blocked", f"nothing else could run for {late:.1f} s, not even answers to the "
                       f"router. If that was the handler of {self._latest.name}: {advice}")
+        for job in [job for job, task in self._tasks.items() if task.done()]:  # cancelled before its first step
+            del self._tasks[job]
+            self.core.finish(job, self.loop.time(), None, JetwayError("failed", "CancelledError"))
+            self.proceed()
         self._beat = self.loop.call_later(BEAT, self._check_beat) if self._tasks else None
 
     def _call_back(self, function: Optional[_Function], argument: Any) -> None:
@@ -401,7 +421,7 @@ class Engine:
             self._log(logging.WARNING, "callbacks", "on_error or on_connect is too slow: an event was dropped")
             return
         self._callbacks.append((function, argument))
-        if self._calling_back is None:
+        if self._calling_back is None or self._calling_back.done():
             self._calling_back = self.loop.create_task(self._call_all_back())
 
     async def _call_all_back(self) -> None:

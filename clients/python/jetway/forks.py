@@ -18,7 +18,6 @@ class _Takeover(NamedTuple):
 
     before: Any
     ours: Any
-    uses_wakeup_fd: bool
 
 
 _takeovers: dict[int, _Takeover] = {}
@@ -27,9 +26,9 @@ _generation = 0  # one more in each child
 _inherited: list[object] = []
 
 
-def restore_in_children(number: int, before: Any, *, uses_wakeup_fd: bool) -> None:
+def restore_in_children(number: int, before: Any) -> None:
     """The client has just replaced the handler `before` of this signal. Children get the default again."""
-    _takeovers[number] = _Takeover(before, signal.getsignal(number), uses_wakeup_fd)
+    _takeovers[number] = _Takeover(before, signal.getsignal(number))
 
 
 def forget_signal(number: int) -> None:
@@ -90,8 +89,7 @@ def _in_child() -> None:
     global _generation
     _generation += 1
     for number, takeover in _takeovers.items():
-        if takeover.uses_wakeup_fd:
-            signal.set_wakeup_fd(-1)  # the parent's loop would take the child's signals for its own
+        signal.set_wakeup_fd(-1)  # the parent's loop would take the child's signals for its own
         if signal.getsignal(number) == takeover.ours:
             # Not `before` itself: the handler of asyncio.run() cancels a task that doesn't run here.
             signal.signal(number, signal.default_int_handler if callable(takeover.before) else signal.SIG_DFL)

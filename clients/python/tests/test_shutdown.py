@@ -8,6 +8,7 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
 
+import ending_programs  # noqa: E402
 import test_clients  # noqa: E402
 from harness import until  # noqa: E402
 from jetway import JetwayError, blocking  # noqa: E402
@@ -73,6 +74,18 @@ class GivingUp(test_clients.TestCase):
     def test_a_negative_shutdown_timeout_is_refused(self):
         with self.assertRaisesRegex(ValueError, "shutdown_timeout is -1"):
             blocking.Client(shutdown_timeout=-1)
+
+
+class Endings(test_clients.TestCase):
+    start = test_clients.Programs.start
+
+    def test_each_way_to_end_a_program(self):
+        names = [program.__name__ for program in ending_programs.PROGRAMS]
+        for program in [self.start(name, ending_programs.__file__, name) for name in names]:
+            with self.subTest(program.name):
+                program.wanted = True
+                self.assertEqual(program.wait(60), 0, program.text())
+                self.assertNotIn("Task was destroyed", program.text())
 
 
 if __name__ == "__main__":
