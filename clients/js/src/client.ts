@@ -13,6 +13,7 @@ import type { Fields } from "./outbox.js";
 import { type Answer, Protocol } from "./protocol.js";
 import { Queue } from "./queue.js";
 import { Sent } from "./sent.js";
+import { FIRST_REMINDER } from "./shutdown.js";
 import * as streams from "./streams.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
@@ -66,7 +67,8 @@ export interface Handler {
   apply(self: unknown, parameters: [envelope: Asked | Envelope]): unknown;
 }
 
-type AskedHandler = (envelope: Asked) => unknown;
+/** A function for serve() that only takes an `Asked`. Use it in a union with other function types. */
+export type AskedHandler = (envelope: Asked) => unknown;
 
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -83,6 +85,10 @@ export class BaseClient {
   #writing = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAt = Infinity;
+  #wasClosed = false;
+  readonly #stopping = new AbortController();
+  /** Aborts when a signal or close() begins the shutdown. An endless handler should then return. */
+  readonly stopSignal: AbortSignal = this.#stopping.signal;
   #ended!: () => void;
   readonly #end = new Promise<void>((resolve) => (this.#ended = resolve));
 
@@ -226,23 +232,26 @@ export class BaseClient {
    */
   async run(): Promise<void> {
     const stop = this.#platform.onSignal(() => {
-      this.#protocol.signalled(this.#options.shutdownTimeout ?? Infinity, performance.now());
+      this.#protocol.signalled(this.#options.shutdownTimeout ?? Infinity, performance.now(), FIRST_REMINDER);
       this.#turn();
+      this.#stopping.abort();
     });
     try {
       await this.#end;
     } finally {
-      stop();
+      await stop();
     }
   }
 
   /**
    * Gives back all names, lets handlers finish for at most `timeout` ms (8000), and ends the connection. It can only
-   * shorten a shutdown that is in progress.
+   * shorten a shutdown that is in progress. Without a `timeout`, that of an earlier close() holds.
    */
-  close({ timeout = TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
+  close({ timeout = this.#wasClosed ? Infinity : TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
+    this.#wasClosed = true;
     this.#protocol.close(timeout, performance.now());
     this.#turn();
+    this.#stopping.abort();
     return this.#end;
   }
 

@@ -1,5 +1,5 @@
 // What both entries of the package export, besides Client.
-export type { Call, Handler, Options, Serving } from "./client.js";
+export type { AskedHandler, Call, Handler, Options, Serving } from "./client.js";
 export { type Asked, type Envelope, type Id, Reply } from "./envelope.js";
 export type { Parts } from "./streams.js";
 export { JetwayError } from "./error.js";

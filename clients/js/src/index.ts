@@ -73,7 +73,7 @@ class Node implements Platform {
     return performance.now() - performance.nodeTiming.idleTime;
   }
 
-  onSignal(work: () => void): () => void {
+  onSignal(work: () => void): () => Promise<void> {
     return onSignal(work);
   }
 }

@@ -227,9 +227,10 @@ export class Protocol {
   }
 
   /** The first signal closes the client, the second one gives up its jobs, and the third one ends it at once. */
-  signalled(timeout: number, now: number): void {
-    if (!this.#shutdown.hasBegun) {
-      this.#shutdown.remindsAt = now;
+  signalled(timeout: number, now: number, logDelay = 0): void {
+    if (!this.#shutdown.wasSignalled && !this.#shutdown.hasGivenUp) {
+      this.#shutdown.wasSignalled = true;
+      this.#shutdown.remindsAt = timeout > logDelay ? now + logDelay : now;
       this.close(timeout, now);
     } else if (!this.#shutdown.hasGivenUp && this.#phase !== "leaving") {
       this.close(0, now);

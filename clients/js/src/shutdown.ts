@@ -3,11 +3,16 @@
 import { decode } from "./msgpack.js";
 import { byService, type JobRecord } from "./progress.js";
 
+/** For so many ms after a signal, another one is taken for its duplicate. */
+export const DEBOUNCE_TIME = 250;
+/** The log offers a second signal, so it waits until one would count. */
+export const FIRST_REMINDER = DEBOUNCE_TIME + 50;
 const REMINDER = 30_000;
 const MOST_NAMED = 100; // jobs that are given up
 
 export class Shutdown {
   hasBegun = false;
+  wasSignalled = false;
   /** When the jobs are given up. After that: when the connection ends. */
   deadline = Infinity;
   /** What wasn't done in time has been refused. */

@@ -34,5 +34,5 @@ export interface Platform {
   /** A clock in ms that stands still while the event loop waits. It may always be 0 if a failed write loses no input. */
   busyTime(): number;
   /** Calls this at each signal that asks the process to end. Returns how to stop that. */
-  onSignal(work: () => void): () => void;
+  onSignal(work: () => void): () => void | Promise<void>;
 }

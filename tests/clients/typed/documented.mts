@@ -1,7 +1,7 @@
 // The calls that the documentation describes in sentences and tables. The client's types.test.js compiles this file.
 
 import { createReadStream } from "node:fs";
-import { type Asked, Client, Extension, type Handler, JetwayError, Reply, Timestamp, version } from "jetway-client";
+import { type Asked, type AskedHandler, Client, Extension, type Handler, JetwayError, Reply, Timestamp, version } from "jetway-client";
 
 const client = new Client("tls://machine-a:9000", {
   timeout: 1000,
@@ -33,6 +33,8 @@ const wrapped: Handler = (asked) => ((inner: Asked) => annotated(inner))(asked);
 const changed: Handler = (asked) => wrapped({ ...asked, data: 1 });
 await client.serve("copy", copy, { concurrency: 10 });
 await client.serve("changed", changed);
+const either: AskedHandler | ((asked: Asked) => AsyncGenerator<string>) = (asked) => client.stopSignal.aborted || asked.data;
+await client.serve("either", either);
 // @ts-expect-error: a handler needs an envelope
 copy("text");
 
