@@ -175,11 +175,18 @@ public:
 
     // Detaches all services, finishes what has come for them, and says goodbye to the router. After `timeout` it
     // refuses what is left. Calls handlers itself, unless another thread is in run().
+    // The default timeout doesn't shorten that of an earlier close().
     void close(Duration timeout = detail::Services::usual_drain) {
         if (const detail::Engine* running = started();
             running == nullptr || !running->is_foreign()) {
             engine().close(timeout);
         }
+    }
+
+    // True once a signal or close() has begun the shutdown. An endless handler should then return.
+    bool is_stopping() const {
+        detail::Engine* running = started();
+        return running != nullptr && (running->is_foreign() || running->is_stopping());
     }
 
     // The connection's own address, or nothing while there is no connection. Usable as a health check.

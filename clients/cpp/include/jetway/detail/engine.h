@@ -52,6 +52,11 @@ public:
         return protocol_.address();
     }
 
+    bool is_stopping() {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        return !services_.is_open();
+    }
+
     // Starts a call, and waits until it is done.
     Outcome wait(Call call) {
         struct {
@@ -158,11 +163,14 @@ public:
 
     // Works until the client has ended.
     void run() {
+        const auto self = shared_from_this();  // another thread may destroy the Client
         const StopSignals signals(wire_.waker());
         std::vector<std::thread> threads;
         std::unique_lock<std::mutex> lock(mutex_);
-        signals_seen_ = StopSignals::count();
-        ++runners_;
+        if (runners_++ == 0) {
+            signals_seen_ = signals.initial_count();
+            wire_.wake();  // a signal may have come already
+        }
         while (true) {
             if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
                 lock.unlock();
@@ -212,7 +220,7 @@ public:
     void close(Duration timeout) {
         {
             std::unique_lock<std::mutex> lock(mutex_);
-            services_.drain(Clock::now() + timeout);
+            services_.close(Clock::now(), timeout);
             wire_.wake();
             if (current() == this) {
                 return;  // a handler can't wait for itself. run() does the rest
@@ -419,6 +427,7 @@ private:
     // Calls code of the program. Returns what it threw, as its askers may see it.
     template <class Code>
     std::optional<JetwayError> guard(const char* what, const Code& code) {
+        const auto self = shared_from_this();  // exit() in the code destroys a static Client
         const Engine* before = std::exchange(current(), this);
         std::optional<JetwayError> failure;
         std::string thrown;  // for the log

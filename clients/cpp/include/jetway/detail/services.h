@@ -8,6 +8,7 @@
 
 #include "jetway/detail/inbox.h"
 #include "jetway/detail/protocol.h"
+#include "jetway/detail/signal_count.h"
 #include "jetway/detail/work.h"
 
 namespace jetway::detail {
@@ -80,10 +81,18 @@ public:
         }
     }
 
+    // The default timeout, which the destructor uses, leaves that of an earlier close() in force.
+    void close(Time now, Duration timeout) {
+        if (!std::exchange(was_closed_, true) || timeout != usual_drain) {
+            const bool is_finite = timeout < std::chrono::floor<Duration>(Time::max() - now);
+            drain(is_finite ? now + timeout : Time::max());
+        }
+    }
+
     // For SIGTERM and SIGINT. The first one begins to drain, for `timeout` unless that is zero. The
     // second one gives up the jobs, and the third one ends at once.
     void on_stop_signal(Time now, Duration timeout = {}) {
-        if (is_open()) {
+        if (!std::exchange(was_signalled_, true) && step_ != Step::refusing) {
             drain(timeout > Duration::zero() ? now + timeout : Time::max());
             next_notice_ = now + first_notice_delay;
         } else if (step_ == Step::draining) {
@@ -132,7 +141,8 @@ private:
 
     static constexpr std::size_t enough_bytes = std::size_t{8} << 20U;
     static constexpr Duration refusing_time = std::chrono::milliseconds(500);
-    static constexpr Duration first_notice_delay = std::chrono::milliseconds(100);
+    // The notice offers a second signal, so it waits until one would count.
+    static constexpr Duration first_notice_delay = SignalCount::debounce_time;
     static constexpr Duration notice_interval = std::chrono::seconds(30);
     static constexpr std::size_t logged_jobs_max = 100;
     static constexpr int warning = 4;
@@ -188,6 +198,8 @@ private:
     Inbox inbox_;
     Step step_ = Step::open;
     Time step_ends_ = Time::max();
+    bool was_closed_ = false;
+    bool was_signalled_ = false;
     bool is_detached_ = false;
     bool has_given_up_jobs_ = false;
     Time next_notice_ = Time::max();  // of what a shutdown waits for

@@ -7,8 +7,10 @@
 #include <array>
 #include <atomic>
 #include <cerrno>
+#include <thread>
 
 #include "jetway/detail/fork.h"
+#include "jetway/detail/signal_count.h"
 
 namespace jetway::detail {
 
@@ -21,15 +23,17 @@ public:
     explicit StopSignals(int waker) : waker_(waker) {
         [[maybe_unused]] static const int registered = ::pthread_atfork(nullptr, nullptr, reset);
         const ForkGuard guard;
+        initial_count_ = users_ == 0 ? 0 : count();
         if (users_++ == 0) {
             process_ = ::getpid();
-            count_ = 0;
+            count_.clear();
             for (std::size_t i = 0; i < numbers.size(); ++i) {
                 ::sigaction(numbers[i], nullptr, &before_[i]);
                 if (is_default(before_[i])) {
                     struct sigaction action {};
                     action.sa_handler = handle;
                     action.sa_flags = SA_RESTART;
+                    sigfillset(&action.sa_mask);
                     ::sigaction(numbers[i], &action, nullptr);
                 }
             }
@@ -45,6 +49,8 @@ public:
     StopSignals& operator=(const StopSignals&) = delete;
 
     ~StopSignals() {
+        // A duplicate of the last signal must not kill the program while it cleans up.
+        std::this_thread::sleep_until(count_.debounce_end());
         const ForkGuard guard;
         for (std::atomic<int>& place : wakers_) {
             int ours = waker_ + 1;
@@ -57,7 +63,8 @@ public:
         }
     }
 
-    static int count() { return count_; }
+    static int count() { return count_.count(); }
+    int initial_count() const { return initial_count_; }
 
 private:
     static constexpr std::array<int, 2> numbers{SIGTERM, SIGINT};
@@ -88,8 +95,10 @@ private:
             return;
         }
         const int error = errno;
-        if (++count_ == 2) {
+        const bool is_fatal = count() >= 2 && number == count_.last();
+        if (count_.add(number, std::chrono::steady_clock::now()) && is_fatal) {
             ::signal(number, SIG_DFL);
+            ::kill(::getpid(), number);
         }
         for (const std::atomic<int>& place : wakers_) {
             if (const int waker = place; waker > 0) {
@@ -102,10 +111,11 @@ private:
     inline static std::atomic<pid_t> process_{0};
     inline static int users_ = 0;
     inline static std::array<struct sigaction, 2> before_{};
-    inline static std::atomic<int> count_{0};
+    inline static SignalCount count_;
     inline static std::array<std::atomic<int>, 64> wakers_{};  // each is a descriptor + 1, or 0
 
     const int waker_;
+    int initial_count_ = 0;
 };
 
 }  // namespace jetway::detail
