@@ -42,7 +42,12 @@ public:
           deadline_(options_.time_limit == base::Duration::zero()
                         ? base::never
                         : runtime_.now() + options_.time_limit),
-          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { stop(); }) {}
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int number) {
+              stopping_ = true;
+              if (client_) {
+                  client_->on_stop_signal(number, options_.shutdown_timeout);
+              }
+          }) {}
 
     io::Loop& loop() { return runtime_.loop(); }
     client::Client& client() { return *client_; }
@@ -154,9 +159,13 @@ struct ListenOptions {
     bool json = false;
 };
 
-std::string line_of(const envelope::EnvelopeView& view, bool json) {
+std::string line_of(const envelope::EnvelopeView& view, bool json, bool is_duplicate) {
     if (json) {
-        return envelope::write_json(show_envelope(view)) + "\n";
+        envelope::Json shown = show_envelope(view);
+        if (is_duplicate) {
+            shown["duplicate"] = true;
+        }
+        return envelope::write_json(shown) + "\n";
     }
     std::string line = console::printable(view.source) + ": ";
     if (!view.error.empty()) {
@@ -187,7 +196,7 @@ int run_listen(const ListenOptions& options) {
             return;
         }
         service.client().skip(job);
-        print(line_of(view, options.json));
+        print(line_of(view, options.json, service.client().is_duplicate()));
         if (seen == options.count) {
             service.stop();
         }
@@ -198,7 +207,8 @@ int run_listen(const ListenOptions& options) {
 
 void add_listen(CLI::App& verb, Context& context) {
     verb.footer(
-        "Ctrl-C ends it. When the router restarts, it reconnects.\n\n"
+        "Ctrl-C ends it. When the router restarts, it reconnects.\n"
+        "With --json, `duplicate` marks an envelope that may have come before.\n\n"
         "Examples:\n"
         "  jetway listen display-server\n"
         "  jetway listen display-server --json --count 1 --for 10s");

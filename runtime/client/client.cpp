@@ -94,6 +94,7 @@ struct Client::Core {
 
     io::Loop& loop;
     detail::Protocol protocol;
+    detail::SignalCount signals;
     detail::Services services{protocol};
 };
 
@@ -183,6 +184,7 @@ void Client::call_what_is_due() {
             view->timeout_ms = static_cast<std::uint32_t>(
                 std::max<std::int64_t>(1, timeout_of(deadline - core_->now()).count()));
         }
+        is_duplicate_ = job.incoming.envelope.duplicate;
         view ? handler_(*view, job.number) : answer(job.number, view.error());
     }
 }
@@ -395,6 +397,12 @@ void Client::skip(std::uint64_t job) {
 void Client::stop(base::Duration timeout) {
     core_->services.on_stop_signal(core_->now(), timeout_of(timeout));
     wake();
+}
+
+void Client::on_stop_signal(int number, base::Duration timeout) {
+    if (core_->signals.add(number, core_->now())) {
+        stop(timeout);
+    }
 }
 
 bool Client::has_given_up_jobs() const {

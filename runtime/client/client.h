@@ -112,6 +112,10 @@ public:
     // The first call finishes all jobs, within `timeout` unless that is zero, and then ends the
     // client. The second one gives the jobs up.
     void stop(base::Duration timeout = {});
+    // Calls stop(), unless this signal is a duplicate of the one before.
+    void on_stop_signal(int number, base::Duration timeout);
+    // In a Handler: whether its envelope may have come before.
+    bool is_duplicate() const { return is_duplicate_; }
     bool has_given_up_jobs() const;
     bool has_stopped() const;
 
@@ -153,6 +157,7 @@ private:
     const std::unique_ptr<Core> core_;
     Events events_;
     Handler handler_;
+    bool is_duplicate_ = false;
     std::function<void(std::uint64_t job)> on_cancelled_;
     // Shared, because an OnAnswer may forget its own request while it runs.
     std::map<std::uint64_t, std::shared_ptr<OnAnswer>> requests_;

@@ -9,6 +9,7 @@ import threading
 import time
 import unittest
 
+import msgpack
 from harness import (BINARY, ROOT, SANITIZED, SLOW, Client, JetwayError, TestCase, ask_json, free_addresses, plain,
                      run_jetway, until)
 
@@ -399,6 +400,21 @@ class Verbs(OneMachine):
         until(lambda: "listen to this" in listener.text(), 10, "the envelope, printed")
         listener.signal(signal.SIGINT)
         self.assertEqual(listener.wait(), 0)
+
+    def test_listen_marks_a_possible_duplicate(self):
+        path = str(self.world.folder / "mock.sock")
+        with socket.create_server(path, family=socket.AF_UNIX) as server:
+            server.settimeout(10 * SLOW)
+            listener = self.world.process("ear", BINARY, "listen", "ear", "--json", "--socket", path)
+            with server.accept()[0] as router:
+                hello = msgpack.packb({"address": "client-1@alpha", "limits": {"maxFrame": 65536}})
+                envelope = msgpack.packb({"source": "a@alpha", "destination": "ear"})
+                router.sendall(plain.frame(plain.HELLO, hello))
+                for flags in (0, 4):
+                    router.sendall(plain.frame(plain.ENVELOPE, envelope, flags))
+                until(lambda: listener.text().count("}\n") == 2, 10, "both envelopes")
+        shown = [json.loads(line) for line in listener.text().splitlines() if line.startswith("{")]
+        self.assertEqual([one.get("duplicate") for one in shown], [None, True])
 
     def test_serve_echo(self):
         self.verb("serve", "mirror", "--echo")

@@ -111,6 +111,17 @@ class Serve(Stopping):
         self.mesh.await_end(worker)
         self.assertEqual(self.caller.await_outcomes("running", "waiting"), [ANSWERED, ANSWERED])
 
+    def test_a_ctrl_c_that_a_parent_forwards_counts_once(self):
+        worker = self.serve()
+        self.caller.request("render", "running", self.gate)
+        self.mesh.await_begun("running")
+        for number in (signal.SIGINT, signal.SIGTERM):
+            worker.signal(number)
+        self.await_text(worker, "stopping: waiting for 1 job of `render`")
+        self.gate.open()
+        self.mesh.await_end(worker)
+        self.assertEqual(self.caller.await_outcomes("running"), [ANSWERED])
+
     def test_a_second_signal_gives_them_up(self):
         worker = self.stop_with_jobs()
         self.await_text(worker, "A second signal gives them up")
