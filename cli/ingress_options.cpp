@@ -50,9 +50,9 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
         const daemon::StateFolders state = daemon::state_folders(machine->state, folder);
         options.kept_rules = state.path(machine->name + ".ingress");
         if (options.is_own_machine && io::is_missing(options.kept_rules)) {
-            std::error_code ignored;  // before 0.2.0, the unit took the host name
-            std::filesystem::rename(state.path(io::host_name() + ".ingress"), options.kept_rules,
-                                    ignored);
+            // Before 0.2.0, the unit took the host name.
+            static_cast<void>(
+                io::rename_file(state.path(io::host_name() + ".ingress"), options.kept_rules));
         }
     }
     // The packaged router's socket has the name of the host. Without a path, we search as all do.

@@ -40,7 +40,7 @@ public:
         return result_.wait_for(timeout) == std::future_status::ready;
     }
 
-private:
+    // Calls `on_done` now if the call has ended.
     void check() {
         constexpr base::Duration check_interval = std::chrono::milliseconds(5);
         if (wait({})) {
@@ -50,6 +50,7 @@ private:
         }
     }
 
+private:
     Loop& loop_;
     Done on_done_;
     std::future<base::Result<T>> result_;

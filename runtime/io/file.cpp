@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "runtime/io/descriptor.h"
+#include "runtime/io/file_lock.h"
 #include "runtime/io/handle.h"
 
 namespace jetway::io {
@@ -65,16 +66,48 @@ bool is_missing(const std::string& path) {
 
 namespace {
 
+// Makes a new file, and locks it. If the path has a file already, that is either locked by another
+// writer, or left over from an interrupted write.
+base::Result<FileLock> make_locked_file(const std::string& path) {
+    constexpr base::Duration lock_timeout = std::chrono::seconds(10);
+    constexpr int attempts_max = 1'000;
+    for (int attempt = 0; attempt < attempts_max; ++attempt) {
+        int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+        const bool is_new = file >= 0;
+        if (!is_new) {
+            if (errno != EEXIST) {
+                break;
+            }
+            file = ::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+            if (file < 0 && errno == ENOENT) {
+                continue;
+            }
+        }
+        FileLock lock = std::make_unique<Descriptor>(file);
+        const base::Result<void> locked =
+            file >= 0 ? lock_open_file(file, path, lock_timeout) : base::Result<void>();
+        if (!locked) {
+            if (locked.error().code == "EBUSY") {
+                return locked.error();
+            }
+        } else if (is_new) {
+            return lock;
+        } else if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
+            return system_error(errno, "can't make " + path);
+        }
+    }
+    return system_error(errno, "can't make " + path);
+}
+
 // The file gets the owner and group of `former`, unless that is null.
 base::Result<void> replace_file(const std::string& path, const std::string& contents, unsigned mode,
                                 Durable durable, const struct stat* former) {
     const std::string beside = path + ".new";
-    static_cast<void>(::unlink(beside.c_str()));  // left over from an interrupted write
-    const int file = ::open(beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW,
-                            S_IRUSR | S_IWUSR);
-    if (file < 0) {
-        return system_error(errno, "can't make " + beside);
+    const base::Result<FileLock> lock = make_locked_file(beside);
+    if (!lock) {
+        return lock.error();
     }
+    const int file = (*lock)->get();
     if (former != nullptr && ::fchown(file, former->st_uid, former->st_gid) != 0) {
         mode &= S_IRWXU;  // the group is another one now
     }
@@ -91,7 +124,9 @@ base::Result<void> replace_file(const std::string& path, const std::string& cont
     if (error_number == 0 && durable == Durable::yes && ::fsync(file) != 0) {
         error_number = errno;
     }
-    if (::close(file) != 0 && error_number == 0) {  // NFS reports a full disk only here
+    // NFS reports a full disk only at a close. Closing a copy keeps the lock.
+    if (const int copy = ::fcntl(file, F_DUPFD_CLOEXEC, 0);
+        copy >= 0 && ::close(copy) != 0 && error_number == 0) {
         error_number = errno;
     }
     if (error_number == 0 && ::rename(beside.c_str(), path.c_str()) != 0) {
@@ -101,7 +136,7 @@ base::Result<void> replace_file(const std::string& path, const std::string& cont
         static_cast<void>(::unlink(beside.c_str()));
         return system_error(error_number, "can't write " + path);
     }
-    return {};
+    return durable == Durable::yes ? sync_folder(folder_of(path)) : base::Result<void>();
 }
 
 base::Result<void> make_one_folder(const std::string& folder, mode_t mode) {
@@ -116,7 +151,7 @@ base::Result<void> make_one_folder(const std::string& folder, mode_t mode) {
     if (::fstat(made.get(), &found) == 0 && (found.st_mode & mode) != mode) {
         static_cast<void>(::fchmod(made.get(), mode | (found.st_mode & S_ISGID)));
     }
-    return {};
+    return sync_folder(folder_of(folder));
 }
 
 }  // namespace
@@ -132,6 +167,31 @@ base::Result<void> write_key_file(const std::string& path, const std::string& co
     return replace_file(path, contents,
                         S_IRUSR | S_IWUSR | (exists ? former.st_mode & S_IRGRP : 0U), Durable::yes,
                         exists ? &former : nullptr);
+}
+
+base::Result<void> rename_file(const std::string& from, const std::string& to) {
+    if (::rename(from.c_str(), to.c_str()) != 0) {
+        return system_error(errno, "can't rename " + from);
+    }
+    const base::Result<void> synced = sync_folder(folder_of(to));
+    return synced && folder_of(from) != folder_of(to) ? sync_folder(folder_of(from)) : synced;
+}
+
+base::Result<void> remove_file(const std::string& path, Durable durable) {
+    if (::unlink(path.c_str()) != 0) {
+        return errno == ENOENT ? base::Result<void>() : system_error(errno, "can't remove " + path);
+    }
+    return durable == Durable::yes ? sync_folder(folder_of(path)) : base::Result<void>();
+}
+
+base::Result<void> sync_folder(const std::string& folder) {
+    const Descriptor opened(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    // A folder can be writable without being readable, and some file systems can't sync folders.
+    if ((opened.get() >= 0 && ::fsync(opened.get()) == 0) || errno == EACCES || errno == EINVAL ||
+        errno == EBADF || errno == ENOTSUP || errno == EROFS) {
+        return {};
+    }
+    return system_error(errno, "can't write the folder " + folder + " to the disk");
 }
 
 std::string folder_of(const std::string& path) {

@@ -21,8 +21,8 @@ base::Result<std::string> read_regular_file(const std::string& path, std::size_t
 bool is_missing(const std::string& path);
 
 // Replaces a file, with these permissions. Other programs see either the old one or the complete
-// new one. Errors: errno names. The detail names the path. If it isn't durable, the system writes it to
-// the disk later, and nobody waits for the disk.
+// new one, also if several write at once. Errors: errno names. The detail names the path. A durable
+// file outlasts a power failure. Otherwise the system writes it later, and nobody waits for the disk.
 enum class Durable : bool { no, yes };
 base::Result<void> write_file(const std::string& path, const std::string& contents, unsigned mode,
                               Durable durable = Durable::yes);
@@ -30,6 +30,12 @@ base::Result<void> write_file(const std::string& path, const std::string& conten
 // Replaces a private key. It keeps the owner and the group of the old file, and the group's right to
 // read it, so that the router can still use it. A new file is only for its owner.
 base::Result<void> write_key_file(const std::string& path, const std::string& contents);
+
+// These outlast a power failure, as new folders do. Removing a missing file is no error.
+base::Result<void> rename_file(const std::string& from, const std::string& to);
+base::Result<void> remove_file(const std::string& path, Durable durable = Durable::yes);
+// Waits until the disk knows which files the folder has.
+base::Result<void> sync_folder(const std::string& folder);
 
 // The folder that a file is in.
 std::string folder_of(const std::string& path);

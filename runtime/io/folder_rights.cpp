@@ -38,7 +38,7 @@ base::Result<void> restore_folder(const std::string& path, const struct stat& be
     const int failure =
         ::fchmod(folder, before.st_mode & (same_group ? 07777U : 07707U)) == 0 ? 0 : errno;
     ::close(folder);
-    return failure == 0 ? base::Result<void>()
+    return failure == 0 ? sync_folder(folder_of(path))
                         : system_error(failure, "can't set the mode of " + path);
 }
 

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "runtime/io/file.h"
 #include "runtime/io/folder_rights.h"
@@ -24,6 +25,7 @@ public:
         Durable durable = Durable::no;
     };
     using OnError = std::function<void(const base::Error&)>;
+    using OnWritten = std::function<void(const base::Result<void>&)>;
 
     // `on_error` is called at the first failure, and once a minute while it lasts.
     StateFile(Loop& loop, Options options, OnError on_error);
@@ -33,8 +35,14 @@ public:
     StateFile& operator=(const StateFile&) = delete;
 
     void save(std::string text);
+    // Calls `then` when the text of the last save() is in the file, which may be at once. It gets an
+    // error if the next attempt fails or hangs. The destructor doesn't call it.
+    void when_written(OnWritten then);
+    // The same, but it blocks for at most two writes. Nobody is left waiting afterwards.
+    base::Result<void> flush(base::Duration write_timeout);
 
 private:
+    base::Error give_up_waiting();
     void write_if_needed();
     void on_written(const base::Result<void>& written);
 
@@ -46,6 +54,9 @@ private:
     bool dirty_ = false;
     base::Instant report_at_{};
     std::unique_ptr<Background<void>> writing_;
+    base::Instant writing_since_{};
+    std::vector<OnWritten> after_this_write_;
+    std::vector<OnWritten> after_next_write_;
     Timer check_timer_;
 };
 
