@@ -251,6 +251,7 @@ public:
     void set_process_check(std::function<bool(std::int64_t pid)> exists) {
         forwarder_.calls().pools().running().set_process_check(std::move(exists));
     }
+    void set_storage(Storage* storage) { requests_.set_storage(storage); }
     // The CPU time of this thread. It measures how long answers to control requests take.
     void set_cpu_clock(std::function<base::Instant()> clock) {
         requests_.set_clock(std::move(clock));

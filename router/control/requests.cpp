@@ -70,10 +70,13 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
             return refuse({"forbidden", *why});
         }
         const base::ByteView id = envelope.answer_id();
-        send({std::string(envelope.answer_to()),
-              {id.begin(), id.end()},
-              std::string(envelope.destination)},
-             respond(*request));
+        AnswerTo to{std::string(envelope.answer_to()),
+                    {id.begin(), id.end()},
+                    std::string(envelope.destination)};
+        commit(*request, respond(*request), [this, to = std::move(to)](const Answer& answer) {
+            committed_.emplace_back(to, answer);
+        });
+        answer_committed();
         return nullptr;
     }
     const RequestKind* kind = find_request(request->name);
@@ -86,6 +89,33 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
         return nullptr;
     }
     return [this, asked = *request](const AnswerTo&) { return respond(asked); };
+}
+
+void Requests::commit(const ControlRequest& request, const Answer& answer,
+                      const std::function<void(const Answer&)>& then) const {
+    if (!answer || storage_ == nullptr) {
+        return then(answer);
+    }
+    storage_->commit(request, [answer = answer, then = then](const base::Result<void>& stored) {
+        then(stored ? answer : Answer(stored.error()));
+    });
+}
+
+base::Result<void> Requests::commit_now(const std::vector<ControlRequest>& requests) const {
+    base::Result<void> stored;
+    for (const ControlRequest& request : requests) {
+        if (stored && storage_ != nullptr && request.changes_router()) {
+            stored = storage_->commit_now(request);
+        }
+    }
+    return stored;
+}
+
+void Requests::answer_committed() {
+    for (const auto& [to, answer] : std::exchange(committed_, {})) {
+        state_.services.refresh();
+        send(to, answer);
+    }
 }
 
 Answer Requests::respond(const ControlRequest& request) {
@@ -267,6 +297,7 @@ void Requests::dismiss_own_followers(base::Instant now) {
 
 void Requests::end_turn(base::Instant now) {
     state_.now = now;
+    answer_committed();
     answer_followers();
     answer_waiting(now);
 }

@@ -7,7 +7,8 @@
 // `ping` and `trace` take their turn too, but the routers on the way answer.
 //
 // RequestQueue shares out the time for answers. On a router that isn't asked much, they are made at
-// once. Requests that change the router don't wait, so whoever asks later sees the change.
+// once. Requests that change the router don't wait, so whoever asks later sees the change. Only
+// their answers wait, until Storage has the change.
 //
 // It checks permissions (docs/rights.md). The functions that answer are in answers.h.
 #pragma once
@@ -22,6 +23,7 @@
 #include "router/control/answers.h"
 #include "router/control/followers.h"
 #include "router/control/request_queue.h"
+#include "router/control/storage.h"
 
 namespace jetway::router {
 
@@ -50,6 +52,14 @@ public:
     // names the connection that asks.
     void ask_in_turn(const ControlRequest& request, const Arrival& who, const std::string& source,
                      base::Instant now, std::function<void(const Answer&)> then);
+
+    // `storage` is borrowed. Without one, changes are confirmed at once.
+    void set_storage(Storage* storage) { storage_ = storage; }
+    // Passes the answer to a change on when the change is stored, or else an error. Callers of ask()
+    // use one of these before they confirm a change.
+    void commit(const ControlRequest& request, const Answer& answer,
+                const std::function<void(const Answer&)>& then) const;
+    base::Result<void> commit_now(const std::vector<ControlRequest>& requests) const;
 
     // Answers the requests that wait, as far as there is time for it. Call it after each envelope.
     void answer_waiting(base::Instant now) {
@@ -89,12 +99,15 @@ private:
               const RequestQueue::Asker& asker);
     std::function<bool()> awaited(const ControlRequest& request);
     void answer_followers();
+    void answer_committed();
     std::size_t send(const AnswerTo& to, const Answer& answer);
 
     RouterState state_;
     Forwarder& forwarder_;
     Followers followers_;
     RequestQueue queue_;
+    Storage* storage_ = nullptr;
+    std::vector<std::pair<AnswerTo, Answer>> committed_;
 };
 
 }  // namespace jetway::router

@@ -2,7 +2,6 @@
 
 #include <cerrno>
 #include <csignal>
-#include <cstdio>
 
 #include "runtime/io/file.h"
 #include "runtime/io/loop.h"
@@ -27,23 +26,26 @@ base::Result<void> save_handover(const std::string& path, router::Handover& hand
     return io::write_file(path, router::write_handover(handover), owner_only, io::Durable::no);
 }
 
-void load_handover(const std::string& path, router::Router& router, base::Instant now) {
+base::Result<void> load_handover(const std::string& path, router::Router& router,
+                                 base::Instant now) {
     constexpr std::size_t size_max = std::size_t{256} << 20U;
+    if (io::is_missing(path)) {
+        return {};
+    }
     const base::Result<std::string> bytes = io::read_regular_file(path, size_max);
-    if (!bytes || std::remove(path.c_str()) != 0) {
-        return;
+    const base::Result<void> removed = io::remove_file(path);
+    if (!bytes || !removed) {
+        return bytes ? removed : bytes.error();
     }
     std::optional<router::Handover> handover = router::read_handover(*bytes);
     if (!handover) {
-        return router.note({base::Report::Level::warning,
-                            "can't take the clients over",
-                            {{"why", path + " is damaged, or from a later version"}}},
-                           now);
+        return base::Error{"damaged", path + " is damaged, or from a later version"};
     }
     const std::uint64_t unix_ms = io::wall_clock_ms();
     const std::chrono::milliseconds age(unix_ms - std::min(unix_ms, handover->made_unix_ms));
     router.set_process_check(is_running);
     router.take_over(std::move(*handover), age, now);
+    return {};
 }
 
 }  // namespace jetway::daemon

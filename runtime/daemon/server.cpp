@@ -296,13 +296,14 @@ void Server::expect_services() {
         }
         router_.expect(names, loop_.now());
     }
-    load_handover(runtime_file("handover"), router_, loop_.now());
-    expected_file_.emplace(loop_, io::StateFile::Options{.path = runtime_file("services")},
-                           [this](const base::Error& why) {
-                               report({base::Report::Level::warning,
-                                       "can't save the names of services",
-                                       {{"why", why.detail}}});
-                           });
+    if (const auto taken = load_handover(runtime_file("handover"), router_, loop_.now()); !taken) {
+        report({base::Report::Level::warning,
+                "can't take the clients over",
+                {{"why", taken.error().detail}}});
+    }
+    const StoredFile::Options file{.failure_event = "can't save the names of services",
+                                   .durable = io::Durable::no};
+    expected_file_.emplace(carriers_, file).set_path(runtime_file("services"));
     keep_services();
 }
 

@@ -141,7 +141,7 @@ private:
     io::Timer validity_timer_;
     io::Timer shutdown_timer_;
     io::Timer services_timer_;
-    std::optional<io::StateFile> expected_file_;  // only with a Unix socket
+    std::optional<StoredFile> expected_file_;  // only with a Unix socket
     std::uint64_t kept_version_ = 0;              // of the services, in their file
     HeapTrimmer trimmer_;
     std::optional<router::Shutdown> shutdown_;

@@ -1,7 +1,6 @@
 #include "runtime/daemon/stored_state.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <iterator>
 #include <set>
 
@@ -13,7 +12,8 @@ namespace jetway::daemon {
 namespace {
 
 constexpr base::Duration overloaded_members_interval = std::chrono::seconds(10);
-constexpr std::size_t state_file_bytes_max = std::size_t{256} << 20U;
+constexpr std::size_t open_commits_max = 16'384;
+constexpr StoredFile::Options state_file_options{.failure_event = "can't save the state"};
 // Saving takes at most about a twentieth of the router's time.
 constexpr int pause_per_save_time = 20;
 
@@ -23,33 +23,19 @@ StoredState::StoredState(Carriers& carriers, Discovery& discovery, IsTransient i
     : carriers_(carriers),
       discovery_(discovery),
       is_transient_(std::move(is_transient)),
-      timer_(carriers.loop(), [this] { save(); }) {}
+      decisions_(carriers, state_file_options),
+      revocations_(carriers, state_file_options),
+      members_(carriers, state_file_options),
+      timer_(carriers.loop(), [this] { save(); }),
+      commit_timer_(carriers.loop(), [this] {
+          start_commits();
+          carriers_.turn();
+      }) {
+    carriers_.router().set_storage(this);
+}
 
-// Reads what belongs into `file` from `path`, which may be in another folder.
-template <typename T>
-std::optional<T> StoredState::load(File& file, const std::string& path,
-                                   base::Result<T> (*parse)(std::string_view),
-                                   T (*salvage)(std::string_view)) {
-    const base::Result<std::string> text = io::read_regular_file(path, state_file_bytes_max);
-    base::Result<T> content = text ? parse(*text) : text.error();
-    std::error_code failed;
-    const bool is_own = std::filesystem::equivalent(path, file.path, failed);
-    if (content) {
-        file.text = is_own ? *text : file.text;
-        return std::move(*content);
-    }
-    const std::string aside = path + ".damaged-" + std::to_string(io::wall_clock_ms());
-    std::filesystem::rename(path, aside, failed);
-    const std::string nowhere = is_own ? "nowhere, so nothing is saved: " : "nowhere: ";
-    carriers_.report({base::Report::Level::error,
-                      "state file damaged",
-                      {{"file", path},
-                       {"why", content.error().detail},
-                       {"moved_to", failed ? nowhere + failed.message() : aside}}});
-    if (failed && is_own) {
-        file.path.clear();
-    }
-    return text ? std::optional(salvage(*text)) : std::nullopt;
+StoredState::~StoredState() {
+    carriers_.router().set_storage(nullptr);
 }
 
 void StoredState::configure(const config::MachineConfig& machine, const std::string& folder) {
@@ -58,23 +44,17 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         config::needs_certificates(machine)
             ? io::folder_of(certificate_files(machine, folder).certificate)
             : "");
-    const auto move = [](File& file, const std::string& path) {
-        const bool is_new = path != file.path;
-        if (is_new) {
-            file = {.path = path};
-        }
-        return is_new;
-    };
+    can_save_ = (machine.state.empty() ? certificates : state).can_save();
     router::Router& router = carriers_.router();
     const std::string revocations = machine.name + ".revocations.json";
-    if (move(revocations_, (machine.state.empty() ? certificates : state).path(revocations))) {
+    if (revocations_.set_path((machine.state.empty() ? certificates : state).path(revocations))) {
         std::set<std::string> paths;
         for (const StateFolders* folders : {&state, &certificates}) {
             std::ranges::copy(folders->existing(revocations), std::inserter(paths, paths.end()));
         }
         for (const std::string& path : paths) {
-            if (const auto stored = load(revocations_, path, config::parse_revocations,
-                                         config::salvage_revocations)) {
+            if (const auto stored = revocations_.load(path, config::parse_revocations,
+                                                      config::salvage_revocations)) {
                 router.restore(*stored);
             }
         }
@@ -82,7 +62,7 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
     }
     const std::string members = machine.name + ".members.json";
     const StateFolders& of_members = machine.state.empty() ? certificates : state;
-    if (move(members_, of_members.path(members))) {
+    if (members_.set_path(of_members.path(members))) {
         if (const std::vector<std::string> paths = of_members.existing(members); !paths.empty()) {
             restore_members(paths.front());
         }
@@ -90,14 +70,13 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
     }
     const std::string decisions = machine.name + ".decisions.json";
     const std::vector<std::string> earlier = state.existing(decisions);
-    if (move(decisions_, state.path(decisions)) && !earlier.empty()) {
+    decisions_saved_.reset();
+    if (decisions_.set_path(state.path(decisions)) && !earlier.empty()) {
         const auto stored =
-            load(decisions_, earlier.front(), config::parse_decisions, config::salvage_decisions);
+            decisions_.load(earlier.front(), config::parse_decisions, config::salvage_decisions);
         if (stored && !has_started_) {
             router.restore(*stored, carriers_.loop().now());
         }
-        // Even an empty file must be saved, or the next start would read the other folder's again.
-        decisions_.text = stored && decisions_.text.empty() ? " " : decisions_.text;
     }
     check_folders(machine, state, certificates);
     has_started_ = true;
@@ -106,7 +85,7 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
 
 void StoredState::restore_members(const std::string& path) {
     std::optional<config::StoredMembers> stored =
-        load(members_, path, config::parse_members, config::salvage_members);
+        members_.load(path, config::parse_members, config::salvage_members);
     if (!stored) {
         return;
     }
@@ -127,7 +106,7 @@ void StoredState::save_members() {
     for (const auto& [machine, address] : discovery_.reached()) {
         stored.addresses.emplace_back(machine, address);
     }
-    save(members_, config::members_text(stored), stored == config::StoredMembers{});
+    members_.save(config::members_text(stored), stored == config::StoredMembers{});
 }
 
 void StoredState::on_members_change() {
@@ -174,55 +153,117 @@ void StoredState::on_change() {
 void StoredState::freeze_decisions() {
     has_new_members_ = true;  // their services may have changed
     save(true);
+    if (open_commits_ > 0) {  // their clients must be answered before the goodbye
+        start_commits();
+        static_cast<void>(decisions_.flush());
+        static_cast<void>(revocations_.flush());
+    }
     is_frozen_ = true;
 }
 
-void StoredState::save(bool is_stopping) {
-    const router::Router& router = carriers_.router();
-    const base::Instant began = carriers_.loop().fresh_now();
-    if (!decisions_.path.empty() && !is_frozen_) {
-        services::Decisions decisions = router.services().decisions();
-        std::erase_if(decisions.instances, [this](const services::Decisions::Instance& instance) {
-            return is_transient_({instance.service, instance.address});
-        });
-        save(decisions_, config::decisions_text(decisions), decisions == services::Decisions{});
+services::Decisions StoredState::lasting_decisions() const {
+    services::Decisions decisions = carriers_.router().services().decisions();
+    std::erase_if(decisions.instances, [this](const services::Decisions::Instance& instance) {
+        return is_transient_({instance.service, instance.address});
+    });
+    return decisions;
+}
+
+void StoredState::save_decisions_and_revocations() {
+    if (!decisions_.path().empty() && !is_frozen_) {
+        if (services::Decisions decisions = lasting_decisions(); decisions != decisions_saved_) {
+            decisions_.save(config::decisions_text(decisions), decisions == services::Decisions{});
+            decisions_saved_ = std::move(decisions);
+        }
     }
-    const router::Revocations::All& revocations = router.revocations().all();
-    if (!revocations_.path.empty() &&
+    const router::Revocations::All& revocations = carriers_.router().revocations().all();
+    if (!revocations_.path().empty() &&
         std::exchange(revocations_saved_, revocations.size()) != revocations.size()) {
         std::vector<envelope::Revocation> all;
         for (const auto& [statement, revocation] : revocations) {
             all.push_back(revocation);
         }
-        save(revocations_, config::revocations_text(all), false);
+        revocations_.save(config::revocations_text(all));
     }
+}
+
+void StoredState::save(bool is_stopping) {
+    const router::Router& router = carriers_.router();
+    const base::Instant began = carriers_.loop().fresh_now();
+    save_decisions_and_revocations();
     // Under overload, members seem to come and go, and each change would rewrite the whole file.
     if (has_new_members_ && !is_stopping && router.gossip().is_overloaded(began) &&
         began < members_saved_at_ + overloaded_members_interval) {
         timer_.set(members_saved_at_ + overloaded_members_interval);
-    } else if (!members_.path.empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
+    } else if (!members_.path().empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
         save_members();
         members_saved_at_ = began;
     }
     next_save_ = began + pause_per_save_time * (carriers_.loop().fresh_now() - began);
 }
 
-void StoredState::save(File& file, std::string text, bool is_empty) {
-    if (text == file.text || (is_empty && file.text.empty())) {
-        return;
+// The file that the answer to this change waits for, or null. A lease doesn't outlast the router, and
+// `status` says whether a mesh configuration is stored.
+base::Result<StoredFile*> StoredState::file_for(const router::ControlRequest& request) {
+    StoredFile* const none = nullptr;
+    const bool is_revocation = request.texts.contains("revoke");
+    StoredFile& file = is_revocation ? revocations_ : decisions_;
+    const bool is_lasting =
+        is_revocation || (!request.texts.contains("lease") && !request.texts.contains("mesh"));
+    if (!is_lasting || !can_save_ || file.path().empty()) {
+        return none;
     }
-    if (!file.writer) {
-        static_cast<void>(io::make_folders(io::folder_of(file.path)));  // the writer will report it
-        file.writer = std::make_unique<io::StateFile>(
-            carriers_.loop(),
-            io::StateFile::Options{.path = file.path, .durable = io::Durable::yes},
-            [this](const base::Error& why) {
-                carriers_.report(
-                    {base::Report::Level::warning, "can't save the state", {{"why", why.detail}}});
-            });
+    // Stop scripts drain a router that is draining itself already.
+    if (is_frozen_ && !is_revocation && request.name != "drain") {
+        return not_stored({"shutdown", "the router is stopping"});
     }
-    file.text = text;
-    file.writer->save(std::move(text));
+    if (open_commits_ >= open_commits_max) {
+        return not_stored({"overloaded", "too many commands wait for the disk"});
+    }
+    return &file;
+}
+
+base::Error StoredState::not_stored(const base::Error& why) {
+    carriers_.router().note_limit("state", "this router", why.detail, carriers_.loop().now());
+    return {"not-stored", "the change is in force, but a restart would lose it: " + why.detail};
+}
+
+void StoredState::commit(const router::ControlRequest& request, OnCommitted then) {
+    const base::Result<StoredFile*> file = file_for(request);
+    if (!file || *file == nullptr) {
+        return then(file ? base::Result<void>() : file.error());
+    }
+    new_commits_.emplace_back(
+        *file, [this, then = std::move(then)](const base::Result<void>& written) {
+            --open_commits_;
+            commit_timer_.set(carriers_.loop().now());  // a turn sends the answer
+            then(written ? written : not_stored(written.error()));
+        });
+    // A single command starts at once. Those of a burst are collected until the end of the turn.
+    if (++open_commits_ == 1) {
+        start_commits();
+    } else {
+        commit_timer_.set(carriers_.loop().now());
+    }
+}
+
+void StoredState::start_commits() {
+    if (!new_commits_.empty()) {
+        save_decisions_and_revocations();
+    }
+    for (auto& [file, then] : std::exchange(new_commits_, {})) {
+        file->when_written(std::move(then));
+    }
+}
+
+base::Result<void> StoredState::commit_now(const router::ControlRequest& request) {
+    const base::Result<StoredFile*> file = file_for(request);
+    if (!file || *file == nullptr) {
+        return file ? base::Result<void>() : file.error();
+    }
+    save_decisions_and_revocations();
+    const base::Result<void> written = (*file)->flush();
+    return written ? written : not_stored(written.error());
 }
 
 }  // namespace jetway::daemon

@@ -7,8 +7,7 @@
 // If that folder can't be written, a spare one takes its place (state_folders.h). Revocations are
 // read from all of these folders, so none is lost when `state` is added.
 //
-// A file is made when there is something to keep. One that can't be understood is renamed, never
-// overwritten.
+// Commands that arrive together share one write. Their answers wait for it, and the loop doesn't.
 #pragma once
 
 #include <functional>
@@ -20,17 +19,20 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/discovery/discovery.h"
 #include "runtime/daemon/state_folders.h"
-#include "runtime/io/state_file.h"
+#include "runtime/daemon/stored_file.h"
 
 namespace jetway::daemon {
 
-class StoredState {
+class StoredState final : private router::Storage {
 public:
     // True for instances that come back by themselves, such as containers.
     using IsTransient = std::function<bool(const services::InstanceKey&)>;
 
     // `carriers` and `discovery` are borrowed.
     StoredState(Carriers& carriers, Discovery& discovery, IsTransient is_transient);
+    ~StoredState() override;
+    StoredState(const StoredState&) = delete;
+    StoredState& operator=(const StoredState&) = delete;
 
     // Follows the deployment. The first call restores the decisions.
     void configure(const config::MachineConfig& machine, const std::string& folder);
@@ -44,30 +46,31 @@ public:
     const std::vector<std::string>& warnings() const { return warnings_; }
 
 private:
-    struct File {
-        std::string path{};  // empty: none
-        std::string text{};  // as it was last read or saved
-        std::unique_ptr<io::StateFile> writer{};
-    };
-
-    template <typename T>
-    std::optional<T> load(File& file, const std::string& path,
-                          base::Result<T> (*parse)(std::string_view),
-                          T (*salvage)(std::string_view));
+    void commit(const router::ControlRequest& request, OnCommitted then) override;
+    base::Result<void> commit_now(const router::ControlRequest& request) override;
+    base::Result<StoredFile*> file_for(const router::ControlRequest& request);
+    base::Error not_stored(const base::Error& why);
+    void start_commits();
     void check_folders(const config::MachineConfig& machine, const StateFolders& state,
                        const StateFolders& certificates);
     void restore_members(const std::string& path);
     void save_members();
     void save(bool is_stopping = false);
-    void save(File& file, std::string text, bool is_empty);
+    services::Decisions lasting_decisions() const;
+    void save_decisions_and_revocations();
 
     Carriers& carriers_;
     Discovery& discovery_;
     IsTransient is_transient_;
     std::vector<std::string> warnings_;
-    File decisions_;
-    File revocations_;
-    File members_;
+    StoredFile decisions_;
+    StoredFile revocations_;
+    StoredFile members_;
+    std::optional<services::Decisions> decisions_saved_;
+    bool can_save_ = true;
+    std::vector<std::pair<StoredFile*, OnCommitted>>
+        new_commits_;  // their changes aren't saved yet
+    std::size_t open_commits_ = 0;
     bool has_new_members_ = false;
     base::Instant members_saved_at_{};
     std::size_t revocations_saved_ = 0;
@@ -75,6 +78,7 @@ private:
     bool is_frozen_ = false;
     base::Instant next_save_{};
     io::Timer timer_;
+    io::Timer commit_timer_;
 };
 
 }  // namespace jetway::daemon

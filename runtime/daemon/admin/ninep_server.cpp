@@ -169,7 +169,7 @@ svc::RouterAccess NinepServer::outside() {
                                       const router::Arrival& who) {
         const base::Result<void> done = router.ask_all(requests, who, carriers_.loop().now());
         carriers_.turn();
-        return done;
+        return done ? router.requests().commit_now(requests) : done;
     };
     outside.services = [this]() -> const std::vector<svc::ServiceView>& { return services(); };
     outside.events = &router.events();

@@ -34,7 +34,10 @@ void RouterRequests::ask(const void* owner, const router::ControlRequest& reques
     if (machine != router.options().machine) {
         transmit(id, envelope::make_address("router", machine), http::pack(request));
     } else if (request.changes_router()) {
-        deliver({id, router.ask(request, who, now)});
+        router.requests().commit(request, router.ask(request, who, now),
+                                 [this, id](const auto& answer) {
+                                     deliver({id, answer});
+                                 });
         carriers_.turn();
     } else {
         router.ask_in_turn(request, who, "HTTP request " + std::to_string(id), now,

@@ -2,6 +2,8 @@
 
 #include <filesystem>
 
+#include "runtime/daemon/stored_file.h"
+
 namespace jetway::daemon {
 
 MeshConfigKeeper::MeshConfigKeeper(Carriers& carriers, std::function<void()> on_change)
@@ -62,8 +64,7 @@ void MeshConfigKeeper::store() {
     // If one of these can't be replaced, the next start waits for a neighbour again.
     for (const auto& [path, why] : std::exchange(damaged_, {})) {
         std::error_code ignored;
-        std::filesystem::copy_file(path, path + ".damaged-" + std::to_string(io::wall_clock_ms()),
-                                   ignored);
+        std::filesystem::copy_file(path, StoredFile::damaged_path(path), ignored);
         static_cast<void>(write_mesh_copy(path, *newest.held()));
     }
     if (stored_ == newest.held()) {

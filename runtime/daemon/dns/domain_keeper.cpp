@@ -25,7 +25,10 @@ std::vector<std::string> search_list_of_machine() {
 }  // namespace
 
 DomainKeeper::DomainKeeper(Carriers& carriers, names::ProtectedNames& names)
-    : carriers_(carriers), names_(names), timer_(carriers.loop(), [this] { follow_table(); }) {}
+    : carriers_(carriers),
+      names_(names),
+      file_(carriers, {.failure_event = "can't keep the domains of services"}),
+      timer_(carriers.loop(), [this] { follow_table(); }) {}
 
 void DomainKeeper::configure(const config::MachineConfig& machine, const StateFolders& state) {
     is_on_ = !machine.names.listen.empty() && !machine.router.access.rules.empty();
@@ -42,26 +45,10 @@ void DomainKeeper::configure(const config::MachineConfig& machine, const StateFo
     names_.configure(std::move(settings));
     const std::string name = machine.name + ".domains";
     const std::vector<std::string> earlier = state.existing(name);
-    if (std::exchange(path_, state.path(name)) != path_) {
-        const auto text = earlier.empty()
-                              ? std::string()
-                              : io::read_regular_file(earlier.front(), domains_file_bytes_max);
-        const auto report = [this](const base::Error& why) {
-            carriers_.report({base::Report::Level::warning,
-                              "can't keep the domains of services",
-                              {{"why", why.detail}}});
-        };
-        text ? names_.read_holders(*text) : report(text.error());
-        file_ =
-            path_.empty() || !text
-                ? nullptr
-                : std::make_unique<io::StateFile>(
-                      carriers_.loop(),
-                      io::StateFile::Options{.path = path_, .durable = io::Durable::yes}, report);
+    if (file_.set_path(state.path(name)) && !earlier.empty()) {
+        names_.read_holders(file_.load(earlier.front()).value_or(""));
     }
-    if (file_ && (!earlier.empty() || !names_.holders_text().empty())) {
-        file_->save(names_.holders_text());
-    }
+    file_.save(names_.holders_text(), names_.holders_text().empty());
     computed_.reset();
     follow_soon();
 }
@@ -78,9 +65,8 @@ void DomainKeeper::follow_table() {
         [&claims](const std::string& domain, const std::string& service, const std::string& at) {
             claims.push_back({domain, service, at});
         });
-    if (names_.follow(claims, std::bind_front(&DomainKeeper::has_given_up, this)) && file_) {
-        static_cast<void>(io::make_folders(io::folder_of(path_)));  // the writer will report it
-        file_->save(names_.holders_text());
+    if (names_.follow(claims, std::bind_front(&DomainKeeper::has_given_up, this))) {
+        file_.save(names_.holders_text());
     }
 }
 

@@ -4,14 +4,13 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 
 #include "config/deployment.h"
 #include "protocols/names/protected_names.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/state_folders.h"
-#include "runtime/io/state_file.h"
+#include "runtime/daemon/stored_file.h"
 #include "runtime/io/timer.h"
 
 namespace jetway::daemon {
@@ -33,8 +32,7 @@ private:
     names::ProtectedNames& names_;
     bool is_on_ = false;
     std::optional<std::uint64_t> computed_;  // of the route table
-    std::string path_;
-    std::unique_ptr<io::StateFile> file_;  // null without `state`
+    StoredFile file_;
     io::Timer timer_;
 };
 

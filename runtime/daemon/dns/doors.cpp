@@ -14,6 +14,7 @@ namespace {
 constexpr base::Duration save_delay = std::chrono::seconds(1);  // so that many names are saved once
 constexpr base::Duration between_reports = std::chrono::minutes(4);
 constexpr std::size_t longest_file = std::size_t{32} << 20U;
+constexpr const char* unsaved_event = "can't save the addresses of services";
 
 }  // namespace
 
@@ -23,10 +24,10 @@ Doors::Doors(Carriers& carriers, ByteStreams& streams, const base::Ipv4Range& ra
       streams_(streams),
       book_(range),
       file_(files.current),
-      state_(carriers.loop(), {.path = file_, .mode = 0644},
-             [this](const base::Error& why) { report_unsaved(why); }),
+      state_(carriers, {.failure_event = unsaved_event, .mode = 0644}),
       save_timer_(carriers.loop(), [this] { save(); }),
       open_timer_(carriers.loop(), [this] { keep_open(); }) {
+    state_.set_path(file_);
     if (!files.legacy.empty() && io::is_missing(file_)) {
         if (const auto text = io::read_regular_file(files.legacy, longest_file)) {
             book_.read(*text);
@@ -176,9 +177,7 @@ void Doors::save() {
 }
 
 void Doors::report_unsaved(const base::Error& why) {
-    const base::Report report{base::Report::Level::warning,
-                              "can't save the addresses of services",
-                              {{"why", why.detail}}};
+    const base::Report report{base::Report::Level::warning, unsaved_event, {{"why", why.detail}}};
     if (const auto due = failures_.note(why.code, report, carriers_.loop().now())) {
         carriers_.report(*due);
     }

@@ -15,9 +15,9 @@
 #include "config/deployment.h"
 #include "protocols/names/address_book.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/stored_file.h"
 #include "runtime/daemon/streams/byte_streams.h"
 #include "runtime/io/listener.h"
-#include "runtime/io/state_file.h"
 #include "runtime/io/steering.h"
 #include "runtime/io/timer.h"
 
@@ -65,7 +65,7 @@ private:
     std::unique_ptr<io::Steering> ipv6_steering_;
     bool loaded_ = false;  // the book has the addresses of the router before this one
     base::FailureLog failures_;
-    io::StateFile state_;
+    StoredFile state_;
     io::Timer save_timer_;
     io::Timer open_timer_;
 };
