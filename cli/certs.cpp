@@ -16,6 +16,7 @@
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/io/certificate.h"
 #include "runtime/io/file.h"
+#include "runtime/io/file_lock.h"
 #include "runtime/io/issuer.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/tls_context.h"
@@ -32,6 +33,7 @@ constexpr std::int64_t clocks_differ =
     60 * 60;  // seconds; certificates are valid that much earlier
 constexpr std::size_t max_file = std::size_t{1} << 20U;
 constexpr unsigned for_all = 0644;
+constexpr const char* next_ca_file = "ca.pem.next";
 
 struct CertsOptions {
     std::string file;
@@ -101,6 +103,10 @@ public:
         if (base::Result<void> made = io::make_private_folder(out_); !made) {
             return made;
         }
+        const base::Result<io::FileLock> lock = io::lock_file(out_);
+        if (const base::Result<void> done = lock ? finish_ca() : lock.error(); !done) {
+            return done;
+        }
         if (const base::Result<void> done = open_ca(); !done) {
             return done;
         }
@@ -121,7 +127,7 @@ public:
                 return done;
             }
         }
-        return {};
+        return io::sync_folder(out_);  // a run that was cut off may have made what this one keeps
     }
 
     const std::string& said() const { return said_; }
@@ -145,6 +151,16 @@ private:
              const std::string& why) {
         said_ += verb + " " + path(name + ".pem") + ", valid until " + io::date_of(until) +
                  (why.empty() ? "" : ": " + why) + "\n";
+    }
+
+    // A new CA's certificate waits under another name until its key is written. So the next run
+    // can complete the pair, or go on with the former one.
+    base::Result<void> finish_ca() {
+        const auto pem = io::read_file(path(next_ca_file), max_file);
+        const auto key = io::read_file(path("ca.key"), max_file);
+        return pem && key && io::Issuer::load({*pem, *key})
+                   ? io::rename_file(path(next_ca_file), path("ca.pem"))
+                   : base::Result<void>();
     }
 
     base::Result<void> open_ca() {
@@ -196,7 +212,10 @@ private:
         }
         ca_ = std::move(*made);
         say("made", "ca", ca_until_, "every machine needs it");
-        return write("ca", ca_->pem());
+        base::Result<void> done =
+            io::write_file(path(next_ca_file), ca_->pem().certificate, for_all);
+        done = done ? io::write_key_file(path("ca.key"), ca_->pem().key) : done;
+        return done ? io::rename_file(path(next_ca_file), path("ca.pem")) : done;
     }
 
     // Why the existing certificate can't be kept; empty if it can.
@@ -231,7 +250,10 @@ private:
         }
         const bool all =
             std::all_of(needs.names.begin(), needs.names.end(),
-                        [&](const auto& one) { return facts->names_dns(one); }) &&
+                        [&](const auto& one) {
+                            return facts->names_dns(one) ||
+                                   std::ranges::count(facts->hosts, one) > 0;
+                        }) &&
             std::all_of(needs.addresses.begin(), needs.addresses.end(), [&](const auto& one) {
                 return std::find(facts->addresses.begin(), facts->addresses.end(), one) !=
                        facts->addresses.end();

@@ -64,7 +64,7 @@ std::string value_name_of(const CLI::Option& option) {
         choices += (choices.empty() ? "" : "|") + choice;
     }
     const std::string type = option.get_type_name();  // "UINT:INT in [1 - 1000]"
-    const std::string kind = type.substr(0, type.find(':'));
+    const std::string kind = type.ends_with(":PORT") ? type : type.substr(0, type.find(':'));
     return !choices.empty() ? choices : kind == "INT" || kind == "UINT" ? "N" : kind;
 }
 

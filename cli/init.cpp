@@ -6,6 +6,7 @@
 #include "cli/verbs.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
 namespace jetway::cli {
@@ -18,26 +19,37 @@ struct InitOptions {
     std::string lifetime;
 };
 
-base::Result<std::vector<NewMachine::File>> make_first_certificates(const NewMachine& machine) {
+// The CA of a run that was cut off is kept, since it may be in use. `ca.pem` is written last.
+base::Result<io::Issuer> first_ca(const std::string& path) {
     constexpr std::int64_t ca_lifetime_seconds = std::int64_t{3650} * 24 * 3600;
+    const AsOwnerOf owner(path);
+    if (const daemon::CaFolder folder(path); !io::is_missing(folder.path("ca.pem"))) {
+        return folder.issuer();
+    }
     const std::int64_t now = daemon::unix_seconds();
     const enrollment::Validity of_ca = enrollment::new_ca_validity(now, ca_lifetime_seconds);
-    const base::Result<io::Issuer> ca = io::Issuer::make({.name = "Jetway CA " + io::date_of(now),
-                                                          .names = {},
-                                                          .addresses = {},
-                                                          .from = of_ca.from,
-                                                          .until = of_ca.until});
+    return io::Issuer::make({.name = "Jetway CA " + io::date_of(now),
+                             .names = {},
+                             .addresses = {},
+                             .from = of_ca.from,
+                             .until = of_ca.until});
+}
+
+base::Result<std::vector<NewMachine::File>> make_first_certificates(const NewMachine& machine) {
+    const base::Result<io::Issuer> ca = first_ca(machine.certificates_folder());
     if (!ca) {
         return ca.error();
     }
     const enrollment::Validity validity = enrollment::new_validity(
-        now, machine.lifetime.empty() ? config::Security{}.lifetime
-                                      : *base::parse_duration(machine.lifetime));
-    const base::Result<io::Issued> own = ca->issue({.name = machine.name,
-                                                    .names = {machine.name},
-                                                    .addresses = {},
-                                                    .from = validity.from,
-                                                    .until = validity.until});
+        daemon::unix_seconds(), machine.lifetime.empty() ? config::Security{}.lifetime
+                                                         : *base::parse_duration(machine.lifetime));
+    io::Issuer::Request request = daemon::machine_request(machine.name, {machine.listen_host()});
+    for (const base::Address& seed : machine.seeds) {
+        request.add_host(seed.host);
+    }
+    request.from = validity.from;
+    request.until = validity.until;
+    const base::Result<io::Issued> own = ca->issue(request);
     if (!own) {
         return own.error();
     }
@@ -73,7 +85,9 @@ int init_mesh(const InitOptions& options) {
                              .listen = is_as_given ? options.setup.listen : listen.text(),
                              .lifetime = options.lifetime};
     base::Result<void> done = enrollment::check_machine_name(name);
-    done = done ? machine.check() : done;
+    SetupJournal journal("init", machine.certificates_folder());
+    done = done ? machine.prepare(journal) : done;
+    done = done ? journal.begin("") : done;
     if (done) {
         const auto files = make_first_certificates(machine);
         done = files ? machine.write(*files) : files.error();
@@ -86,6 +100,7 @@ int init_mesh(const InitOptions& options) {
     const int exit_code = start_router(options.setup, name, false);
     const std::string with_file = is_packaged(machine.file) ? "" : " --file " + machine.file;
     print(exit_code == exit_yes ? "To add a machine: jetway invite NAME" + with_file + "\n" : "");
+    journal.finish();
     return exit_code;
 }
 

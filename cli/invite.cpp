@@ -12,6 +12,7 @@
 #include "cli/machine_setup.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
+#include "envelope/address.h"
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
 #include "protocols/enrollment/token.h"
@@ -25,11 +26,23 @@ struct InviteOptions {
     std::string name;
     std::string file = packaged_deployment;
     std::vector<std::string> addresses;
+    std::vector<std::string> hosts;
     std::uint64_t uses = 1;
     base::Duration expires = std::chrono::hours(1);
 };
 
 base::Result<void> check_invited_name(const InviteOptions& options) {
+    constexpr std::size_t hosts_max = 8;  // each signed record carries the certificate
+    for (const std::string& host : options.hosts) {
+        if (!envelope::valid_name(host) && io::canonical_ip(host).empty()) {
+            return base::Error{"usage",
+                               "--host " + base::in_quotes(host) +
+                                   ": expected a DNS name or an IP address, without a port"};
+        }
+    }
+    if (options.hosts.size() > hosts_max) {
+        return base::Error{"usage", "--host: expected at most " + std::to_string(hosts_max)};
+    }
     if (options.name.find('*') != std::string::npos) {
         return envelope::valid_name_pattern(options.name)
                    ? base::Result<void>()
@@ -96,6 +109,12 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
     if (const auto free = folder.check_name_is_free(options.name, *revocations); !free) {
         return free.error();
     }
+    if (const auto distinct =
+            daemon::check_names_differ(daemon::machine_request(options.name, options.hosts),
+                                       folder.certificates(), *revocations);
+        !distinct) {
+        return distinct.error();
+    }
     const enrollment::Token token{.addresses = *addresses,
                                   .issuer = issuer,
                                   .ca_hash = envelope::sha256_hex(base::as_bytes(*ca_text)),
@@ -106,7 +125,8 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
         base::to_hex(token.secret),
         {.name = options.name,
          .expires = now + std::chrono::ceil<std::chrono::seconds>(options.expires).count(),
-         .uses_left = options.uses});
+         .uses_left = options.uses,
+         .hosts = options.hosts});
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
 }
 
@@ -178,6 +198,10 @@ void add_invite(CLI::App& verb, Context& context) {
     verb.add_option("--address", options->addresses,
                     "where the new machine reaches this one; the seeds by default")
         ->type_name("HOST:PORT")
+        ->allow_extra_args(false);
+    verb.add_option("--host", options->hosts,
+                    "a DNS name or IP address for the new machine's certificate; may be repeated")
+        ->type_name("HOST")
         ->allow_extra_args(false);
     add_file_option(verb, options->file);
     verb.callback([options, &context] { context.exit_code = invite_machine(*options); });

@@ -92,10 +92,40 @@ base::Result<void> pass_proxy_on(const std::string& file, const transport::Proxy
     return stored;
 }
 
+// The key is on the disk before the issuer sees it. With the same token, the next run takes the same
+// key, by which the issuer knows it.
+base::Result<std::string> begin_join(const SetupJournal& journal, const enrollment::Token& token) {
+    const std::string heading = envelope::sha256_hex(token.secret) + "\n";
+    const std::string earlier = journal.earlier_note().value_or("");
+    const std::string key =
+        earlier.starts_with(heading) ? earlier.substr(heading.size()) : io::new_private_key();
+    const base::Result<void> begun = journal.begin(heading + key);
+    return begun ? base::Result<std::string>(key) : begun.error();
+}
+
+// False if the issuer may have made a certificate, although none has arrived.
+bool is_join_refused(const base::Error& error) {
+    return error.code == "forbidden" || error.code == "overloaded" || error.code == "no-router" ||
+           error.code == "certificate";
+}
+
+void say_if_host_is_missing(const io::Certificate& certificate, const std::string& host) {
+    const io::Issuer::Request wanted = daemon::machine_request(certificate.subject(), {host});
+    const auto lacks = [](const auto& all, const auto& one) {
+        return !one.empty() && std::ranges::count(all, one.front()) == 0;
+    };
+    if (!base::is_loopback_host(host) && (lacks(certificate.hosts, wanted.hosts) ||
+                                          lacks(certificate.addresses, wanted.addresses))) {
+        print("The certificate lacks " + host +
+              ". Routers don't need it, but HTTPS clients do: see `jetway invite --host`.\n");
+    }
+}
+
 // Returns the name of this machine.
 base::Result<std::string> enroll_machine(const SetupOptions& options,
-                                         const enrollment::Token& token, bool relays) {
-    const std::optional<config::MachineConfig> former = former_member(options.file, token);
+                                         const enrollment::Token& token, bool relays,
+                                         const std::optional<config::MachineConfig>& former,
+                                         SetupJournal& journal) {
     const std::string asked = former ? former->name : options.machine;
     if (former && !options.machine.empty() && options.machine != asked) {
         return base::Error{
@@ -113,13 +143,15 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
                        .seeds = token.addresses,
                        .listen = options.listen.empty() ? default_listen(token) : options.listen,
                        .relays = relays};
-    const std::string folder =
-        former ? ca_folder_of(*former, options.file) : machine.certificates_folder();
+    const std::string& folder = journal.folder();
+    const std::string listen_host =
+        former && !former->listen.empty() ? former->listen.front().host : machine.listen_host();
     base::Result<void> done =
         asked.empty() ? base::Result<void>() : enrollment::check_machine_name(asked);
-    done = !done ? done : former ? check_writable(folder) : machine.check();
-    const std::string key = io::new_private_key();
-    base::Result<std::string> csr = done ? io::signing_request(key) : done.error();
+    done = !done ? done : former ? check_writable(folder) : machine.prepare(journal);
+    done = done && former ? journal.lock() : done;
+    const base::Result<std::string> key = done ? begin_join(journal, token) : done.error();
+    base::Result<std::string> csr = key ? io::signing_request(*key) : key;
     if (!csr) {
         return csr;
     }
@@ -136,9 +168,13 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
                      .secret = base::to_hex(token.secret),
                      .machine = asked,
                      .host = io::host_name(),
-                     .csr = *csr},
+                     .csr = *csr,
+                     .listen = listen_host},
                     of_file);
     if (!answer) {
+        if (is_join_refused(answer.error())) {
+            journal.cancel();
+        }
         return answer.error();
     }
     machine.name = answer->machine;
@@ -149,7 +185,7 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
         return base::Error{"certificate",
                            "the issuer's answer has no certificate for this machine"};
     }
-    std::vector<NewMachine::File> files{{machine.name + ".key", key},
+    std::vector<NewMachine::File> files{{machine.name + ".key", *key},
                                         {machine.name + ".pem", answer->certificate},
                                         {"ca.pem", answer->ca}};
     if (!answer->mesh.empty()) {
@@ -163,20 +199,35 @@ base::Result<std::string> enroll_machine(const SetupOptions& options,
                      {daemon::mesh_copy_of_folder, config::mesh_document_text(*document)});
     }
     done = former ? write_certificates(folder, files) : machine.write(files);
+    // A run that was cut off may have written the file that is kept.
+    done = done && former ? io::sync_folder(io::folder_of(options.file)) : done;
     if (!done) {
         return done.error();
     }
     print((former ? "Kept " : "Wrote ") + options.file + ". This machine has joined as " +
           machine.name + ".\n");
+    say_if_host_is_missing(*certificate, listen_host);
     done = pass_proxy_on(options.file, of_caller);
     return done ? base::Result<std::string>(machine.name) : done.error();
 }
 
 int join_mesh(const JoinOptions& options) {
     const base::Result<enrollment::Token> token = read_join_token(options);
+    if (!token) {
+        return fail_setup(token.error());
+    }
+    const std::string& file = options.setup.file;
+    const std::optional<config::MachineConfig> former = former_member(file, *token);
+    SetupJournal journal(
+        "join", former ? ca_folder_of(*former, file) : NewMachine{file}.certificates_folder());
     const base::Result<std::string> name =
-        token ? enroll_machine(options.setup, *token, !options.no_relay) : token.error();
-    return name ? start_router(options.setup, *name, true) : fail_setup(name.error());
+        enroll_machine(options.setup, *token, !options.no_relay, former, journal);
+    if (!name) {
+        return fail_setup(name.error());
+    }
+    const int exit_code = start_router(options.setup, *name, true);
+    journal.finish();
+    return exit_code;
 }
 
 }  // namespace

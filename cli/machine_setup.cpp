@@ -20,6 +20,7 @@
 #include "protocols/enrollment/token.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/certificates/certificates.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/io/file.h"
 #include "runtime/io/listener.h"
 #include "runtime/io/process.h"
@@ -74,6 +75,37 @@ std::string deployment_text(const NewMachine& machine) {
            "  \"*\":\n"
            "    listen: " +
            yaml_string(machine.listen) + "\n";
+}
+
+// True if its deployment file is written already. `--names` may have extended it.
+bool has_its_file(const NewMachine& machine) {
+    const auto text = io::read_regular_file(machine.file, config::max_yaml_bytes);
+    return text && text->starts_with(deployment_text(machine));
+}
+
+base::Result<void> check_files_of(const NewMachine& machine, const SetupJournal& journal) {
+    const std::string& file = machine.file;
+    if (std::error_code ignored; std::filesystem::is_directory(file, ignored)) {
+        return base::Error{"usage", "--file " + file + " is a folder: expected DIR/deployment.yml"};
+    }
+    if (!is_replaceable(file) && !(journal.is_unfinished() && has_its_file(machine))) {
+        return base::Error{
+            "EEXIST",
+            file +
+                " is your own, or of a mesh that this machine is in, so it stays as it is. "
+                "Move it away, or name another with --file"};
+    }
+    for (const std::string& folder : {io::folder_of(file), state_folder(file)}) {
+        if (base::Result<void> writable = check_writable(folder); !writable) {
+            return writable;
+        }
+    }
+    if (!io::is_missing(machine.certificates_folder() + "/ca.pem") && !journal.is_unfinished()) {
+        return base::Error{"EEXIST",
+                           machine.certificates_folder() +
+                               " has the certificates of a mesh. Move it away to leave that mesh"};
+    }
+    return {};
 }
 
 base::Result<void> check_can_listen(const base::Address& address, const std::string& file) {
@@ -306,26 +338,14 @@ std::string NewMachine::certificates_folder() const {
     return state_folder(file) + "/certs";
 }
 
-base::Result<void> NewMachine::check() const {
-    if (std::error_code ignored; std::filesystem::is_directory(file, ignored)) {
-        return base::Error{"usage", "--file " + file + " is a folder: expected DIR/deployment.yml"};
-    }
-    if (!is_replaceable(file)) {
-        return base::Error{
-            "EEXIST",
-            file +
-                " is your own, or of a mesh that this machine is in, so it stays as it is. "
-                "Move it away, or name another with --file"};
-    }
-    for (const std::string& folder : {io::folder_of(file), state_folder(file)}) {
-        if (base::Result<void> writable = check_writable(folder); !writable) {
-            return writable;
-        }
-    }
-    if (!io::is_missing(certificates_folder() + "/ca.pem")) {
-        return base::Error{"EEXIST",
-                           certificates_folder() +
-                               " has the certificates of a mesh. Move it away to leave that mesh"};
+std::string NewMachine::listen_host() const {
+    const base::Result<base::Address> address = base::parse_address(listen);
+    return address ? address->host : "";
+}
+
+base::Result<void> NewMachine::prepare(SetupJournal& journal) const {
+    if (base::Result<void> free = check_files_of(*this, journal); !free) {
+        return free;
     }
     const config::Checked checked = config::parse_deployment(deployment_text(*this));
     if (!checked.deployment) {
@@ -335,7 +355,13 @@ base::Result<void> NewMachine::check() const {
     if (!config::insecure_listeners(machine).empty()) {
         return base::Error{"usage", "--listen " + listen + " would not be encrypted"};
     }
-    return check_can_listen(machine.listen.front(), file);
+    // With the file of a run that was cut off, the router may be listening already.
+    base::Result<void> done =
+        has_its_file(*this) ? base::Result<void>() : check_can_listen(machine.listen.front(), file);
+    done = done ? io::make_folders(io::folder_of(file)) : done;
+    done = done ? make_state_folder(file) : done;
+    done = done ? journal.lock() : done;
+    return done ? check_files_of(*this, journal) : done;  // another command may have come first
 }
 
 base::Result<void> write_certificates(const std::string& folder,
@@ -357,13 +383,23 @@ base::Result<void> write_certificates(const std::string& folder,
 }
 
 base::Result<void> NewMachine::write(const std::vector<File>& files) const {
-    base::Result<void> done = io::make_folders(io::folder_of(file));
-    done = done ? make_state_folder(file) : done;
-    if (done) {
+    {
         const AsOwnerOf owner(state_folder(file));
-        done = write_certificates(certificates_folder(), files);
+        base::Result<void> done;
+        // A join that was cut off can have left the rules of another mesh.
+        if (const SetupJournal join("join", certificates_folder()); join.is_unfinished()) {
+            done = io::remove_file(certificates_folder() + "/" + daemon::mesh_copy_of_folder);
+            if (done && name == issuer) {
+                join.finish();  // or a later join could replace the new CA
+            }
+        }
+        done = done ? write_certificates(certificates_folder(), files) : done;
+        if (!done) {
+            return done;
+        }
     }
-    return done ? io::write_file(file, deployment_text(*this), 0644) : done;
+    return has_its_file(*this) ? io::sync_folder(io::folder_of(file))
+                               : io::write_file(file, deployment_text(*this), 0644);
 }
 
 std::string start_command(const std::string& file) {

@@ -9,6 +9,7 @@
 
 #include "base/address.h"
 #include "cli/cli11_fwd.h"
+#include "cli/setup_journal.h"
 #include "config/deployment.h"
 
 namespace jetway::cli {
@@ -77,8 +78,10 @@ struct NewMachine {
     bool relays = true;
 
     std::string certificates_folder() const;
-    // Finds all that would keep write() from working, or the router from starting. Changes nothing.
-    base::Result<void> check() const;
+    std::string listen_host() const;
+    // Finds all that would keep write() from working, or the router from starting. Only if there is
+    // nothing, it makes the folders and locks the journal.
+    base::Result<void> prepare(SetupJournal& journal) const;
 
     struct File {
         std::string name;  // in certificates_folder()

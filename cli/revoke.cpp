@@ -66,6 +66,14 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
         return base::Error{"no-route",
                            folder_path + " has no certificate of " + options.name +
                                ": see `jetway members`, or revoke the name with --force"};
+    } else {
+        // Routers before 0.3.0 would lock that machine out, and the others wouldn't.
+        for (const auto& [machine, certificate] : folder.certificates()) {
+            if (std::ranges::count(certificate.hosts, base::lower_case(options.name)) > 0) {
+                return base::Error{"usage", options.name + " is a host name of the machine " +
+                                                machine + ": expected the name of a machine"};
+            }
+        }
     }
     revocation.statement = envelope::revocation_statement(revocation);
     const base::Result<base::Bytes> signature = ca->sign(revocation.statement);
@@ -79,13 +87,7 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
 base::Result<void> note_revocation(const std::string& folder_path,
                                    const envelope::Revocation& revocation) {
     const AsOwnerOf owner(folder_path);
-    const daemon::CaFolder folder(folder_path);
-    base::Result<std::vector<envelope::Revocation>> all = folder.revocations();
-    if (!all) {
-        return all.error();
-    }
-    all->push_back(revocation);
-    return folder.store_revocations(*all);
+    return daemon::CaFolder(folder_path).add_revocation(revocation);
 }
 
 base::Result<void> publish_revocation(client::Client& router,

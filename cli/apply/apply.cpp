@@ -6,6 +6,7 @@
 
 #include "cli/apply/delivery.h"
 #include "cli/apply/preview.h"
+#include "cli/apply/versions.h"
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
@@ -34,7 +35,7 @@ struct ApplyOptions {
     RouterOptions router;
 };
 
-// The CA's folder, with each text that was ever in force under its SHA-256.
+// The CA's folder, with its key and the earlier texts.
 class MeshSigner {
 public:
     static base::Result<MeshSigner> open(const std::string& path) {
@@ -63,13 +64,17 @@ public:
     }
 
     base::Result<std::string> text_before(const MeshDocument& present) const {
+        if (is_unfinished_rollback(path_, present)) {
+            complain("the last rollback was cut off, so this one only completes it");
+            return present.text;
+        }
         // In a folder from a backup, the version that was then in force has no file of its own.
         if (const std::optional<MeshDocument> last = last_signed();
             last && envelope::sha256_hex(base::as_bytes(last->text)) == present.previous) {
             return last->text;
         }
         const AsOwnerOf owner(path_);
-        const std::string path = text_path(present.previous);
+        const std::string path = version_path(path_, present.previous);
         base::Result<std::string> text = io::read_regular_file(path, MeshDocument::text_bytes_max);
         if (text && envelope::sha256_hex(base::as_bytes(*text)) == present.previous) {
             return text;
@@ -81,7 +86,7 @@ public:
     }
 
     base::Result<MeshDocument> sign(const MeshDocument& present, const std::string& text,
-                                    const std::string& issuer) const {
+                                    const std::string& issuer, bool is_rollback) const {
         const AsOwnerOf owner(path_);
         MeshDocument next{.serial = present.serial + 1,
                           .signed_unix_ms = io::wall_clock_ms(),
@@ -90,9 +95,8 @@ public:
                           .text = text};
         next.statement = envelope::mesh_statement(next);
         const base::Result<base::Bytes> signature = ca_.sign(next.statement);
-        base::Result<void> done =
-            signature ? io::make_folders(io::folder_of(text_path(""))) : signature.error();
-        done = done ? io::write_file(text_path(next.previous), present.text, 0644) : done;
+        base::Result<void> done = signature ? keep_version(path_, present) : signature.error();
+        done = done && is_rollback ? begin_rollback(path_, next) : done;
         if (!done) {
             return done.error();
         }
@@ -107,10 +111,6 @@ public:
 
 private:
     MeshSigner(std::string path, io::Issuer ca) : path_(std::move(path)), ca_(std::move(ca)) {}
-
-    std::string text_path(const std::string& sha256) const {
-        return path_ + "/mesh-versions/" + sha256 + ".yml";
-    }
 
     std::string path_;
     io::Issuer ca_;
@@ -267,7 +267,7 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
         complain("nothing was applied");
         return exit_negative;
     }
-    const base::Result<MeshDocument> next = signer.sign(present, *text, issuer);
+    const base::Result<MeshDocument> next = signer.sign(present, *text, issuer, options.rollback);
     return next ? publish_document(*router, signer, *next, *mesh, preview, timeout)
                 : fail_setup(next.error());
 }
@@ -293,7 +293,15 @@ int apply_mesh_file(const ApplyOptions& options) {
         return exit_code;
     }
     const base::Result<MeshSigner> signer = MeshSigner::open(place->folder);
-    return signer ? apply_text(options, *signer, place->issuer, text) : fail_setup(signer.error());
+    const auto lock = signer && !options.dry_run ? lock_versions(place->folder) : io::FileLock();
+    if (!signer || !lock) {
+        return fail_setup(signer ? lock.error() : signer.error());
+    }
+    exit_code = apply_text(options, *signer, place->issuer, text);
+    if (!options.dry_run && (exit_code == exit_yes || exit_code == exit_some_missing)) {
+        static_cast<void>(finish_rollback(place->folder));
+    }
+    return exit_code;
 }
 
 }  // namespace

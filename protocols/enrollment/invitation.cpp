@@ -14,7 +14,9 @@ std::string invitation_text(const Invitation& invitation) {
     return envelope::write_json({{"format", 1},
                                  {"name", invitation.name},
                                  {"expires", invitation.expires},
-                                 {"usesLeft", invitation.uses_left}}) +
+                                 {"usesLeft", invitation.uses_left},
+                                 {"hosts", invitation.hosts},
+                                 {"lastUse", invitation.last_use}}) +
            "\n";
 }
 
@@ -25,6 +27,14 @@ base::Result<Invitation> parse_invitation(std::string_view text) {
         if (fields["format"] == 1 && fields["name"].is_string() &&
             fields["expires"].is_number_unsigned() && fields["usesLeft"].is_number_unsigned()) {
             Invitation invitation{fields["name"], fields["expires"], fields["usesLeft"]};
+            for (const envelope::Json& host : fields["hosts"]) {
+                if (host.is_string()) {
+                    invitation.hosts.push_back(host.get<std::string>());
+                }
+            }
+            if (fields["lastUse"].is_string()) {
+                invitation.last_use = fields["lastUse"].get<std::string>();
+            }
             if (envelope::valid_name_pattern(invitation.name) && invitation.expires >= 0) {
                 return invitation;
             }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -13,6 +14,10 @@ struct Invitation {
     std::string name{};        // of a machine, or a pattern
     std::int64_t expires = 0;  // seconds since 1970
     std::uint64_t uses_left = 0;
+    std::vector<std::string> hosts{};  // further names and IP addresses for the certificate
+    // Identifies the join that took the last use, for the case that the issuer then failed to store
+    // the certificate.
+    std::string last_use{};
 
     friend bool operator==(const Invitation&, const Invitation&) = default;
 };

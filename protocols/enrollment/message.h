@@ -19,6 +19,7 @@ struct Message {
     std::string time{};         // with `ca`: the issuer's clock, in seconds since 1970
     std::string mesh{};         // with `certificate`: the signed mesh configuration, in Base64
     std::string large_mesh{};   // with `join`: not empty if the client takes a `mesh` of 1 MiB
+    std::string listen{};       // with `join`: the host at which the machine listens
 
     friend bool operator==(const Message&, const Message&) = default;
 };

@@ -113,6 +113,7 @@ bool Certificate::names_dns(const std::string& name) const {
 
 Certificate certificate_of(const x509_st& x509) {
     Certificate facts;
+    bool is_single_machine = false;
     const OwnedNames names(static_cast<GENERAL_NAMES*>(
         X509_get_ext_d2i(&x509, NID_subject_alt_name, nullptr, nullptr)));
     for (int i = 0; names && i < sk_GENERAL_NAME_num(names.get()); ++i) {
@@ -125,7 +126,13 @@ Certificate certificate_of(const x509_st& x509) {
             }
         } else if (name->type == GEN_IPADD) {
             facts.addresses.push_back(address_of(name->d.iPAddress));
+        } else if (name->type == GEN_URI) {
+            is_single_machine |= text_of(name->d.uniformResourceIdentifier) == single_machine_uri;
         }
+    }
+    if (is_single_machine && !facts.names.empty()) {
+        facts.hosts.assign(facts.names.begin() + 1, facts.names.end());
+        facts.names.resize(1);
     }
     const X509_NAME* subject = X509_get_subject_name(&x509);
     const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);

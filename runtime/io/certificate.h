@@ -11,6 +11,9 @@ struct x509_st;
 
 namespace jetway::io {
 
+// Among a certificate's alternative names, this URI says that only the first DNS name is a machine's.
+inline constexpr const char* single_machine_uri = "jetway:single-machine";
+
 struct Certificate {
     std::vector<std::string> names;      // DNS names, without the subject's common name
     std::vector<std::string> addresses;  // IP addresses
@@ -21,6 +24,8 @@ struct Certificate {
     bool for_clients = true;
     bool for_servers = true;
     std::string key{};  // SHA-256 of its SubjectPublicKeyInfo, in hexadecimal
+    // DNS names that are only for programs such as curl. They are not in `names`.
+    std::vector<std::string> hosts{};
 
     // Its first DNS name, or its common name, or "nobody".
     std::string subject() const;

@@ -1,12 +1,16 @@
 #include "runtime/io/issuer.h"
 
+#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>
 
+#include <algorithm>
 #include <array>
 
+#include "base/address.h"
 #include "base/ensure.h"
+#include "base/spelling.h"
 #include "runtime/io/openssl.h"
 #include "runtime/io/x509_file.h"
 
@@ -43,6 +47,17 @@ OwnedKey new_key() {
     return key;
 }
 
+// Null unless the request is signed by its own key.
+OwnedRequest verified_request(const std::string& csr) {
+    OwnedRequest request(PEM_read_bio_X509_REQ(bio_of(csr).get(), nullptr, no_password, nullptr));
+    EVP_PKEY* key = request ? X509_REQ_get0_pubkey(request.get()) : nullptr;
+    if (key == nullptr || X509_REQ_verify(request.get(), key) != 1) {
+        ERR_clear_error();
+        return nullptr;
+    }
+    return request;
+}
+
 // `text` must be a fixed text, never a name from outside.
 void add_extension(X509* x509, X509* issuer, int nid, const char* text) {
     X509V3_CTX context{};
@@ -63,10 +78,18 @@ base::Result<void> add_names(X509* x509, const Issuer::Request& request) {
         GENERAL_NAME_set0_value(name, type, value);
         ensure(sk_GENERAL_NAME_push(names.get(), name) > 0, "there is memory for a name");
     };
-    for (const std::string& text : request.names) {
+    const auto add_text = [&](int type, const std::string& text) {
         ASN1_IA5STRING* value = ASN1_IA5STRING_new();
         ASN1_STRING_set(value, text.data(), static_cast<int>(text.size()));
-        add(GEN_DNS, value);
+        add(type, value);
+    };
+    for (const std::vector<std::string>* list : {&request.names, &request.hosts}) {
+        for (const std::string& text : *list) {
+            add_text(GEN_DNS, text);
+        }
+    }
+    if (!request.hosts.empty()) {
+        add_text(GEN_URI, single_machine_uri);
     }
     for (const std::string& text : request.addresses) {
         ASN1_OCTET_STRING* value = a2i_IPADDRESS(text.c_str());
@@ -127,10 +150,42 @@ base::Result<std::string> signing_request(const std::string& key) {
     return pem_of([&](BIO* bio) { return PEM_write_bio_X509_REQ(bio, request.get()); });
 }
 
+std::string key_of_request(const std::string& csr) {
+    const OwnedRequest parsed = verified_request(csr);
+    return parsed ? key_hash(X509_REQ_get_X509_PUBKEY(parsed.get())) : "";
+}
+
 base::Bytes random_secret(std::size_t size) {
     base::Bytes secret(size);
     ensure(RAND_bytes(secret.data(), static_cast<int>(size)) == 1, "OpenSSL has random numbers");
     return secret;
+}
+
+std::string canonical_ip(std::string host) {
+    std::erase_if(host, [](char c) { return c == '[' || c == ']'; });
+    host.resize(std::min(host.size(), host.find('%')));
+    in6_addr bytes{};
+    if (inet_pton(AF_INET6, host.c_str(), &bytes) != 1) {
+        return inet_pton(AF_INET, host.c_str(), &bytes) == 1 ? host.c_str() : "";
+    }
+    constexpr std::size_t mapped_prefix_bytes = 12;
+    std::array<char, INET6_ADDRSTRLEN> text{};
+    const bool is_mapped = IN6_IS_ADDR_V4MAPPED(&bytes);
+    inet_ntop(is_mapped ? AF_INET : AF_INET6, &bytes.s6_addr[is_mapped ? mapped_prefix_bytes : 0],
+              text.data(), text.size());
+    return text.data();
+}
+
+void Issuer::Request::add_host(const std::string& host) {
+    const std::string ip = canonical_ip(host);
+    const std::string entry =
+        ip.empty() ? base::lower_case(host.substr(0, host.find_last_not_of('.') + 1)) : ip;
+    std::vector<std::string>& list = ip.empty() ? hosts : addresses;
+    const bool is_own_name = ip.empty() && entry == base::lower_case(name);
+    if (!entry.empty() && !is_own_name && !base::is_wildcard_host(entry) &&
+        std::ranges::count(list, entry) == 0) {
+        list.push_back(entry);
+    }
 }
 
 struct Issuer::Native {
@@ -203,11 +258,9 @@ base::Result<Issued> Issuer::issue(const Request& request) const {
 
 base::Result<std::string> Issuer::certify(const Request& request, const std::string& csr) const {
     constexpr int security_bits_min = 112;  // as for RSA with 2,048 bits
-    const OwnedRequest parsed(
-        PEM_read_bio_X509_REQ(bio_of(csr).get(), nullptr, no_password, nullptr));
+    const OwnedRequest parsed = verified_request(csr);
     EVP_PKEY* key = parsed ? X509_REQ_get0_pubkey(parsed.get()) : nullptr;
-    if (key == nullptr || EVP_PKEY_get_security_bits(key) < security_bits_min ||
-        X509_REQ_verify(parsed.get(), key) != 1) {
+    if (key == nullptr || EVP_PKEY_get_security_bits(key) < security_bits_min) {
         return failed("the signing request is malformed, or its key is too weak");
     }
     return certify(request, *key);

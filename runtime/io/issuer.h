@@ -25,7 +25,12 @@ struct Issued {
 std::string new_private_key();
 // A certificate signing request (PKCS #10) for this key, both as PEM. Error `certificate`.
 base::Result<std::string> signing_request(const std::string& key);
+// Its key, as in Certificate::key. Empty unless that key has signed the request.
+std::string key_of_request(const std::string& csr);
 base::Bytes random_secret(std::size_t size);
+
+// An IP address as Certificate has it, without brackets or zone. Empty if `host` is none.
+std::string canonical_ip(std::string host);
 
 class Issuer {
 public:
@@ -35,6 +40,10 @@ public:
         std::vector<std::string> addresses;  // IP addresses
         std::int64_t from = 0;               // valid from, in seconds since 1970
         std::int64_t until = 0;              // valid until
+        std::vector<std::string> hosts{};    // see Certificate; only with a single name
+
+        // Adds an IP address or a host name, unless it is a wildcard address or there already.
+        void add_host(const std::string& host);
     };
 
     // Makes a new CA, which can't sign other CAs. `request` has no names and no addresses.

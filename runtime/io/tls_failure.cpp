@@ -18,6 +18,7 @@ base::Error certificate_error(std::string detail) {
 std::string list(const Certificate& certificate) {
     constexpr std::size_t enough = 200;
     std::vector<std::string> all = certificate.names;
+    all.insert(all.end(), certificate.hosts.begin(), certificate.hosts.end());
     all.insert(all.end(), certificate.addresses.begin(), certificate.addresses.end());
     std::string text;
     for (const std::string& one : all) {

@@ -10,6 +10,7 @@
 #include "protocols/enrollment/validity.h"
 #include "router/links/revocations.h"
 #include "runtime/io/file.h"
+#include "runtime/io/file_lock.h"
 #include "runtime/io/loop.h"
 #include "runtime/io/tls_context.h"
 
@@ -45,6 +46,36 @@ bool is_revoked(const io::Certificate& certificate,
     const router::PeerCertificate peer{certificate.names, certificate.key, certificate.not_before};
     return std::ranges::any_of(revocations,
                                [&peer](const auto& one) { return router::covers(one, peer); });
+}
+
+base::Result<void> check_names_differ(const io::Issuer::Request& wanted,
+                                      const std::map<std::string, io::Certificate>& issued,
+                                      const std::vector<envelope::Revocation>& revocations) {
+    const std::string name = base::lower_case(wanted.name);
+    for (const auto& [file, other] : issued) {
+        const std::string machine = base::lower_case(other.subject());
+        const bool has_our_name =
+            other.names_dns(name) || std::ranges::count(other.hosts, name) > 0;
+        if (machine == name || (!has_our_name && std::ranges::count(wanted.hosts, machine) == 0) ||
+            other.not_after < unix_seconds() || is_revoked(other, revocations)) {
+            continue;
+        }
+        return base::Error{"forbidden",
+                           has_our_name ? wanted.name + " is a host name of the machine " +
+                                              other.subject() + ", so no machine can have that name"
+                                        : "the host " + machine +
+                                              " is the name of another machine: choose another"};
+    }
+    return {};
+}
+
+io::Issuer::Request machine_request(const std::string& machine,
+                                    const std::vector<std::string>& hosts) {
+    io::Issuer::Request request{.name = machine, .names = {machine}, .addresses = {}};
+    for (const std::string& host : hosts) {
+        request.add_host(host);
+    }
+    return request;
 }
 
 base::Result<void> check_ca_is_valid(const io::Certificate& ca) {
@@ -99,6 +130,10 @@ std::optional<io::Certificate> CaFolder::certificate(const std::string& machine)
     return latest;
 }
 
+base::Result<std::string> CaFolder::certificate_text(const std::string& machine) const {
+    return io::read_regular_file(path(machine + ".pem"), ca_file_bytes_max);
+}
+
 std::map<std::string, io::Certificate> CaFolder::certificates() const {
     std::map<std::string, io::Certificate> all;
     for (const std::string& name : machines()) {
@@ -114,7 +149,7 @@ std::set<std::string> CaFolder::of_former_ca(const std::vector<std::string>& mac
     const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
     std::set<std::string> found;
     for (const std::string& machine : machines) {
-        const auto pem = io::read_regular_file(path(machine + ".pem"), ca_file_bytes_max);
+        const auto pem = certificate_text(machine);
         if (trust && pem && !(*trust)->has_newest_issuer_of(*pem)) {
             found.insert(machine);
         }
@@ -125,7 +160,7 @@ std::set<std::string> CaFolder::of_former_ca(const std::vector<std::string>& mac
 bool CaFolder::is_of_removed_ca(const std::string& machine) const {
     const base::Result<std::string> cas = ca_text();
     const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
-    const auto pem = io::read_regular_file(path(machine + ".pem"), ca_file_bytes_max);
+    const auto pem = certificate_text(machine);
     return trust && pem && !(*trust)->has_issuer_of(*pem);
 }
 
@@ -199,8 +234,14 @@ base::Result<std::vector<envelope::Revocation>> CaFolder::revocations() const {
                                                 "): replace it by a router's copy"};
 }
 
-base::Result<void> CaFolder::store_revocations(const std::vector<envelope::Revocation>& all) const {
-    return io::write_file(path("revocations.json"), config::revocations_text(all), 0644);
+base::Result<void> CaFolder::add_revocation(const envelope::Revocation& revocation) const {
+    const base::Result<io::FileLock> lock = io::lock_file(folder_);
+    base::Result<std::vector<envelope::Revocation>> all = lock ? revocations() : lock.error();
+    if (!all) {
+        return all.error();
+    }
+    all->push_back(revocation);
+    return io::write_file(path("revocations.json"), config::revocations_text(*all), 0644);
 }
 
 }  // namespace jetway::daemon

@@ -22,6 +22,16 @@ std::int64_t unix_seconds();
 bool is_revoked(const io::Certificate& certificate,
                 const std::vector<envelope::Revocation>& revocations);
 
+// Fails with `forbidden` if the machine of `wanted` is a further DNS name in another machine's valid
+// certificate, or if one of its hosts is another machine. Routers before 0.3.0 take every DNS name
+// of a certificate for a machine's name.
+base::Result<void> check_names_differ(const io::Issuer::Request& wanted,
+                                      const std::map<std::string, io::Certificate>& issued,
+                                      const std::vector<envelope::Revocation>& revocations);
+// A request for one machine's certificate, without its times.
+io::Issuer::Request machine_request(const std::string& machine,
+                                    const std::vector<std::string>& hosts);
+
 // Error `certificate` unless the CA is valid by this machine's clock.
 base::Result<void> check_ca_is_valid(const io::Certificate& ca);
 
@@ -35,6 +45,7 @@ public:
 
     // Letter case doesn't matter, as in certificates.
     std::optional<io::Certificate> certificate(const std::string& machine) const;
+    base::Result<std::string> certificate_text(const std::string& machine) const;
     std::map<std::string, io::Certificate> certificates() const;
     std::vector<std::string> machines() const;
     // Those of `machines` whose certificate is not from the last CA in ca.pem.
@@ -52,7 +63,8 @@ public:
     void remove_invitations_expired_before(std::int64_t time) const;
 
     base::Result<std::vector<envelope::Revocation>> revocations() const;
-    base::Result<void> store_revocations(const std::vector<envelope::Revocation>& all) const;
+    // Several processes may call it at once.
+    base::Result<void> add_revocation(const envelope::Revocation& revocation) const;
 
 private:
     bool is_of_removed_ca(const std::string& machine) const;

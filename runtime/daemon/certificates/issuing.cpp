@@ -7,6 +7,13 @@
 
 namespace jetway::daemon {
 
+namespace {
+
+constexpr const char* revoked_key_text =
+    "this machine was revoked after it had begun to join: get a new token with `jetway invite`";
+
+}  // namespace
+
 void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime) {
     folder_ = std::move(folder);
     lifetime_ = lifetime;
@@ -73,7 +80,7 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
         }
         answer = ca.error();
     } else if (message.request == "join" && member == nullptr) {
-        answer = join(message);
+        answer = join(message, session.address);
     } else if (message.request == "renew" && member != nullptr) {
         const base::Result<std::string> certificate = renew(*member, message.csr);
         answer = certificate ? base::Result<enrollment::Message>({.certificate = *certificate})
@@ -93,18 +100,35 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
     return false;
 }
 
-base::Result<enrollment::Message> Issuing::join(const enrollment::Message& message) {
-    base::Result<enrollment::Invitation> invitation = folder_->invitation(message.secret);
+base::Result<enrollment::Message> Issuing::join(const enrollment::Message& message,
+                                                const std::string& address) {
+    const base::Result<enrollment::Invitation> invitation = folder_->invitation(message.secret);
     if (!invitation) {
         return invitation.error();
     }
+    // A join that was cut off comes again with the same key, and takes no further use of the token.
+    const std::string key = io::key_of_request(message.csr);
+    const auto earlier =
+        std::ranges::find(issued_, key, [](const auto& one) { return one.second.key; });
+    const bool has_certificate = earlier != issued_.end();
+    enrollment::Invitation terms = *invitation;
+    if (has_certificate) {
+        terms.expires = earlier->second.not_after;
+    }
+    if (has_certificate || invitation->last_use.starts_with(key + " ")) {
+        terms.uses_left = 1;
+    }
     const base::Result<std::string> name =
-        enrollment::admit(*invitation, message.machine, message.host, unix_seconds());
+        enrollment::admit(terms, message.machine, message.host, unix_seconds());
     if (!name) {
         return name.error();
     }
-    if (const auto free = folder_->check_name_is_free(*name, revocations()); !free) {
-        return free.error();
+    if (has_certificate && is_revoked(earlier->second, revocations())) {
+        return base::Error{"forbidden", revoked_key_text};
+    }
+    if (has_certificate && earlier->first != *name) {
+        return base::Error{"forbidden", "this machine has begun to join as " + earlier->first +
+                                            ": give that name with --machine, or get a new token"};
     }
     const router::NewestDocument& mesh = carriers_.router().records().document();
     if (message.large_mesh.empty() && mesh.held() &&
@@ -117,21 +141,60 @@ base::Result<enrollment::Message> Issuing::join(const enrollment::Message& messa
             "the issuer's copy of the mesh configuration is damaged, so this machine "
             "would have no rules: run `jetway apply` at the issuer"};
     }
+    io::Issuer::Request request = machine_request(*name, invitation->hosts);
+    // A machine's word counts only for the address that it connects from, and that no other one has.
+    if (const std::string ip = io::canonical_ip(message.listen);
+        ip == io::canonical_ip(address) && std::ranges::none_of(issued_, [&](const auto& one) {
+            return std::ranges::count(one.second.addresses, ip) > 0 &&
+                   one.second.not_after >= unix_seconds() && !is_revoked(one.second, revocations());
+        })) {
+        request.add_host(ip);
+    }
     const base::Result<std::string> certificate =
-        certify({.name = *name, .names = {*name}, .addresses = {}}, message.csr);
+        has_certificate ? folder_->certificate_text(*name)
+                        : use_invitation(*invitation, request, message);
     if (!certificate) {
         return certificate.error();
-    }
-    --invitation->uses_left;
-    base::Result<void> stored = folder_->store_invitation(message.secret, *invitation);
-    stored = stored ? store(*name, *certificate) : stored;
-    if (!stored) {
-        return stored.error();
     }
     return enrollment::Message{
         .machine = *name,
         .certificate = *certificate,
         .mesh = mesh.held() ? envelope::base64(envelope::pack_mesh_document(*mesh.held())) : ""};
+}
+
+// The use is stored before the certificate, so that no crash lets a token admit a machine too many.
+base::Result<std::string> Issuing::use_invitation(enrollment::Invitation invitation,
+                                                  const io::Issuer::Request& request,
+                                                  const enrollment::Message& message) {
+    const std::vector<envelope::Revocation> revoked = revocations();
+    const std::string key = io::key_of_request(message.csr);
+    // With the key that the name had before, `use` matches only until a certificate is stored.
+    const auto replaced = issued_.find(request.name);
+    const std::string use =
+        key + " " + request.name + " " + (replaced != issued_.end() ? replaced->second.key : "");
+    if (std::exchange(invitation.last_use, use) != use) {
+        if (const auto admitted = enrollment::admit(invitation, request.name, {}, unix_seconds());
+            !admitted) {
+            return admitted.error();
+        }
+        --invitation.uses_left;
+    }
+    // The folder has the certificate already if only the last step of writing it has failed.
+    const std::optional<io::Certificate> present = folder_->certificate(request.name);
+    base::Result<void> done = present && present->key == key
+                                  ? base::Result<void>()
+                                  : folder_->check_name_is_free(request.name, revoked);
+    done = done ? check_names_differ(request, issued_, revoked) : done;
+    base::Result<std::string> certificate = done ? certify(request, message.csr) : done.error();
+    if (!certificate) {
+        return certificate;
+    }
+    if (is_revoked(*io::parse_certificate(*certificate), revoked)) {
+        return base::Error{"forbidden", revoked_key_text};
+    }
+    done = folder_->store_invitation(message.secret, invitation);
+    done = done ? store(request.name, *certificate) : done;
+    return done ? certificate : done.error();
 }
 
 base::Result<std::string> Issuing::renew(const io::Certificate& present, const std::string& csr) {
@@ -145,8 +208,11 @@ base::Result<std::string> Issuing::renew(const io::Certificate& present, const s
         latest && latest->key != present.key && latest->not_before >= present.not_before) {
         return base::Error{"forbidden", machine + " has got a newer certificate with another key"};
     }
-    base::Result<std::string> certificate =
-        certify({.name = machine, .names = present.names, .addresses = present.addresses}, csr);
+    base::Result<std::string> certificate = certify({.name = machine,
+                                                     .names = present.names,
+                                                     .addresses = present.addresses,
+                                                     .hosts = present.hosts},
+                                                    csr);
     if (!certificate) {
         return certificate;
     }

@@ -47,7 +47,11 @@ private:
 
     // Returns true if the session goes on.
     bool on_message(Session& session, const enrollment::Message& message);
-    base::Result<enrollment::Message> join(const enrollment::Message& message);
+    base::Result<enrollment::Message> join(const enrollment::Message& message,
+                                           const std::string& address);
+    base::Result<std::string> use_invitation(enrollment::Invitation invitation,
+                                             const io::Issuer::Request& request,
+                                             const enrollment::Message& message);
     base::Result<std::string> certify(io::Issuer::Request request, const std::string& csr) const;
     base::Result<void> store(const std::string& machine, const std::string& certificate);
     std::vector<envelope::Revocation> revocations() const;
