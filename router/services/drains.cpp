@@ -29,12 +29,13 @@ const Drains::Drain* Drains::of(std::string_view service) const {
 }
 
 std::optional<base::Duration> Drains::idle_timeout(std::string_view service) const {
+    std::optional<base::Duration> shortest;
     for (const Drain* drain : {of(service), all()}) {
         if (drain != nullptr && drain->idle_timeout) {
-            return drain->idle_timeout;
+            shortest = std::min(shortest.value_or(base::Duration::max()), *drain->idle_timeout);
         }
     }
-    return std::nullopt;
+    return shortest;
 }
 
 bool Drains::active() const {

@@ -36,7 +36,7 @@ class OwnValues(TestCase):
             address = f"unix://{self.world.folder}/{number}.sock"
             ask_json("register", "web", address, "--check=off", *options, socket=self.router.socket)
         self.assert_instances(LISTED, CANARY, BARE)
-        commands = run_jetway("9p", "read", "/svc/ctl", "--at", self.world.folder / "a" / "svc")
+        commands = run_jetway("9p", "read", "/svc/route/ctl", "--at", self.world.folder / "a" / "svc")
         self.assertIn("/1.sock weight=1", commands.stdout, commands.stderr)
         self.router.end()
         self.router = self.world.router(self.file, "a").ready()
