@@ -240,7 +240,8 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
         return fail_setup(text.error());
     }
     Preview preview = preview_changes(config::parse_mesh_file(present.text).file,
-                                      config::parse_mesh_file(*text).file, *mesh, issuer);
+                                      config::parse_mesh_file(*text).file, *mesh, issuer,
+                                      read_own_rules(*router, *mesh, timeout));
     if (const std::vector<std::string> old = too_old_among(statuses); !old.empty()) {
         preview.warnings.push_back(
             "these routers are too old to obey, so their services stay as open as they are, and "

@@ -41,9 +41,12 @@ void LocalServices::restore(const Decisions& decisions, base::Instant now) {
     for (const ConfiguredService& service : deployment_.services) {
         entries_changed(service.name);
     }
+    // An instance that an `offer` list excludes stays registered, as it did before the restart.
+    envelope::AccessRules access = std::exchange(deployment_.access, {});
     for (const Decisions::Instance& stored : decisions.instances) {
         restore(stored);
     }
+    deployment_.access = std::move(access);
     if (decisions.drains_all) {
         drain_all(std::chrono::seconds(1), false, now);
         drains_.all()->is_restored = true;

@@ -26,8 +26,13 @@ std::string kind_of(const base::Report& report) {
 }  // namespace
 
 Carrier::Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::string peer,
-                 std::unique_ptr<io::Stream> stream)
-    : owner_(owner), loop_(loop), id_(id), peer_(std::move(peer)), stream_(std::move(stream)) {
+                 std::unique_ptr<io::Stream> stream, std::string listener)
+    : owner_(owner),
+      loop_(loop),
+      id_(id),
+      peer_(std::move(peer)),
+      listener_(std::move(listener)),
+      stream_(std::move(stream)) {
     stream_->set_handler(this);
     stream_->start_reading();
 }
@@ -115,28 +120,31 @@ Carriers::~Carriers() {
 }
 
 void Carriers::accept(router::Entry by, const std::string& terminal,
-                      std::unique_ptr<io::Stream> stream) {
+                      std::unique_ptr<io::Stream> stream, const std::string& listener) {
     router::Arrival from = arrival_of(by, *stream);
     from.terminal = terminal;
-    carry(router_.accepted(std::move(from), loop_.now()), std::move(stream));
+    carry(router_.accepted(std::move(from), loop_.now()), std::move(stream), listener);
 }
 
-void Carriers::carry(router::TerminalId id, std::unique_ptr<io::Stream> stream) {
+void Carriers::carry(router::TerminalId id, std::unique_ptr<io::Stream> stream,
+                     const std::string& listener) {
     if (id != 0) {
         const std::string peer = stream->peer_name();
-        check_link_rules(id, *stream);
-        carriers_.emplace(id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(stream)));
+        check_link_rules(id, *stream, listener);
+        carriers_.emplace(
+            id, std::make_unique<Carrier>(*this, loop_, id, peer, std::move(stream), listener));
     }
 }
 
-void Carriers::set_link_rules(bool accepts_plain) {
-    accepts_plain_ = accepts_plain;
+void Carriers::set_link_rules(std::optional<std::set<std::string>> plain_listeners) {
+    plain_listeners_ = std::move(plain_listeners);
     for (const auto& [id, carrier] : carriers_) {
-        check_link_rules(id, carrier->stream());
+        check_link_rules(id, carrier->stream(), carrier->listener());
     }
 }
 
-void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream) {
+void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream,
+                                const std::string& listener) {
     const router::Connection* connection = router_.connections().find(id);
     if (connection == nullptr || connection->arrival.by == router::Entry::local_listener) {
         return;
@@ -144,7 +152,8 @@ void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream)
     if (tls_ && !stream.is_trusted_by(*tls_)) {
         router_.reauthenticate(id, "its certificate is from a CA that is no longer trusted here",
                                loop_.now());
-    } else if (!accepts_plain_ && !stream.encrypted() && !connection->terminal.dialled()) {
+    } else if (plain_listeners_ && !plain_listeners_->contains(listener) && !stream.encrypted() &&
+               !connection->terminal.dialled()) {
         router_.expel(id, "links without TLS are no longer accepted here", loop_.now());
     }
 }

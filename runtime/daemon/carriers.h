@@ -29,7 +29,7 @@ class Carrier final : public io::StreamHandler {
 public:
     // `peer` is for the log: the machine that was dialled, or an address.
     Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::string peer,
-            std::unique_ptr<io::Stream> stream);
+            std::unique_ptr<io::Stream> stream, std::string listener = {});
 
     // Writes everything that the terminal has queued, unless a write is unfinished.
     void write(terminal::OutputQueue& output);
@@ -47,6 +47,8 @@ public:
     std::unique_ptr<io::Stream> release() { return std::move(stream_); }
 
     router::TerminalId id() const { return id_; }
+    // The key of the listener that has accepted it, if one has.
+    const std::string& listener() const { return listener_; }
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
@@ -58,6 +60,7 @@ private:
     io::Loop& loop_;
     router::TerminalId id_;
     std::string peer_;
+    std::string listener_;
     std::size_t unsent_limit_ = 0;
     std::size_t unfinished_ = 0;  // bytes of the write that is under way
     std::vector<base::Chunk> chunks_;  // scratch of write()
@@ -79,10 +82,12 @@ public:
     Carriers& operator=(const Carriers&) = delete;
 
     // A new connection at a listener. `terminal` is the name of the local terminal in the
-    // deployment; empty for the default one.
-    void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream);
+    // deployment; empty for the default one. `listener` is the listener's key.
+    void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream,
+                const std::string& listener = {});
     // Connects a terminal that the router has opened to its stream. With the id 0, it closes the stream.
-    void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream);
+    void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream,
+               const std::string& listener = {});
     // Sets where to dial a neighbour. Without a target we wait for it to dial us. `is_hint`: discovery
     // has found the address, so another member there is no reason for a warning.
     void set_target(const std::string& peer, std::optional<transport::Target> target,
@@ -99,8 +104,8 @@ public:
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
     // Ends the connections to other routers that would be refused now: by the CAs of set_tls(), or
     // because they came without TLS. It checks later connections, too, since their handshakes may
-    // have begun before.
-    void set_link_rules(bool accepts_plain);
+    // have begun before. The argument is from plain_link_listeners().
+    void set_link_rules(std::optional<std::set<std::string>> plain_listeners);
     void set_proxy(transport::ProxySettings proxy) { proxy_ = std::move(proxy); }
     const transport::ProxySettings& proxy() const { return proxy_; }
 
@@ -160,7 +165,8 @@ private:
     bool has_stream_news() const;
     void write(const std::vector<router::TerminalId>& terminals);
     void carry_out(const router::Router::Effects& effects);
-    void check_link_rules(router::TerminalId id, const io::Stream& stream);
+    void check_link_rules(router::TerminalId id, const io::Stream& stream,
+                          const std::string& listener = {});
     void dial(std::size_t link);
     void connect(const router::Router::Connect& asked);
     void close(router::TerminalId id);
@@ -186,7 +192,7 @@ private:
     OnConnect on_connect_;
     std::function<void(const router::Router::InstanceProbe&)> on_probe_;
     std::function<void(const router::Router::Effects&)> on_effects_;
-    bool accepts_plain_ = true;
+    std::optional<std::set<std::string>> plain_listeners_;
     bool in_turn_ = false;
 };
 

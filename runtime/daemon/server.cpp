@@ -373,13 +373,12 @@ transport::InnerTls Server::inner_tls() const {
                : transport::InnerTls::offered;
 }
 
-// Without any listener, the links that came earlier stay as they are.
-bool Server::accepts_plain_links() const {
-    const std::vector<config::Address>& listen = options_.machine.listen;
-    const bool has_inner_tls = inner_tls() == transport::InnerTls::required;
-    return listen.empty() || std::any_of(listen.begin(), listen.end(), [&](const auto& address) {
-               return !address.is_encrypted() && !(address.is_websocket() && has_inner_tls);
-           });
+// Open connections keep no right that their listener has lost.
+void Server::apply_listener_rules() {
+    const auto listeners = wanted_listeners(options_.machine, options_.socket, options_.admin);
+    carriers_.set_link_rules(plain_link_listeners(listeners, inner_tls()));
+    admin_.apply_listener_rules(listeners);
+    ninep_.apply_listener_rules(listeners);
 }
 
 void Server::set_targets(const config::MachineConfig& machine) {
@@ -401,7 +400,7 @@ void Server::set_targets(const config::MachineConfig& machine) {
 void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream) {
     switch (at.serves) {
         case Serves::ninep:
-            ninep_.accept(std::move(stream), at.write);
+            ninep_.accept(std::move(stream), at.write, at.key());
             break;
         case Serves::debug:
             debug_.accept(std::move(stream), at.terminal);
@@ -410,7 +409,7 @@ void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream
             streams_.forward(std::move(stream), at.service);
             break;
         case Serves::admin:
-            admin_.accept(std::move(stream), at.write, at.entrance);
+            admin_.accept(std::move(stream), at.write, at.entrance, at.key());
             break;
         default:
             if (at.serves != Serves::services && stream->encrypted() &&
@@ -419,7 +418,7 @@ void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream
             }
             carriers_.accept(at.serves == Serves::services ? router::Entry::local_listener
                                                            : router::Entry::network_listener,
-                             at.terminal, std::move(stream));
+                             at.terminal, std::move(stream), at.key());
     }
 }
 
@@ -486,6 +485,7 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
     if (const base::Result<void> known = look_up_rights(own, accounts); !known) {
         return known.error();
     }
+    keep_rules_of_removed_terminals(own_config_, own);
     config::MachineConfig fresh = mesh_config_.in_force().combine(own);
     if (const base::Result<void> allowed = check_listeners(fresh); !allowed) {
         return allowed.error();
@@ -531,7 +531,7 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
         follow_mesh_config();  // another folder had a copy
     }
     state_.configure(options_.machine, options_.folder);
-    carriers_.set_link_rules(accepts_plain_links());
+    apply_listener_rules();
     discovery_.update(options_.machine);
     for (const std::string& line : config::describe(changes)) {
         report({base::Report::Level::info, "reloaded", {{"change", line}}});

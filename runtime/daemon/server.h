@@ -95,7 +95,7 @@ private:
     base::Result<void> listen_as(const config::MachineConfig& machine, ListenPhase phase);
     base::Result<void> check_listeners(const config::MachineConfig& machine) const;
     transport::InnerTls inner_tls() const;
-    bool accepts_plain_links() const;
+    void apply_listener_rules();
     void set_targets(const config::MachineConfig& machine);
     base::Result<void> apply(config::MachineConfig own, const Accounts& accounts);
     router::ProcessFigures figures();

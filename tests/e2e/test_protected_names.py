@@ -105,6 +105,25 @@ class ProtectedNames(JoinedMesh):
         self.start("store")
         until(lambda: self.machines_of("books.internal") == ["guest"], 20, "the domain to be free")
 
+    def test_a_domain_outlasts_a_shared_policy_and_an_offer_list_without_its_machine(self):
+        def apply(text):
+            self.command("hub", "apply", self.world.write("mesh.yml", text), "--file", self.file("hub"))
+
+        apply(RULE)
+        entry = f'    services: [{{name: db, address: "{self.servers["store"]}", domain: books.internal}}]\n'
+        self.change("store", entry, before="admin:")
+        until(lambda: self.machines_of("books.internal") == ["store"])
+        self.offer("guest", "a-copy", "domain=books.internal")
+        apply("access: {db: {offer: [hub]}}")
+        self.assertEqual(self.machines_of("books.internal"), [])
+        apply(RULE + "services: [{name: db, policy: least-conn}]")
+        until(lambda: self.machines_of("books.internal") == ["store"])
+        self.assertEqual(self.policy_at_hub("db"), "least-conn domain=books.internal")
+        self.stop("store", "hub")
+        self.start("hub")
+        until(lambda: self.machines_of("a-copy.mesh.internal") == ["guest"], 20)
+        self.assertEqual(self.machines_of("books.internal"), [])
+
     def test_a_policy_from_before_the_access_rule_has_no_effect(self):
         self.offer("store", "db")
         self.offer("guest", "a-copy")

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -64,6 +65,17 @@ for path, line in {CHANGES!r}:
         done = subprocess.run([sys.executable, "-c", script], user=65534, group=65534, extra_groups=[], timeout=20,
                               capture_output=True, text=True, check=False, env={"JETWAY": "/nonexistent"})
         self.assertEqual(done.stdout.split("\n")[:3], ["asked", "permission denied", "permission denied"], done.stderr)
+
+
+class Reloading(OneRouter):
+    def test_a_mount_loses_the_right_to_write_with_its_listener(self):
+        client = self.client()
+        client.write(*CHANGES[0])
+        self.router.file.write_text(self.router.file.read_text().replace("write: true", "write: false"))
+        self.router.signal(signal.SIGHUP)
+        until(lambda: "reloaded" in self.router.text(), what="the reload")
+        self.assertEqual(self.refused(None, client.write, *CHANGES[0]), "permission denied")
+        self.assertIn("route", client.ls("/"))
 
 
 class Auth(OneRouter):

@@ -12,11 +12,13 @@ namespace jetway::daemon {
 
 class NinepServer::Connection final : private io::StreamHandler {
 public:
-    Connection(NinepServer& server, std::unique_ptr<io::Stream> stream, bool write)
+    Connection(NinepServer& server, std::unique_ptr<io::Stream> stream, bool write,
+               std::string listener)
         : server_(server),
           stream_(server.carriers_.loop(), std::move(stream), *this, patience,
                   [this] { server_.clients_.remove_stalled(this); }),
-          client_(std::make_shared<svc::Client>()) {
+          client_(std::make_shared<svc::Client>()),
+          listener_(std::move(listener)) {
         client_->arrival = arrival_of_client(stream_.get(), write);
         owner_ = router::owner_of(client_->arrival);
         client_->owner = server_.find_owner(owner_);
@@ -39,6 +41,15 @@ public:
     void leave() {
         stream_.end();
         server_.clients_.remove(this);
+    }
+
+    void apply_listener_rules(const std::vector<WantedListener>& listeners) {
+        const WantedListener* at = find_listener(listeners, listener_);
+        router::Arrival& who = client_->arrival;
+        who.in_process = at != nullptr && at->write && !who.user &&
+                         (who.encrypted || !at->target.is_encrypted());
+        client_->may_change =
+            !router::why_not_control(server_.carriers_.router().options().control, who);
     }
 
     // Writes the session's output, and reads on if the session has room for input.
@@ -90,6 +101,7 @@ private:
     NinepServer& server_;
     ClientStream stream_;
     std::shared_ptr<svc::Client> client_;
+    std::string listener_;  // its key
     std::unique_ptr<ninep::Session> session_;
     std::string owner_;
     std::size_t memory_ = 0;  // bytes that are counted for the owner
@@ -197,11 +209,18 @@ router::ProcessFigures::Clients NinepServer::clients() const {
     return clients;
 }
 
-void NinepServer::accept(std::unique_ptr<io::Stream> stream, bool write) {
+void NinepServer::accept(std::unique_ptr<io::Stream> stream, bool write,
+                         const std::string& listener) {
     if (clients_.make_room(router::owner_of(arrival_of_client(*stream, write)), carriers_.router(),
                            "ninepClients", "9P connections")) {
         has_clients_ = true;
-        clients_.add(std::make_unique<Connection>(*this, std::move(stream), write));
+        clients_.add(std::make_unique<Connection>(*this, std::move(stream), write, listener));
+    }
+}
+
+void NinepServer::apply_listener_rules(const std::vector<WantedListener>& listeners) {
+    for (Connection* client : clients_.all()) {
+        client->apply_listener_rules(listeners);
     }
 }
 

@@ -17,6 +17,7 @@
 #include "faces/svc/tree.h"
 #include "runtime/daemon/admin/ninep_instances.h"
 #include "runtime/daemon/clients.h"
+#include "runtime/daemon/listeners.h"
 #include "runtime/daemon/in_process.h"
 #include "runtime/io/timer.h"
 
@@ -35,7 +36,9 @@ public:
 
     // Serves a new connection. `write`: clients over TCP and TLS may change the router. On a Unix
     // socket, the rights of the client's user decide.
-    void accept(std::unique_ptr<io::Stream> stream, bool write);
+    void accept(std::unique_ptr<io::Stream> stream, bool write, const std::string& listener = {});
+    // After a reload: mounts stay, but may change the router only if a new client could.
+    void apply_listener_rules(const std::vector<WantedListener>& listeners);
     // Writes the output that is ready. Call it at the end of every turn.
     void turn();
     void apply_access_rules() { instances_.apply_access_rules(); }

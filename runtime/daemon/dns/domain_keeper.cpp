@@ -1,6 +1,7 @@
 #include "runtime/daemon/dns/domain_keeper.h"
 
 #include "protocols/names/resolv_conf.h"
+#include "router/domain_sources.h"
 #include "runtime/io/file.h"
 #include "runtime/io/process.h"
 
@@ -61,22 +62,17 @@ void DomainKeeper::follow_table() {
         return;
     }
     std::vector<names::DomainClaim> claims;
-    table.for_each_domain(
-        [&claims](const std::string& domain, const std::string& service, const std::string& at) {
-            claims.push_back({domain, service, at});
-        });
+    for (const auto& [domain, service, set_at] : router::service_domains(carriers_.router())) {
+        claims.push_back({domain, service, set_at});
+    }
     if (names_.follow(claims, std::bind_front(&DomainKeeper::has_given_up, this))) {
         file_.save(names_.holders_text());
     }
 }
 
-// A domain also vanishes while the machine whose file has it is down. That doesn't count.
 bool DomainKeeper::has_given_up(const names::DomainClaim& holder) const {
-    const router::RouteTable& table = carriers_.router().table();
-    const router::MachineEntry* setter = table.machine(holder.set_at);
-    return table.has_commanded_policy(holder.service) ||
-           (setter != nullptr && setter->reachable() &&
-            (setter->self || setter->catalog != nullptr));
+    return router::is_domain_dropped(carriers_.router(),
+                                     {holder.domain, holder.service, holder.set_at});
 }
 
 }  // namespace jetway::daemon
