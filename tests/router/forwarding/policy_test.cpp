@@ -116,7 +116,8 @@ TEST_SUITE("router.policy") {
             INFO(policy);
             Three three(policy);
             for (const auto& [machine, share] : three.shares(10'000)) {
-                INFO(machine);
+                const std::string& name = machine;
+                INFO(name);
                 check_share(share, 1.0 / 3);
             }
         }

@@ -67,7 +67,8 @@ TEST_SUITE("router.refusals") {
             {"client-x@a", "no-route"},   {"bad name", "bad-envelope"}, {"@a", "bad-envelope"},
             {"known@a@b", "bad-envelope"}};
         for (const auto& [destination, code] : table) {
-            CAPTURE(destination);
+            const std::string& to = destination;
+            CAPTURE(to);
             asker.send(destination);
             CHECK(asker.error() == code);
         }

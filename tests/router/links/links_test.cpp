@@ -75,9 +75,9 @@ TEST_SUITE("router.links") {
     TEST_CASE("two routers that dial each other end with one link, whatever comes first") {
         for (const auto& [first, second] : {std::pair{"a", "b"}, std::pair{"b", "a"}}) {
             std::size_t worst_dials = 0;
-            const std::size_t runs = every_order(600, [&](Mesh& mesh) {
-                mesh.add(first, {second});
-                mesh.add(second, {first});
+            const std::size_t runs = every_order(600, [&, one = first, other = second](Mesh& mesh) {
+                mesh.add(one, {other});
+                mesh.add(other, {one});
                 mesh.run();
                 mesh.choose = nullptr;
                 mesh.wait(seconds(3));
