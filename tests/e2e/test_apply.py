@@ -182,6 +182,7 @@ class FailingClosed(AppliedMesh):
             self.world.serve(store, "db")
             with self.refuses("forbidden"):
                 self.call("store", "db")
+            self.assertTrue(store.ask("statistics")["locked"])
             self.assertIn("refuses all calls, because its copy of the mesh configuration is damaged",
                           self.at("store", "doctor").stdout)
             self.stop("store")
