@@ -114,6 +114,9 @@ std::vector<Router::Connect> Router::take_connects() {
             const bool is_accepting = client->connect.empty();
             all.push_back({id, client->owner, is_accepting ? client->accept : client->connect,
                            hello_to_client(options_), is_accepting, !client->session.empty()});
+            if (!client->arrival.in_process) {
+                all.back().terminal = client->arrival.terminal;
+            }
         }
     }
     return all;

@@ -723,7 +723,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     });
     peering_.reconfigure(now);
     stream_transport_.reconfigure();
-    if (options_.access != options.access) {
+    if (options_.access != options.access || options_.locals != options.locals) {
         stream_ends_.apply_access_rules();
     }
     deploy_services();

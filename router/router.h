@@ -81,6 +81,7 @@ public:
         envelope::Hello hello;
         bool is_accepting = false;  // `accept`: the handler of `service` will join it
         bool can_retry = false;     // it makes its call again if the router restarts
+        std::optional<std::string> terminal{};  // see StreamCaller
     };
     struct Effects {
         std::vector<std::size_t> dials;        // configured links to dial, by index

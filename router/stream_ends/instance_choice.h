@@ -21,6 +21,8 @@ struct StreamCaller {
     bool is_authorized = false;
     std::string traceparent{};  // of that envelope
     std::string named{};        // see StreamTarget
+    // The local terminal whose `allow.send` applies for as long as the stream lasts.
+    std::optional<std::string> terminal{};
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
 };

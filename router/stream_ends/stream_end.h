@@ -75,6 +75,7 @@ public:
         StreamMeter meter{};
         std::optional<Attempts> attempts{};  // only if the router chooses the instance
         bool is_logged = false;              // its refusal or break is worth a report
+        std::string asked_for{};             // the destination that a local program has named
     } record;
 
     streams::StreamId id() const { return id_; }

@@ -29,8 +29,14 @@ StreamEnds::Opened StreamEnds::connect(std::string_view destination, const Strea
         return join_caller(*ticket, caller.owner, program);
     }
     const base::Result<StreamTarget> target = choice_.target_of(destination);
-    return target ? connect(*target, caller, program)
-                  : log_.note_refused(std::string(destination), caller.owner, target.error());
+    if (!target) {
+        return log_.note_refused(std::string(destination), caller.owner, target.error());
+    }
+    Opened end = connect(*target, caller, program);
+    if (end && caller.terminal) {
+        (*end)->record.asked_for = envelope::split_port(destination).address;
+    }
+    return end;
 }
 
 StreamEnds::Opened StreamEnds::connect(const StreamTarget& target, const StreamCaller& caller,
@@ -390,7 +396,7 @@ template <typename Why>
 void StreamEnds::cut_if(const Why& why_cut) {
     const std::size_t earlier = cut_.size();
     for (const auto& [stream, end] : ends_) {
-        if (std::optional<base::Error> why = why_cut(end->use())) {
+        if (std::optional<base::Error> why = why_cut(end->record)) {
             cut_.emplace_back(end, std::move(*why));
         }
     }
@@ -400,8 +406,12 @@ void StreamEnds::cut_if(const Why& why_cut) {
 }
 
 void StreamEnds::apply_access_rules() {
-    cut_if([this](const StreamUse& use) {
-        const Refused why = why_forbidden(of_.options, use);
+    cut_if([this](const StreamEnd::Record& record) {
+        Refused why = why_forbidden(of_.options, record.use);
+        if (!why && record.attempts && !record.asked_for.empty()) {
+            why = why_not_from_terminal(of_.options, *record.attempts->caller.terminal,
+                                        record.asked_for);
+        }
         return why ? std::optional(base::Error{"forbidden", *why}) : std::nullopt;
     });
 }
@@ -436,7 +446,8 @@ void StreamEnds::send_callers_back() {
 }
 
 void StreamEnds::stop_protected() {
-    cut_if([this](const StreamUse& use) {
+    cut_if([this](const StreamEnd::Record& record) {
+        const StreamUse& use = record.use;
         return use.is_protected && use.purpose != Purpose::proxy ? std::optional(shutting_down())
                                                                  : std::nullopt;
     });
@@ -446,7 +457,8 @@ void StreamEnds::stop_all() {
     is_stopped_ = true;
     send_callers_back();
     end_tickets(of_.now + CallTickets::lifetime, shutting_down());
-    cut_if([this](const StreamUse& use) {
+    cut_if([this](const StreamEnd::Record& record) {
+        const StreamUse& use = record.use;
         return use.purpose != Purpose::router ? std::optional(shutting_down()) : std::nullopt;
     });
 }

@@ -14,6 +14,7 @@ import unittest
 from applied_mesh import RULE, AppliedMesh
 from certificates import jetway_certs
 from harness import BINARY, SLOW, Client, Router, TestCase, free_addresses, plain, time_limit, until
+from test_streams import Service, echo
 
 MACHINES = ("hub", "app", "store")
 WORKERS = ("db-prod", "web")
@@ -179,6 +180,23 @@ class StricterReloads(TestCase):
             self.reload(router, terminal, "")
             with self.refuses("forbidden"):
                 client.request("echo", 1)
+
+    def test_a_stricter_allow_send_ends_only_the_streams_that_it_forbids(self) -> None:
+        service = Service(echo)
+        self.addCleanup(service.close)
+        ports = {"db": self.port, "web": self.other_port}
+        machine = {"terminals": [{"name": "apps", "type": "local", "allow": {"send": ["router", "db", "web"]}}],
+                   "services": [{"name": name, "address": f"tcp://127.0.0.1:{service.port}"} for name in ports],
+                   "forwards": [{"listen": f"{self.host}:{port}", "to": name} for name, port in ports.items()]}
+        router = self.start("a", f"machines: {{a: {machine}}}")
+        db, web = (self.enterContext(socket.create_connection((self.host, port), 20)) for port in ports.values())
+        for connection in (db, web):
+            connection.sendall(b"1")
+            self.assertEqual(connection.recv(1), b"1")
+        self.reload(router, "'router', 'db',", "'router',")
+        self.assertRaises(ConnectionResetError, db.recv, 1)
+        web.sendall(b"2")
+        self.assertEqual(web.recv(1), b"2")
 
     def test_an_open_http_connection_follows_its_listener(self) -> None:
         token = self.world.write("token", "the-first-secret")

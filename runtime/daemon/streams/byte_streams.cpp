@@ -104,7 +104,8 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
                             std::unique_ptr<io::Stream> client) {
     auto bytes = std::make_unique<transport::DataStream>(std::move(client));
     if (!asked.is_accepting) {
-        const router::StreamCaller caller{.owner = asked.owner, .peer = bytes->peer_name()};
+        const router::StreamCaller caller{
+            .owner = asked.owner, .peer = bytes->peer_name(), .terminal = asked.terminal};
         const auto on_opened = [to = bytes.get(), hello = asked.hello] { to->say_hello(hello); };
         static_cast<void>(connect(socket_for(std::move(bytes), on_opened), asked.service, caller));
         return;
@@ -134,8 +135,9 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
         program->reset({"forbidden", *why});
         return;
     }
-    static_cast<void>(connect(socket_for(std::move(program)), service,
-                              {.owner = router::owner_of(who), .peer = who.peer_address}));
+    const router::StreamCaller caller{
+        .owner = router::owner_of(who), .peer = who.peer_address, .terminal = who.terminal};
+    static_cast<void>(connect(socket_for(std::move(program)), service, caller));
 }
 
 base::Result<router::StreamUse> ByteStreams::join(std::unique_ptr<io::Stream> program,
