@@ -382,6 +382,17 @@ class JoinedEf14ef45(Joined):
         self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply("--rollback")))
         self.assertIn("call: [old]", self.jetway("old", "config", "--yaml").stdout)
 
+    def test_a_large_file_needs_force_and_reaches_the_old_router_after_its_upgrade(self):
+        self.upgrade("hub")
+        self.is_whole(deadline=30)
+        rules = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n" + "# padding\n" * 10_000)
+        refused = self.apply(rules)
+        self.assertEqual(refused.returncode, 3, refused.stderr)
+        self.assertIn("These are too old: old", refused.stderr)
+        self.assertIn("Too old, and will get it after an upgrade: old\n", self.apply(rules, "--force").stdout)
+        self.upgrade("old")
+        until(lambda: self.jetway("old", "config", "--yaml").stdout == rules.read_text(), 30, "the file")
+
     def test_a_request_is_handed_over_to_the_upgraded_router(self):
         worker = self.routers["new"].client("slow")
         self.await_service("old", "slow")
