@@ -185,7 +185,7 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
         const std::string kept = path + daemon::backup_suffix;
         std::error_code failed;
         std::filesystem::remove(kept, failed);
-        std::filesystem::copy(path, kept, std::filesystem::copy_options::copy_symlinks, failed);
+        std::filesystem::create_hard_link(path, kept, failed);  // a copy might not reach the disk
         if (failed) {
             return base::Error{"EACCES", "can't keep a copy of " + path + ": " + failed.message()};
         }
@@ -195,14 +195,7 @@ base::Result<void> write_setup(const std::string& path, const std::string& text)
 
 base::Result<void> remove_setup(const std::string& path) {
     const std::string kept = path + daemon::backup_suffix;
-    std::error_code failed;
-    if (path_exists(kept)) {
-        std::filesystem::rename(kept, path, failed);
-    } else {
-        std::filesystem::remove(path, failed);
-    }
-    return failed ? base::Error{"EACCES", "can't change " + path + ": " + failed.message()}
-                  : base::Result<void>();
+    return path_exists(kept) ? io::rename_file(kept, path) : io::remove_file(path);
 }
 
 // The file stays, without settings, until the server has restarted. So a command that is cut off

@@ -29,8 +29,8 @@ struct Delivery {
     std::vector<std::string> too_old;
     std::vector<std::string> offline;
     std::map<std::string, std::string> failed;  // each machine, and why
-    std::map<std::string, std::string>
-        unconfirmed;  // each running one that can't be asked, and why
+    // Each running machine that can't be asked, and why.
+    std::map<std::string, std::string> unconfirmed;
 
     bool is_complete() const { return too_old.empty() && failed.empty(); }
     std::string text(std::uint64_t serial) const;

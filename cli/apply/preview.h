@@ -18,7 +18,6 @@ struct Preview {
 };
 
 Preview preview_changes(const config::MeshFile& before, const config::MeshFile& after,
-                        const MeshFacts& mesh, const std::string& issuer,
-                        const OwnRules& own = {});
+                        const MeshFacts& mesh, const std::string& issuer, const OwnRules& own = {});
 
 }  // namespace jetway::cli

@@ -68,8 +68,7 @@ private:
     StoredFile members_;
     std::optional<services::Decisions> decisions_saved_;
     bool can_save_ = true;
-    std::vector<std::pair<StoredFile*, OnCommitted>>
-        new_commits_;  // their changes aren't saved yet
+    std::vector<std::pair<StoredFile*, OnCommitted>> new_commits_;  // not saved yet
     std::size_t open_commits_ = 0;
     bool has_new_members_ = false;
     base::Instant members_saved_at_{};

@@ -178,6 +178,9 @@ base::Result<void> rename_file(const std::string& from, const std::string& to) {
 }
 
 base::Result<void> remove_file(const std::string& path, Durable durable) {
+    if (is_missing(path)) {
+        return {};  // on a read-only file system, unlink() would fail with EROFS
+    }
     if (::unlink(path.c_str()) != 0) {
         return errno == ENOENT ? base::Result<void>() : system_error(errno, "can't remove " + path);
     }

@@ -58,10 +58,10 @@ TEST_SUITE("config.mesh_file") {
     }
 
     TEST_CASE("a merge key costs no strict rule its effect, and overlaps get a warning") {
-        for (const std::string rules : {"<<: {'*-prod': {call: [hub]}}, 'db-*': {}",
-                                        "<<: {'*': {}}, 'db-*': {call: [hub]}",
-                                        "<<: {'*': {}}, 'db-*': {call: [hub]}, '*': {}",
-                                        "<<: {<<: {'*': {}}, 'db-*': {call: [hub]}}"}) {
+        for (const std::string rules :
+             {"<<: {'*-prod': {call: [hub]}}, 'db-*': {}", "<<: {'*': {}}, 'db-*': {call: [hub]}",
+              "<<: {'*': {}}, 'db-*': {call: [hub]}, '*': {}",
+              "<<: {<<: {'*': {}}, 'db-*': {call: [hub]}}"}) {
             const MeshFile file = parse_mesh_file("access: {" + rules + "}").file;
             const envelope::AccessRules access{.rules = file.access};
             CAPTURE(rules);

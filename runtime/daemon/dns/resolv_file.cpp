@@ -51,16 +51,7 @@ base::Result<void> commit_entry(int status, const std::string& path) {
         const int error_number = errno;
         return io::system_error(error_number, "can't change " + path);
     }
-    const io::Descriptor folder(::open(io::folder_of(path).c_str(), O_RDONLY | O_CLOEXEC));
-    if (::fsync(folder.get()) != 0 && errno != EINVAL) {
-        const int error_number = errno;
-        return io::system_error(error_number, "can't sync the folder of " + path);
-    }
-    return {};
-}
-
-base::Result<void> remove_entry(const std::string& path) {
-    return io::is_missing(path) ? base::Result<void>() : commit_entry(::unlink(path.c_str()), path);
+    return io::sync_folder(io::folder_of(path));
 }
 
 // For a mount point, which can't be replaced. One write covers all of the old text, so that the
@@ -196,7 +187,7 @@ std::string ResolvFile::file_to_write() const {
 }
 
 base::Result<void> ResolvFile::back_up() const {
-    if (base::Result<void> removed = remove_entry(backup_path());
+    if (base::Result<void> removed = io::remove_file(backup_path());
         !removed || io::is_missing(path())) {
         return removed;
     }
@@ -250,14 +241,14 @@ base::Result<bool> ResolvFile::give_back() const {
     }
     base::Result<void> done;
     if (is_ours() && !backup_) {
-        done = remove_entry(path());
+        done = io::remove_file(path());
     } else if (is_ours() && !link_target(backup_path()).empty()) {
-        done = commit_entry(::rename(backup_path().c_str(), path().c_str()), path());
+        done = io::rename_file(backup_path(), path());
     } else if (is_ours() || original().size() < current_.size()) {
         done = replace(original());
     }
     for (const std::string& file : {path() + staging_suffix, backup_path(), record_path()}) {
-        done = done ? remove_entry(file) : done;
+        done = done ? io::remove_file(file) : done;
     }
     return done ? base::Result<bool>(true) : done.error();
 }
