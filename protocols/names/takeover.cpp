@@ -96,6 +96,16 @@ bool Takeover::is_in_effect(std::string_view current) const {
     return has_setup_mark(current) && !hosts.empty() && hosts.front() == router;
 }
 
+bool Takeover::has_other_server(const std::vector<std::string>& listed,
+                                std::string_view original) const {
+    const std::vector<base::Address> expected = servers(original);
+    return follows_machine() && std::ranges::any_of(listed, [&](const std::string& host) {
+               return host != router &&
+                      std::ranges::count(expected, host, &base::Address::host) == 0 &&
+                      std::ranges::count(upstream, host, &base::Address::host) == 0;
+           });
+}
+
 std::string Takeover::without_router(std::string_view current) const {
     std::string rest;
     std::istringstream lines{std::string(current)};

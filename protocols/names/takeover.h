@@ -41,7 +41,10 @@ struct Takeover {
 
     // False if another program has rewritten the file.
     bool is_in_effect(std::string_view current) const;
-    // That program's text, without the lines that it has carried over from ours.
+    // True if our file has a server that doesn't come from `original`. Somebody has then edited it,
+    // or has put an earlier copy back, as VPN scripts do when they disconnect.
+    bool has_other_server(const std::vector<std::string>& listed, std::string_view original) const;
+    // Another program's text, without the lines that it has carried over from ours.
     std::string without_router(std::string_view current) const;
 
     friend bool operator==(const Takeover&, const Takeover&) = default;

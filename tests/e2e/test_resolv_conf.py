@@ -90,6 +90,26 @@ class ResolvConf(TestCase):
         self.names("--undo")
         self.assert_files(SECOND)
 
+    def test_names_follow_a_vpn_script_that_puts_its_saved_copy_back(self) -> None:
+        self.resolv.write_text(FIRST)
+        self.start()
+        self.names("--apply")
+        self.shell("cp -p /etc/resolv.conf /etc/saved")
+        self.resolv.write_text(SECOND)
+        self.await_server(2)
+        self.shell("mv /etc/saved /etc/resolv.conf")
+        self.await_server(1)
+        until(lambda: FIRST in self.shell("cat /etc/resolv.conf.before-jetway"), what="the backup", every=0.1)
+        self.names("--undo")
+        self.assertEqual(self.shell("grep nameserver /etc/resolv.conf"), FIRST)
+
+    def test_names_follow_an_edit_of_the_backup(self) -> None:
+        self.resolv.write_text(FIRST)
+        self.start()
+        self.names("--apply")
+        (self.etc / "resolv.conf.before-jetway").write_text(SECOND)
+        self.await_server(2)
+
     def test_a_watcher_follows_a_link_for_a_router_in_a_sandbox(self) -> None:
         (self.run_folder / "generated").write_text(FIRST)
         self.resolv.symlink_to("../run/generated")

@@ -39,6 +39,13 @@ base::Result<std::string> read_resolver_file(const std::string& root, const std:
     return text;
 }
 
+// Unlike the time of the last write, this also advances when a file is moved into place.
+std::pair<std::int64_t, std::int64_t> changed_at(const std::string& path) {
+    struct stat found {};
+    static_cast<void>(::stat(path.c_str(), &found));
+    return {found.st_ctim.tv_sec, found.st_ctim.tv_nsec};
+}
+
 bool is_mount_point(const std::string& path) {
     struct statx found {};
     return ::statx(AT_FDCWD, path.c_str(), 0, 0, &found) == 0 &&
@@ -96,16 +103,21 @@ base::Result<ResolvFile> ResolvFile::read(const std::string& root) {
         !names::has_setup_mark(*current)) {
         file.record_.reset();
     } else if (!io::is_missing(file.backup_path())) {
-        std::error_code ignored;
         file.backup_ = *backup;
-        file.is_backup_newer_ = std::filesystem::last_write_time(file.backup_path(), ignored) >=
-                                std::filesystem::last_write_time(file.path(), ignored);
+        file.is_backup_newer_ = changed_at(file.backup_path()) >= changed_at(file.path());
     }
     return file;
 }
 
 bool ResolvFile::is_ours() const {
-    return record_ ? record_->is_in_effect(current_) : names::has_setup_mark(current_);
+    if (!record_) {
+        return names::has_setup_mark(current_);
+    }
+    // A link goes on showing the machine's own servers, so only a copy can be out of date.
+    const bool is_backup_stale = backup_ && !is_backup_newer_ &&
+                                 link_target(backup_path()).empty() &&
+                                 record_->has_other_server(names::name_servers(current_), *backup_);
+    return record_->is_in_effect(current_) && !is_backup_stale;
 }
 
 std::string ResolvFile::original() const {
