@@ -99,6 +99,13 @@ Lookup::Lookup(Loop& loop, const Endpoint& tcp, Done on_done, base::Duration tim
               timer_.set(base::Instant());
           }
       }) {
+    // Some versions of c-ares would ask the DNS servers for an IPv4 address, as if it were a name.
+    if (std::vector<SocketAddress> literal = numeric_addresses(tcp); !literal.empty()) {
+        found_ = std::move(literal);
+        prefers_system_ = false;
+        timer_.set(base::Instant());
+        return;
+    }
     timer_.set(started_ + std::min(c_ares_head_start, timeout / 3));
     std::array<char, 3> hosts_then_dns{"fb"};
     ares_options options{};

@@ -139,6 +139,16 @@ class Lookups(TestCase):
             lines=Case("gate", good, hosts=f"{self.host} gate\n{free_addresses(1)[0][0]} gate\n"),
         )
 
+    def test_no_server_is_asked_for_a_seed_that_is_an_ip_address(self):
+        questions = []
+        files = self.files("far", Case("", [self.name_server(lambda one: questions.append(one) or self.reply(one))]))
+        machines = {"hub": {"listen": f"{self.host}:{self.port}"}, "far": {"listen": []}}
+        file = self.world.write("d.yml", json.dumps({"insecure": True, "admin": {"listen": []}, "machines": machines,
+                                                     "seeds": [f"{self.host}:{self.port}"]}))
+        hub, _ = (self.world.router(file, name, net=files).ready() for name in machines)
+        until(lambda: hub.ask("status")["machines"] > 1, 20, "the link")
+        self.assertEqual(questions, [])
+
     def test_a_seed_and_a_check_work_with_slow_answers(self):
         files = self.files("far", Case("", [self.name_server(self.reply, SLOW_ANSWER)]))
         server = self.world.stack.enter_context(socket.create_server((self.host, 0)))
