@@ -34,7 +34,8 @@ struct InviteOptions {
 base::Result<void> check_invited_name(const InviteOptions& options) {
     constexpr std::size_t hosts_max = 8;  // each signed record carries the certificate
     for (const std::string& host : options.hosts) {
-        if (!envelope::valid_name(host) && io::canonical_ip(host).empty()) {
+        const bool is_numeric = host.find_first_not_of("0123456789.") == std::string::npos;
+        if ((is_numeric || !envelope::valid_name(host)) && io::canonical_ip(host).empty()) {
             return base::Error{"usage",
                                "--host " + base::in_quotes(host) +
                                    ": expected a DNS name or an IP address, without a port"};

@@ -41,6 +41,7 @@ class CertifiedHosts(JoinedMesh):
         for words, why in ((["invite", "Db"], "host name of the machine one"),
                            (["revoke", "db", "--force"], "host name of the machine one"),
                            (["invite", "two", "--host", "HUB."], "name of another machine"),
+                           (["invite", "two", "--host", "10.0.0.300"], "expected a DNS name"),
                            (["invite", "two", "--host", "*.example"], "expected a DNS name")):
             done = run_jetway(*words, "--file", self.file("hub"), socket=self.routers["hub"].socket)
             self.assertIn(why, done.stderr)
