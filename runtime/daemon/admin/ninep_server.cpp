@@ -93,6 +93,7 @@ private:
         server_.tree_.set_now(server_.carriers_.loop().now());
         last_read_ = server_.carriers_.loop().now();
         session_->on_bytes(bytes);
+        server_.cancel_abandoned();  // no job may start after the close has been confirmed
         flush();
     }
     void on_writable() override { flush(); }
