@@ -14,12 +14,13 @@ PAGES = [*ROOT.glob("README.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("clients/*
 # Examples that aren't whole programs rely on these definitions.
 CONTEXT = """\
 import ssl
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 from jetway.blocking import Client, Envelope, Reply
 client: Client
 stock: set[str]
 render: Callable[[Any], bytes]
 resize: Callable[[Envelope], bytes]
+read_sensor: Callable[[], bytes]
 fetch: Callable[[Envelope], bytes]
 """
 

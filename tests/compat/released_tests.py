@@ -11,7 +11,13 @@ import sys
 import releases
 
 LIBRARIES = ["clients/python/jetway", "clients/js/src", "clients/browser", "clients/cpp/include"]
-MANIFESTS = ["package.json", "clients/js/package.json", "clients/js/package-lock.json", "clients/python/pyproject.toml"]
+MANIFESTS = [
+    "package.json",
+    "clients/cpp/CMakeLists.txt",
+    "clients/js/package.json",
+    "clients/js/package-lock.json",
+    "clients/python/pyproject.toml",
+]
 BUILD = """
 (cd clients/js && npm ci --prefer-offline --no-audit --no-fund && npm run build)
 cmake -S clients/cpp -B build/release/clients/cpp -G Ninja \\

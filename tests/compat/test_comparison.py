@@ -122,7 +122,7 @@ class Clients(unittest.TestCase):
 
     def test_python(self):
         edits = [
-            ("jetway/blocking.py", "close(self, timeout: float = 8.0", "close(self, timeout: float = 9.0"),
+            ("jetway/blocking.py", "timeout: float = CLOSE_TIMEOUT", "timeout: float = 9.0"),
             ("jetway/blocking.py", "def run(self)", "def run(self, forever: bool = True)"),
         ]
         changes = self.new_changes("python", "jetway/blocking.py", edits)

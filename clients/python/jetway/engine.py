@@ -358,7 +358,7 @@ class Engine:
         except BaseException as error:  # also CancelledError: whoever asked must hear of it
             problem = self._error_of(job, error)
             if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
-                self._tasks[job].add_done_callback(asyncio.Task.exception)  # it is logged already
+                self._tasks[job].add_done_callback(lambda task: task.exception())  # it is logged already
                 raise  # this ends the program
         finally:
             if timer is not None:
