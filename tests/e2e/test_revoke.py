@@ -92,6 +92,7 @@ class InAJoinedMesh(JoinedMesh):
         for name in ("asleep", "stolen"):
             self.start(name)
         until(lambda: was_refused(self.routers["stolen"]))
+        until(lambda: logged(self.routers["asleep"], "seed doesn't answer"), what="a warning about the issuer")
         self.assertEqual(self.reached_by(self.routers["asleep"]), {"asleep"})
 
     def test_the_name_can_join_again_and_the_old_certificate_cannot(self):

@@ -281,7 +281,7 @@ void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introdu
 // A machine that has links needs no particular other one.
 void Discovery::report_failure(const std::string& address, const base::Error& why, bool is_seed) {
     const auto report = failures_.note(
-        address + why.code,
+        address + why.code + (is_seed ? " seed" : ""),  // a stored member can be a seed, too
         {membership_.is_alone() ? base::Report::Level::warning : base::Report::Level::debug,
          is_seed ? "seed doesn't answer" : "machine doesn't answer",
          {{is_seed ? "seed" : "address", address}, {"code", why.code}, {"why", why.detail}}},
