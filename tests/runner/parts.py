@@ -19,26 +19,23 @@ LAST_RELEASE = "ef14ef45"
 RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in one mesh with today's
 RELEASED_TESTS = ROOT / "build/released-tests"
 
-# Rough durations in seconds. They only decide the order.
+# Measured durations in seconds, with four jobs on two cores. They only decide the order.
 LONG_JOBS = {
-    "tests/programs/test_programs.py": 70,
-    "tests/e2e/test_websocket.py": 70,
-    "tests/programs/test_ingress.py": 60,
-    "tests/faults/test_direct_nat.py": 50,
-    "tests/e2e/test_admin.py": 40,
-    "tests/e2e/test_calls.py": 40,
-    "tests/programs/test_web_page.py": 40,
-    "tests/e2e/test_operations.py": 30,
-    "tests/clients/test_cpp.py": 30,
-    "tests/clients/test_js.py": 30,
-    "tests/clients/test_restarts.py": 30,
-    "tests/ninep/test_replicas.py": 30,
-    "tests/programs/test_restarts.py": 25,
-    "tests/programs/test_http_rules.py": 25,
-    "tests/programs/test_sites.py": 25,
-    "tests/attacks/test_names.py": 25,
-    "tests/compat/test_surface.py": 25,
-    "clients/python/tests/test_clients.py": 40,
+    "tests/e2e/test_websocket.py": 117,
+    "tests/e2e/test_calls.py": 104,
+    "tests/faults/test_direct_nat.py": 99,
+    "tests/e2e/test_apply.py": 93,
+    "tests/programs/test_ingress.py": 80,
+    "tests/programs/test_web_page.py": 78,
+    "tests/programs/test_programs.py": 63,
+    "tests/e2e/test_admin.py": 56,
+    "tests/clients/test_cpp.py": 54,
+    "tests/ninep/test_replicas.py": 44,
+    "tests/programs/test_http_rules.py": 42,
+    "tests/programs/test_sites.py": 35,
+    "tests/compat/test_surface.py": 33,
+    "tests/clients/test_restarts.py": 33,
+    "clients/python/tests/test_clients.py": 30,
 }
 ALONE = {"tests/attacks/test_all_at_once.py", "tests/faults/test_discovery.py"}  # each fills two cores
 ALONE_IN_LONG_RUN = {
@@ -55,14 +52,19 @@ JOINED_SUITES = {
 }
 
 
+def build_job(name, command):
+    huge_pages = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}  # the compiler then has fewer page faults
+    return Job(name, command, unit="builds", timeout=3 * HOUR, environment=huge_pages)
+
+
 def cmake_build(preset, *options):
     options = [*options, "-DJETWAY_WERROR=ON"] if IN_CI else options
     script = f"cmake --preset {preset} -DJETWAY_TESTS=ON {' '.join(options)} && cmake --build --preset {preset}"
-    return Job(f"{preset} build", ["sh", "-c", script], unit="builds", timeout=3 * HOUR)
+    return build_job(f"{preset} build", ["sh", "-c", script])
 
 
 def compat_build(name, script, *arguments):
-    return Job(name, [sys.executable, "-B", f"tests/compat/{script}", *arguments], unit="builds", timeout=3 * HOUR)
+    return build_job(name, [sys.executable, "-B", f"tests/compat/{script}", *arguments])
 
 
 NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
@@ -147,7 +149,7 @@ def conformance(root=ROOT):
 
 def simulation(seeds, *options):
     command = ["nice", JETWAY, "sim", "--seeds", str(seeds), *options]
-    return Job("simulator", command, counts.seeds, "seeds", timeout=seeds, expected_seconds=seeds / 30)
+    return Job("simulator", command, counts.seeds, "seeds", timeout=seeds, expected_seconds=seeds / 6)
 
 
 def sanitizers():
