@@ -19,6 +19,7 @@ CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / "
 BUILD_OPTIONS = ["-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_CXX_FLAGS_DEBUG=-O0", "-DJETWAY_TESTS=OFF", "-DJETWAY_BENCH=OFF"]
 if shutil.which("clang++"):  # without optimization, it takes half the time of g++
     BUILD_OPTIONS += ["-DCMAKE_CXX_COMPILER=clang++", "-DCMAKE_C_COMPILER=clang"]
+    BUILD_OPTIONS += ["-DCMAKE_C_FLAGS_DEBUG=-O0"]  # without -g: dwz, which packaging runs, fails on clang's DWARF 5
 
 
 def named(commit):
