@@ -45,6 +45,7 @@ endfunction()
 
 set(router_folders connections links table calls forwarding stream_ends direct events)
 set(daemon_folders admin certificates discovery dns streams)
+set(io_folders files lookup loop processes sockets tls)
 
 jetway_room(base hot)
 jetway_room(envelope hot jetway_base library::libcrypto nlohmann_json::nlohmann_json)
@@ -77,8 +78,9 @@ jetway_room(sim hot jetway_config jetway_discovery jetway_streams)
 target_link_libraries(jetway_sim PRIVATE jetway::client)
 set_source_files_properties(sim/program.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(faces/ingress cold jetway_config)
-jetway_room(runtime/io hot jetway_base library::libssl library::libcrypto library::libuv library::libcares Threads::Threads)
-set_source_files_properties(runtime/io/tcp_info.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+jetway_room(runtime/io hot jetway_base library::libssl library::libcrypto library::libuv library::libcares Threads::Threads
+  FOLDERS ${io_folders})
+set_source_files_properties(runtime/io/sockets/tcp_info.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(runtime/transport hot jetway_http jetway_io)
 set(JETWAY_CLIENT_EXAMPLES OFF)
 if(JETWAY_TESTS AND NOT JETWAY_SANITIZE)
@@ -102,7 +104,7 @@ if(NOT JETWAY_SANITIZE)
     router/forwarding/decision.cpp router/forwarding/flow_control.cpp router/forwarding/forwarder.cpp
     router/forwarding/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
     router/calls/calls.cpp router/calls/in_flight.cpp router/table/service_balance.cpp
-    runtime/io/socket_stream.cpp runtime/io/tls_stream.cpp runtime/daemon/carriers.cpp
+    runtime/io/sockets/socket_stream.cpp runtime/io/tls/tls_stream.cpp runtime/daemon/carriers.cpp
     protocols/http/websocket.cpp protocols/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   # -O3 would vectorize its loops, which run two or three times.

@@ -14,12 +14,12 @@
 #include "envelope/address.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
-#include "runtime/io/certificate.h"
-#include "runtime/io/file.h"
-#include "runtime/io/file_lock.h"
-#include "runtime/io/issuer.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/files/file_lock.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/tls/certificate.h"
+#include "runtime/io/tls/issuer.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::cli {
 

@@ -12,7 +12,7 @@
 #include "faces/ingress/routing.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/haproxy/control.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

@@ -19,10 +19,10 @@
 #include "faces/console/text.h"
 #include "runtime/client/forwards.h"
 #include "runtime/client/service_dialler.h"
-#include "runtime/io/file.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::cli {
 namespace {

@@ -21,10 +21,10 @@
 #include "cli/verbs.h"
 #include "faces/console/debug_session.h"
 #include "runtime/client/control.h"
-#include "runtime/io/file.h"
-#include "runtime/io/readable.h"
-#include "runtime/io/signals.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/readable.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::cli {
 

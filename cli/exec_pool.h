@@ -15,8 +15,8 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "runtime/io/process.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

@@ -9,8 +9,8 @@
 #include "cli/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

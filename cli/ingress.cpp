@@ -16,8 +16,8 @@
 #include "faces/console/text.h"
 #include "faces/ingress/quoting.h"
 #include "runtime/haproxy/stop.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

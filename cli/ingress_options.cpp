@@ -9,8 +9,8 @@
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/daemon/state_folders.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

@@ -15,7 +15,7 @@
 #include "faces/ingress/explain.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/http_call.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

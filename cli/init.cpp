@@ -6,8 +6,8 @@
 #include "cli/verbs.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

@@ -11,9 +11,9 @@
 #include "envelope/digest.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::cli {
 

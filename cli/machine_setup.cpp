@@ -21,9 +21,9 @@
 #include "runtime/client/control.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
-#include "runtime/io/file.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::cli {
 

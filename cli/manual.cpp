@@ -9,7 +9,7 @@
 #include "cli/output.h"
 #include "cli/usage.h"
 #include "config/settings.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

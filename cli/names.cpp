@@ -17,9 +17,9 @@
 #include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/daemon/dns/resolv_watcher.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
-#include "runtime/io/file.h"
-#include "runtime/io/interface_hosts.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
+#include "runtime/io/sockets/interface_hosts.h"
 
 namespace jetway::cli {
 

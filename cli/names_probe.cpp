@@ -8,7 +8,7 @@
 #include "runtime/daemon/dns/dns_exchange.h"
 #include "runtime/daemon/dns/resolv_file.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
-#include "runtime/io/lookup.h"
+#include "runtime/io/lookup/lookup.h"
 
 namespace jetway::cli {
 

@@ -7,7 +7,7 @@
 #include "cli/machine_setup.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/rights.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

@@ -12,9 +12,9 @@
 #include "base/result.h"
 #include "faces/mounts/client.h"
 #include "runtime/client/runtime.h"
-#include "runtime/io/dialler.h"
-#include "runtime/io/signals.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/dialler.h"
 
 namespace jetway::cli {
 

@@ -12,7 +12,7 @@
 #include "envelope/json.h"
 #include "envelope/packer.h"
 #include "faces/console/text.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

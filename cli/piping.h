@@ -7,7 +7,7 @@
 
 #include "runtime/client/relay.h"
 #include "runtime/client/runtime.h"
-#include "runtime/io/standard_stream.h"
+#include "runtime/io/processes/standard_stream.h"
 
 namespace jetway::cli {
 

@@ -1,13 +1,13 @@
 // QueuedOutput: while it exists, print() and complain() don't wait for their reader. It is for
 // commands that serve others, whose output is a log. Lines that don't fit into the queue
-// (runtime/io/output.h) are dropped, and a later line on stderr says how many.
+// (runtime/io/processes/output.h) are dropped, and a later line on stderr says how many.
 #pragma once
 
 #include <cstdint>
 #include <cstdio>
 #include <string_view>
 
-#include "runtime/io/output.h"
+#include "runtime/io/processes/output.h"
 
 namespace jetway::cli {
 

@@ -16,7 +16,7 @@
 
 #include "base/result.h"
 #include "runtime/client/runtime.h"
-#include "runtime/io/process.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

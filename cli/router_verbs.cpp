@@ -15,7 +15,7 @@
 #include "faces/console/fields.h"
 #include "faces/console/reconcile.h"
 #include "faces/console/verbs.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

@@ -9,7 +9,7 @@
 #include "cli/find_router.h"
 #include "cli/verbs.h"
 #include "config/deployment.h"
-#include "runtime/io/process.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

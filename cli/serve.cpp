@@ -19,7 +19,7 @@
 #include "faces/console/text.h"
 #include "protocols/tracing/context.h"
 #include "runtime/client/client.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/loop/signals.h"
 
 namespace jetway::cli {
 

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "cli/machine_setup.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

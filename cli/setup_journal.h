@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "runtime/io/file_lock.h"
+#include "runtime/io/files/file_lock.h"
 
 namespace jetway::cli {
 

@@ -12,7 +12,7 @@
 
 #include "cli/exec_pool.h"
 #include "runtime/client/service_dialler.h"
-#include "runtime/io/child_socket.h"
+#include "runtime/io/processes/child_socket.h"
 
 namespace jetway::cli {
 

@@ -9,7 +9,7 @@
 #include "cli/output.h"
 #include "cli/piping.h"
 #include "runtime/client/service_dialler.h"
-#include "runtime/io/descriptor.h"
+#include "runtime/io/loop/descriptor.h"
 
 namespace jetway::cli {
 

@@ -3,7 +3,7 @@
 
 #include "cli/payload.h"
 #include "runtime/client/client.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/loop/signals.h"
 
 namespace jetway::cli {
 

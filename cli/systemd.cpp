@@ -7,8 +7,8 @@
 
 #include "base/plain_text.h"
 #include "runtime/client/runtime.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 

@@ -18,7 +18,7 @@
 #include "cli/verbs.h"
 #include "faces/console/fields.h"
 #include "runtime/client/control.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/loop/signals.h"
 
 namespace jetway::cli {
 

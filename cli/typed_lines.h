@@ -8,9 +8,9 @@
 #include <string>
 
 #include "faces/console/line_reader.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/readable.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/loop/readable.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::cli {
 

@@ -15,9 +15,9 @@
 #include "cli/typed_lines.h"
 #include "cli/verbs.h"
 #include "faces/console/table.h"
-#include "runtime/io/claim.h"
-#include "runtime/io/file.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/processes/claim.h"
 
 namespace jetway::cli {
 

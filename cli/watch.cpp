@@ -17,7 +17,7 @@
 #include "faces/console/fields.h"
 #include "runtime/client/client.h"
 #include "runtime/client/subscribe.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/loop/signals.h"
 
 namespace jetway::cli {
 

@@ -16,7 +16,7 @@
 #include "faces/console/text.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

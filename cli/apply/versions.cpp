@@ -5,7 +5,7 @@
 
 #include "cli/machine_setup.h"
 #include "envelope/digest.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

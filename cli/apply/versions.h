@@ -7,7 +7,7 @@
 #include <string>
 
 #include "envelope/mesh_document.h"
-#include "runtime/io/file_lock.h"
+#include "runtime/io/files/file_lock.h"
 
 namespace jetway::cli {
 

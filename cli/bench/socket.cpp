@@ -13,7 +13,7 @@
 #include <optional>
 
 #include "envelope/address.h"
-#include "runtime/io/lookup.h"
+#include "runtime/io/lookup/lookup.h"
 
 namespace jetway::cli {
 

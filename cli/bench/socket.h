@@ -20,7 +20,7 @@
 #include "base/time.h"
 #include "envelope/frame.h"
 #include "envelope/hello.h"
-#include "runtime/io/endpoint.h"
+#include "runtime/io/sockets/endpoint.h"
 
 namespace jetway::cli {
 

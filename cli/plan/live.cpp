@@ -8,7 +8,7 @@
 #include "cli/output.h"
 #include "config/mesh_file.h"
 #include "faces/console/fields.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 

@@ -13,8 +13,8 @@
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "runtime/daemon/server.h"
-#include "runtime/io/file.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/signals.h"
 
 namespace {
 

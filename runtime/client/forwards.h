@@ -10,7 +10,7 @@
 #include "runtime/client/client.h"
 #include "runtime/client/relay.h"
 #include "runtime/client/service_dialler.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::client {
 

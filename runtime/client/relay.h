@@ -9,7 +9,7 @@
 #include <memory>
 #include <vector>
 
-#include "runtime/io/stream.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::client {
 

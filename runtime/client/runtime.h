@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/time.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::client {
 

@@ -15,9 +15,9 @@
 
 #include "base/failure_log.h"
 #include "router/router.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/stream.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/stream.h"
 #include "runtime/transport/dialler.h"
 
 namespace jetway::daemon {

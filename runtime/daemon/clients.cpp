@@ -3,7 +3,7 @@
 #include <map>
 
 #include "base/address.h"
-#include "runtime/io/certificate.h"
+#include "runtime/io/tls/certificate.h"
 
 namespace jetway::daemon {
 

@@ -20,8 +20,8 @@
 #include "router/connections/arrival.h"
 #include "router/connections/process_figures.h"
 #include "router/router.h"
-#include "runtime/io/stream.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::daemon {
 

@@ -3,8 +3,8 @@
 #include <cerrno>
 #include <csignal>
 
-#include "runtime/io/file.h"
-#include "runtime/io/loop.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/loop.h"
 
 namespace jetway::daemon {
 

@@ -8,7 +8,7 @@
 #include <cstddef>
 
 #include "base/time.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

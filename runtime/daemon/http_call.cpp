@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/address.h"
-#include "runtime/io/tls_stream.h"
+#include "runtime/io/tls/tls_stream.h"
 
 namespace jetway::daemon {
 

@@ -13,9 +13,9 @@
 #include <string_view>
 
 #include "protocols/http/client.h"
-#include "runtime/io/dialler.h"
-#include "runtime/io/timer.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/dialler.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::daemon {
 

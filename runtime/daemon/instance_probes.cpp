@@ -5,7 +5,7 @@
 
 #include "runtime/daemon/http_call.h"
 #include "runtime/daemon/streams/proxy_header.h"
-#include "runtime/io/process.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::daemon {
 

@@ -7,7 +7,7 @@
 
 #include "faces/mounts/mount.h"
 #include "runtime/daemon/carriers.h"
-#include "runtime/io/dialler.h"
+#include "runtime/io/sockets/dialler.h"
 
 namespace jetway::daemon {
 

@@ -4,7 +4,7 @@
 #include <array>
 #include <optional>
 
-#include "runtime/io/lookup.h"
+#include "runtime/io/lookup/lookup.h"
 
 namespace jetway::daemon {
 

@@ -19,8 +19,8 @@
 #include "config/deployment.h"
 #include "faces/http/site.h"
 #include "runtime/daemon/listen_retry.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/loop.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/loop.h"
 #include "runtime/transport/listener.h"
 
 namespace jetway::daemon {

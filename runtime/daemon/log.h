@@ -7,7 +7,7 @@
 
 #include "base/report.h"
 #include "base/time.h"
-#include "runtime/io/output.h"
+#include "runtime/io/processes/output.h"
 
 namespace spdlog {
 class formatter;

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/plain_text.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

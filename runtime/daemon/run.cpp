@@ -13,12 +13,12 @@
 #include "runtime/daemon/log.h"
 #include "runtime/daemon/sandbox.h"
 #include "runtime/daemon/server.h"
-#include "runtime/io/background.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
-#include "runtime/io/service_manager.h"
-#include "runtime/io/signals.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/background.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/processes/process.h"
+#include "runtime/io/processes/service_manager.h"
 
 namespace jetway::daemon {
 

@@ -12,7 +12,7 @@
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/handover_file.h"
 #include "runtime/daemon/rights.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

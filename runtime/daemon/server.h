@@ -33,8 +33,8 @@
 #include "runtime/daemon/stored_state.h"
 #include "runtime/daemon/streams/byte_streams.h"
 #include "runtime/daemon/streams/http_services.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/state_file.h"
+#include "runtime/io/files/state_file.h"
+#include "runtime/io/loop/loop.h"
 
 namespace jetway::daemon {
 

@@ -1,7 +1,7 @@
 // The part of Server that gives the certificates to all who need them.
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/server.h"
-#include "runtime/io/proof.h"
+#include "runtime/io/tls/proof.h"
 
 namespace jetway::daemon {
 

@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "envelope/digest.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "runtime/daemon/carriers.h"
-#include "runtime/io/state_file.h"
+#include "runtime/io/files/state_file.h"
 
 namespace jetway::daemon {
 

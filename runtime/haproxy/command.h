@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
-#include "runtime/io/dialler.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/dialler.h"
 
 namespace jetway::haproxy {
 

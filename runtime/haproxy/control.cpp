@@ -12,8 +12,8 @@
 #include "router/services/words.h"
 #include "runtime/haproxy/server_sync.h"
 #include "runtime/haproxy/stop.h"
-#include "runtime/io/descriptor.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/loop/descriptor.h"
 
 namespace jetway::haproxy {
 

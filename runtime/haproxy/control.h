@@ -18,7 +18,7 @@
 
 #include "faces/ingress/config_writer.h"
 #include "runtime/haproxy/command.h"
-#include "runtime/io/process.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::haproxy {
 

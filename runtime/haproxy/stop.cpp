@@ -12,7 +12,7 @@
 #include <optional>
 #include <thread>
 
-#include "runtime/io/descriptor.h"
+#include "runtime/io/loop/descriptor.h"
 
 namespace jetway::haproxy {
 

@@ -14,8 +14,8 @@
 #include "faces/ingress/routing.h"
 #include "runtime/ingress/file_watch.h"
 #include "runtime/ingress/plane_link.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/signals.h"
 #include "runtime/transport/listener.h"
 
 namespace jetway::ingress {

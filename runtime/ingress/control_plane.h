@@ -6,8 +6,8 @@
 
 #include "base/address.h"
 #include "runtime/ingress/output.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::ingress {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "runtime/io/tls_stream.h"
+#include "runtime/io/tls/tls_stream.h"
 
 namespace jetway::ingress {
 

@@ -15,9 +15,9 @@
 
 #include "faces/ingress/haproxy.h"
 #include "runtime/ingress/output.h"
-#include "runtime/io/background.h"
-#include "runtime/io/dialler.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/loop/background.h"
+#include "runtime/io/sockets/dialler.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::ingress {
 

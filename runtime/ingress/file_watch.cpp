@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "config/yaml.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::ingress {
 

@@ -11,8 +11,8 @@
 
 #include "faces/http/message.h"
 #include "runtime/client/client.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/local_peers.h"
+#include "runtime/io/sockets/listener.h"
+#include "runtime/io/sockets/local_peers.h"
 
 namespace jetway::ingress {
 

@@ -23,10 +23,10 @@
 #include "runtime/ingress/plane_link.h"
 #include "runtime/ingress/presence.h"
 #include "runtime/ingress/span_relay.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
-#include "runtime/io/signals.h"
-#include "runtime/io/state_file.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/files/state_file.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::ingress {
 

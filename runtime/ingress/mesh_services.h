@@ -18,7 +18,7 @@
 #include "faces/ingress/haproxy.h"
 #include "runtime/client/forwards.h"
 #include "runtime/ingress/output.h"
-#include "runtime/io/listener.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::ingress {
 

@@ -8,7 +8,7 @@
 #include "faces/ingress/haproxy.h"
 #include "runtime/daemon/admin/span_exporter.h"
 #include "runtime/ingress/output.h"
-#include "runtime/io/listener.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::ingress {
 

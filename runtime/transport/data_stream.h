@@ -4,7 +4,7 @@
 //     HELLO ──► DATA… ──► END ──► closed, when both sides have sent END
 //        └───────┴─────────┴────► GOODBYE, or closed without END: the connection is broken
 //
-// Promises: those of runtime/io/stream.h. Whatever carries it, the peer can tell the end of one
+// Promises: those of runtime/io/sockets/stream.h. Whatever carries it, the peer can tell the end of one
 // direction from a broken connection, and reset() tells it why. A Unix socket alone can't do that.
 // Left to others: timeouts.
 //
@@ -17,7 +17,7 @@
 
 #include "envelope/frame.h"
 #include "envelope/hello.h"
-#include "runtime/io/stream.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::transport {
 

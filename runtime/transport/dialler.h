@@ -10,14 +10,14 @@
 // As with io::Dialler, `on_done` is called exactly once, never from the constructor, and may
 // destroy the Dialler. The destructor cancels: `on_done` isn't called any more.
 //
-// Errors: those of runtime/io/dialler.h and of the layers; and ETIMEDOUT, whose detail says what
+// Errors: those of runtime/io/sockets/dialler.h and of the layers; and ETIMEDOUT, whose detail says what
 // was too slow.
 #pragma once
 
 #include <memory>
 
-#include "runtime/io/dialler.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/dialler.h"
 #include "runtime/transport/layers.h"
 #include "runtime/transport/proxy.h"
 

@@ -1,14 +1,14 @@
 #include "runtime/transport/layers.h"
 
 #include "base/ensure.h"
-#include "runtime/io/tls_stream.h"
+#include "runtime/io/tls/tls_stream.h"
 #include "runtime/transport/websocket.h"
 
 namespace jetway::transport {
 
 namespace {
 
-// Errors: those of runtime/io/tls_stream.h.
+// Errors: those of runtime/io/tls/tls_stream.h.
 class TlsLayer final : public Layer {
 public:
     TlsLayer(const Target& target, Role role, const Security& security) : context_(security.tls) {

@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "base/result.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/stream.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/sockets/stream.h"
+#include "runtime/io/tls/tls_context.h"
 #include "runtime/transport/target.h"
 
 namespace jetway::transport {

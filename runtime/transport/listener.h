@@ -7,7 +7,7 @@
 //        │                    └─ failed, or too slow ───────► closed, counted, reported
 //        └─ too many unfinished handshakes ─────────────────► closed, counted, reported
 //
-// About sockets see runtime/io/listener.h. All listeners of a program share one Admission, which
+// About sockets see runtime/io/sockets/listener.h. All listeners of a program share one Admission, which
 // limits and counts their handshakes.
 #pragma once
 
@@ -17,8 +17,8 @@
 
 #include "base/failure_log.h"
 #include "base/report.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/listener.h"
 #include "runtime/transport/admission.h"
 #include "runtime/transport/layers.h"
 
@@ -36,7 +36,7 @@ public:
     };
     using GetSecurity = std::function<Security()>;  // called for each connection
 
-    // Errors: those of runtime/io/listener.h and layers_of.
+    // Errors: those of runtime/io/sockets/listener.h and layers_of.
     static base::Result<std::unique_ptr<Listener>> open(io::Loop& loop, Target at, Shared shared,
                                                         GetSecurity security, OnReady on_ready);
     ~Listener();

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/address.h"
-#include "runtime/io/endpoint.h"
+#include "runtime/io/sockets/endpoint.h"
 
 namespace jetway::transport {
 

@@ -13,8 +13,8 @@
 
 #include "protocols/http/upgrade.h"
 #include "protocols/http/websocket_message.h"
-#include "runtime/io/stream.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::transport {
 

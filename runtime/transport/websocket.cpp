@@ -6,7 +6,7 @@
 #include "base/ensure.h"
 #include "protocols/http/upgrade.h"
 #include "protocols/http/websocket.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::transport {
 

@@ -1,5 +1,5 @@
 # For programs with a router inside (docs/embedding.md). The include paths of earlier releases work too:
-# "daemon/server.h", "router/control_requests.h", "faces/http/http.h".
+# "daemon/server.h", "router/control_requests.h", "faces/http/http.h", "runtime/io/loop.h".
 set(earlier_paths ${PROJECT_BINARY_DIR}/earlier-include)
 target_include_directories(jetway_daemon INTERFACE ${PROJECT_SOURCE_DIR}/runtime ${earlier_paths})
 target_compile_features(jetway_daemon INTERFACE cxx_std_20)
@@ -17,6 +17,10 @@ endforeach()
 foreach(folder ${daemon_folders})
   jetway_forward_headers(daemon runtime/daemon/${folder})
   jetway_forward_headers(runtime/daemon runtime/daemon/${folder})
+endforeach()
+foreach(folder ${io_folders})
+  jetway_forward_headers(io runtime/io/${folder})
+  jetway_forward_headers(runtime/io runtime/io/${folder})
 endforeach()
 jetway_forward_headers(faces/http protocols/http)
 foreach(folder router/services router/streams router/discovery faces/mounts faces/ingress protocols/http

@@ -1,8 +1,10 @@
 # C++ programs as users of earlier releases have them. test_programs.py runs them.
 add_executable(compat-embedded df4afa6/embedded.cpp)
 target_link_libraries(compat-embedded PRIVATE jetway_daemon)
+add_library(compat-include-paths OBJECT ef14ef45/embedded.cpp)  # it only has to compile
+target_link_libraries(compat-include-paths PRIVATE jetway_daemon)
 add_executable(compat-client 178577a/client.cpp)
 target_link_libraries(compat-client PRIVATE jetway::client)
-foreach(program compat-embedded compat-client)
+foreach(program compat-embedded compat-include-paths compat-client)
   target_compile_options(${program} PRIVATE -O0)
 endforeach()

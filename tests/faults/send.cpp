@@ -8,7 +8,7 @@
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
-#include "runtime/io/signals.h"
+#include "runtime/io/loop/signals.h"
 #include "tests/faults/numbered.h"
 #include "tests/faults/numbers.h"
 #include "tests/faults/plain_client.h"

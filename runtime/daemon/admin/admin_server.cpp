@@ -8,7 +8,7 @@
 #include "router/connections/permissions.h"
 #include "runtime/daemon/admin/http_connection.h"
 #include "runtime/daemon/admin/scrape.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

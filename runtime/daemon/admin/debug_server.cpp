@@ -8,7 +8,7 @@
 #include "envelope/packer.h"
 #include "faces/console/debug_session.h"
 #include "router/connections/permissions.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

@@ -11,7 +11,7 @@
 
 #include "protocols/http/http.h"
 #include "runtime/daemon/clients.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

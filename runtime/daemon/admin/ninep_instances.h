@@ -19,7 +19,7 @@
 #include "faces/mounts/mount.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/instance_probes.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

@@ -6,7 +6,7 @@
 
 #include "envelope/packer.h"
 #include "router/connections/permissions.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

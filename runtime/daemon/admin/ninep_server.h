@@ -19,7 +19,7 @@
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/listeners.h"
 #include "runtime/daemon/in_process.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

@@ -10,7 +10,7 @@
 #include "base/pending_requests.h"
 #include "faces/console/request.h"
 #include "runtime/daemon/in_process.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

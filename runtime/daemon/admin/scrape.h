@@ -13,7 +13,7 @@
 #include "faces/http/scrape_plan.h"
 #include "protocols/http/client.h"
 #include "runtime/daemon/carriers.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

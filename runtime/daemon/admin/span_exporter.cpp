@@ -4,7 +4,7 @@
 #include <random>
 #include <utility>
 
-#include "runtime/io/tls_context.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::daemon {
 

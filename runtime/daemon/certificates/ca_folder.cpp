@@ -9,10 +9,10 @@
 #include "envelope/digest.h"
 #include "protocols/enrollment/validity.h"
 #include "router/links/revocations.h"
-#include "runtime/io/file.h"
-#include "runtime/io/file_lock.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/files/file_lock.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::daemon {
 

@@ -14,7 +14,7 @@
 
 #include "envelope/records.h"
 #include "protocols/enrollment/invitation.h"
-#include "runtime/io/issuer.h"
+#include "runtime/io/tls/issuer.h"
 
 namespace jetway::daemon {
 

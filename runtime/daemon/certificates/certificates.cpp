@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 namespace {

@@ -8,7 +8,7 @@
 #include "base/report.h"
 #include "base/result.h"
 #include "config/deployment.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::daemon {
 

@@ -1,7 +1,7 @@
 #include "runtime/daemon/certificates/end_to_end.h"
 
 #include "runtime/daemon/clients.h"
-#include "runtime/io/tls_stream.h"
+#include "runtime/io/tls/tls_stream.h"
 
 namespace jetway::daemon {
 

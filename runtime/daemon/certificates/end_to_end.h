@@ -11,7 +11,7 @@
 
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/streams/byte_streams.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::daemon {
 

@@ -7,8 +7,8 @@
 
 #include "envelope/frame.h"
 #include "protocols/enrollment/message.h"
-#include "runtime/io/stream.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::daemon {
 

@@ -8,7 +8,7 @@
 #include "config/state_files.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/state_folders.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

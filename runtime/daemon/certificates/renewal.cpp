@@ -1,7 +1,7 @@
 #include "runtime/daemon/certificates/renewal.h"
 
 #include "protocols/enrollment/validity.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "runtime/io/interface_hosts.h"
+#include "runtime/io/sockets/interface_hosts.h"
 
 namespace jetway::daemon {
 

@@ -14,7 +14,7 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/discovery/etcd.h"
 #include "runtime/daemon/discovery/introduction.h"
-#include "runtime/io/lookup.h"
+#include "runtime/io/lookup/lookup.h"
 
 namespace jetway::daemon {
 

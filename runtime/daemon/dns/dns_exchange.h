@@ -12,9 +12,9 @@
 #include <memory>
 
 #include "protocols/names/message.h"
-#include "runtime/io/datagrams.h"
-#include "runtime/io/dialler.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/datagrams.h"
+#include "runtime/io/sockets/dialler.h"
 
 namespace jetway::daemon {
 

@@ -2,8 +2,8 @@
 
 #include "protocols/names/resolv_conf.h"
 #include "router/domain_sources.h"
-#include "runtime/io/file.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::daemon {
 

@@ -11,7 +11,7 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/daemon/stored_file.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::daemon {
 

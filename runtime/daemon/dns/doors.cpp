@@ -5,7 +5,7 @@
 
 #include "base/address.h"
 #include "envelope/address.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

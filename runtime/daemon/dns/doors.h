@@ -17,9 +17,9 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/stored_file.h"
 #include "runtime/daemon/streams/byte_streams.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/steering.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/listener.h"
+#include "runtime/io/sockets/steering.h"
 
 namespace jetway::daemon {
 

@@ -8,8 +8,8 @@
 
 #include "base/address.h"
 #include "runtime/daemon/dns/resolv_watcher.h"
-#include "runtime/io/file.h"
-#include "runtime/io/interface_hosts.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/sockets/interface_hosts.h"
 
 namespace jetway::daemon {
 

@@ -25,10 +25,10 @@
 #include "runtime/daemon/dns/doors.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/daemon/listen_retry.h"
-#include "runtime/io/datagrams.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/timer.h"
+#include "runtime/io/sockets/datagrams.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::daemon {
 

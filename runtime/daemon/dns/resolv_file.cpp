@@ -10,10 +10,10 @@
 #include <filesystem>
 
 #include "runtime/daemon/dns/resolved_upstream.h"
-#include "runtime/io/file.h"
-#include "runtime/io/handle.h"
-#include "runtime/io/lookup.h"
-#include "runtime/io/process.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/handle.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::daemon {
 

@@ -14,7 +14,7 @@
 #include "base/result.h"
 #include "config/deployment.h"
 #include "protocols/names/takeover.h"
-#include "runtime/io/descriptor.h"
+#include "runtime/io/loop/descriptor.h"
 
 namespace jetway::daemon {
 

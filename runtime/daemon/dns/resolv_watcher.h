@@ -12,7 +12,7 @@
 
 #include "base/report.h"
 #include "runtime/daemon/dns/resolv_file.h"
-#include "runtime/io/background.h"
+#include "runtime/io/loop/background.h"
 
 namespace jetway::daemon {
 

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <map>
 
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

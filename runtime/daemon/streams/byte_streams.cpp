@@ -11,8 +11,8 @@
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/instance_probes.h"
 #include "runtime/daemon/streams/proxy_header.h"
-#include "runtime/io/file.h"
-#include "runtime/io/issuer.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/tls/issuer.h"
 #include "runtime/transport/data_stream.h"
 
 namespace jetway::daemon {

@@ -20,8 +20,8 @@
 #include "runtime/daemon/streams/service_proxy.h"
 #include "runtime/daemon/streams/stream_socket.h"
 #include "runtime/daemon/streams/waiting_callers.h"
-#include "runtime/io/dialler.h"
-#include "runtime/io/local_peers.h"
+#include "runtime/io/sockets/dialler.h"
+#include "runtime/io/sockets/local_peers.h"
 
 namespace jetway::daemon {
 

@@ -5,7 +5,7 @@
 
 #include "envelope/address.h"
 #include "protocols/http/headers.h"
-#include "runtime/io/stream_pair.h"
+#include "runtime/io/sockets/stream_pair.h"
 
 namespace jetway::daemon {
 

@@ -7,7 +7,7 @@
 #include "base/ipv4.h"
 #include "faces/ingress/quoting.h"
 #include "router/services/words.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
 

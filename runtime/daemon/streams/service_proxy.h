@@ -18,7 +18,7 @@
 #include "faces/ingress/service_proxy.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/haproxy/control.h"
-#include "runtime/io/listener.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::daemon {
 

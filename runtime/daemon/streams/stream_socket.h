@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "router/stream_ends/stream_end.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/stream.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::daemon {
 

@@ -13,7 +13,7 @@
 #include "envelope/frame.h"
 #include "envelope/packer.h"
 #include "runtime/client/client.h"
-#include "runtime/io/listener.h"
+#include "runtime/io/sockets/listener.h"
 
 namespace jetway::client {
 

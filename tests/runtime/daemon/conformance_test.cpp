@@ -3,7 +3,7 @@
 #include "envelope/envelope.h"
 #include "envelope/hello.h"
 #include "runtime/daemon/in_process.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 #include "speaker.h"
 
 namespace jetway::transport {

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "fixtures.h"
-#include "runtime/io/file.h"
-#include "runtime/io/issuer.h"
-#include "runtime/io/tls_context.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/tls/issuer.h"
+#include "runtime/io/tls/tls_context.h"
 
 namespace jetway::io {
 

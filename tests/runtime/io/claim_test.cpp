@@ -1,4 +1,4 @@
-#include "runtime/io/claim.h"
+#include "runtime/io/processes/claim.h"
 
 #include <doctest/doctest.h>
 #include <unistd.h>

@@ -12,10 +12,10 @@
 #include <string>
 #include <vector>
 
-#include "runtime/io/dialler.h"
-#include "runtime/io/listener.h"
-#include "runtime/io/loop.h"
-#include "runtime/io/stream.h"
+#include "runtime/io/loop/loop.h"
+#include "runtime/io/sockets/dialler.h"
+#include "runtime/io/sockets/listener.h"
+#include "runtime/io/sockets/stream.h"
 
 namespace jetway::io {
 

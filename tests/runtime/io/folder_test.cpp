@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 #include "tests/runtime/io/fixtures.h"
 
 namespace jetway::io {

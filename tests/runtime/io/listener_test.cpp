@@ -1,4 +1,4 @@
-#include "runtime/io/listener.h"
+#include "runtime/io/sockets/listener.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -10,8 +10,8 @@
 #include <fstream>
 
 #include "fixtures.h"
-#include "runtime/io/endpoint.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/sockets/endpoint.h"
 
 namespace jetway::io {
 namespace {

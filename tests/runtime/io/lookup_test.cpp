@@ -1,4 +1,4 @@
-#include "runtime/io/lookup.h"
+#include "runtime/io/lookup/lookup.h"
 
 #include <algorithm>
 

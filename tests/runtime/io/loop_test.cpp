@@ -3,9 +3,9 @@
 #include <csignal>
 
 #include "fixtures.h"
-#include "runtime/io/loop_state.h"
-#include "runtime/io/signals.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/loop_state.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::io {
 TEST_SUITE_BEGIN("io.loop");

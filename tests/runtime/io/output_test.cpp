@@ -1,4 +1,4 @@
-#include "runtime/io/output.h"
+#include "runtime/io/processes/output.h"
 
 #include <fcntl.h>
 #include <pty.h>

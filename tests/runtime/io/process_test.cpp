@@ -1,4 +1,4 @@
-#include "runtime/io/process.h"
+#include "runtime/io/processes/process.h"
 
 #include <sys/wait.h>
 
@@ -6,7 +6,7 @@
 #include <fstream>
 
 #include "fixtures.h"
-#include "runtime/io/file.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::io {
 namespace {

@@ -1,11 +1,11 @@
-#include "runtime/io/state_file.h"
+#include "runtime/io/files/state_file.h"
 
 #include <unistd.h>
 
 #include <atomic>
 #include <thread>
 
-#include "runtime/io/file_lock.h"
+#include "runtime/io/files/file_lock.h"
 #include "tests/runtime/io/fixtures.h"
 
 namespace jetway::io {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "fixtures.h"
-#include "runtime/io/timer.h"
+#include "runtime/io/loop/timer.h"
 
 namespace jetway::io {
 

@@ -1,4 +1,4 @@
-#include "runtime/io/stream_pair.h"
+#include "runtime/io/sockets/stream_pair.h"
 
 #include "fixtures.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "runtime/io/local_peers.h"
+#include "runtime/io/sockets/local_peers.h"
 #include "stream_checks.h"
 
 namespace jetway::io {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "certificates.h"
-#include "runtime/io/tls_stream.h"
+#include "runtime/io/tls/tls_stream.h"
 
 namespace jetway::io {
 

@@ -1,4 +1,4 @@
-// A WebSocket between a real Listener and a real Dialler. It must behave as runtime/io/stream.h
+// A WebSocket between a real Listener and a real Dialler. It must behave as runtime/io/sockets/stream.h
 // says. Also tests the upgrade and the Close with a plain socket at the other side.
 #include <algorithm>
 
