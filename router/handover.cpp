@@ -64,8 +64,9 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempt, ticket, request, state, text, has
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(KeptAnswer, tag, service, is_protected, loss_timeout, release,
                                    release_timeout, machine, may_have_arrived, has_known_receiver,
                                    body, flags, hops, is_released)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(KeptJobs, incarnations, owned, attempts, answers, seen,
-                                   concluded)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempts::Unmatched, request, service, id, since)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempts::Stored, attempts, seen, orphans, strays)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(KeptJobs, incarnations, owned, attempts, answers, concluded)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;

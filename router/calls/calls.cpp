@@ -10,26 +10,6 @@ namespace {
 
 constexpr std::string_view cancelled_code = "cancelled";
 
-// A worker's router sends an answer without a tag if it is very large, or if that router has lost
-// the ticket. The request must not get a second outcome.
-void conclude_if_untagged(JobKeeper& jobs, const Transit& answer, base::Instant now) {
-    OwnedJobs& owned = jobs.owned();
-    if (answer.job_role != JobRole::none || owned.jobs().empty()) {
-        return;
-    }
-    const JobId id = owned.find_running({answer.view.destination, answer.view.in_reply_to});
-    if (id == 0) {
-        return;
-    }
-    const SentAttempt& attempt = owned.attempts().at(owned.jobs().at(id).attempt);
-    const JobPeer sender{std::string(envelope::split_address(answer.view.source).machine),
-                         answer.trust == Trust::tunnel};
-    if (!attempt.request.is_hairpin() &&
-        sender.speaks_for(attempt.machine, attempt.request.is_protected)) {
-        owned.end(id, now);
-    }
-}
-
 }  // namespace
 
 // --- Requests and answers
@@ -136,7 +116,6 @@ void Calls::on_answer(Transit& answer, base::Instant now) {
     in_flight_.note_answer(view, now);
     pools_.note_answer(answer, now);
     if (answer.origin == Origin::router) {
-        conclude_if_untagged(jobs(), answer, now);
         return;
     }
     const std::uint64_t request = envelope::RequestKey(view.destination, view.in_reply_to).hash();

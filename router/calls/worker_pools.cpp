@@ -53,7 +53,7 @@ WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key) {
     return found->second;
 }
 
-// Until then, the jobs wait for workers whose machines are unreachable.
+// Returns the time at which jobs stop waiting for workers whose machines are unreachable.
 base::Instant WorkerPools::outage_ends(const PoolKey& key) const {
     const std::optional<base::Instant> since =
         returning_.machines().unreachable_since(key.name, key.machine);

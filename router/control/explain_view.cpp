@@ -172,7 +172,7 @@ Json open_breakers(const RouteTable& table, const ServiceEntry* service, base::I
 // A pool takes jobs that the route table would refuse, as in Calls::take_for_pool().
 void decide_without_worker(const RouterState& router, const Destination& to,
                            std::string_view source, Decision& decision) {
-    if (decision.outcome != Decision::Outcome::refused ||
+    if ((decision.outcome != Decision::Outcome::refused && to.service != nullptr) ||
         decision.refusal == Refusal::bad_envelope || to.address.everywhere()) {
         return;
     }

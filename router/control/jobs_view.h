@@ -1,4 +1,4 @@
-// What the flag `jobs` adds to the answer to `pools`.
+// A router lists its jobs in the answer to `pools`, if the request has the flag `jobs`.
 #pragma once
 
 #include "envelope/json.h"
@@ -6,7 +6,7 @@
 
 namespace jetway::router {
 
-// `jobs`, `jobsLeftOut` and `attempts`. An empty `service` stands for all pools.
+// Returns `jobs`, `jobsLeftOut` and `attempts`. An empty `service` stands for all pools.
 envelope::Json jobs_json(const RouterState& router, std::string_view service);
 
 }  // namespace jetway::router

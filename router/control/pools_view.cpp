@@ -53,6 +53,9 @@ std::map<std::string, Pool> find_pools(const RouterState& router) {
         all.try_emplace(name);
     }
     for (const auto& [id, answer] : keeper.answers().all()) {
+        if (answer.tag.owner.empty() && !all.contains(answer.service)) {
+            continue;  // an orphan's service may be no pool
+        }
         Pool& pool = all[answer.service];
         ++pool.kept_answers;
         pool.kept_bytes += answer.body->size();

@@ -273,6 +273,7 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
             transit.needs_no_error = true;
             return refuser_.refuse(transit, Refusal::link_lost, "its job is sent again", now);
         }
+        calls_.jobs().on_untagged_answer(transit, now);
         calls_.on_answer(transit, now);
     }
     const Destination to = find(transit);

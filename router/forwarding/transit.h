@@ -25,7 +25,7 @@ enum class Origin { service, router, self };
 // of a tunnel, or nobody.
 enum class Trust : std::uint8_t { local, tunnel, link };
 
-// What an envelope is to JobKeeper.
+// JobKeeper handles an envelope and its refusal according to this role.
 enum class JobRole : std::uint8_t {
     none,
     owned,    // a job at its caller's router

@@ -38,7 +38,7 @@ public:
     // The connection that takes a small frame for a link at once, without becoming congested. Or
     // nullptr.
     Connection* carrier_with_room(const Neighbour& to, std::size_t size) {
-        Connection* carrier = connections_.find(to.terminal);
+        Connection* carrier = carrier_of(to);
         return carrier != nullptr && has_room(*carrier, size) && !to.fair_queue.has_flows() &&
                        kept(to) + size <= options_.unacknowledged / 2
                    ? carrier

@@ -219,6 +219,8 @@ void JobAttempts::on_ended(JobId id, std::string_view failure, base::Instant now
         attempt->text.clear();
     } else if (attempt != nullptr && attempt->state == finished) {
         set_state(*attempt, undeliverable, failure, now);
+    } else if (!failure.empty()) {  // a search must not take a refused orphan for a delivered one
+        std::erase_if(orphans_, [id](const Unmatched& one) { return one.id == id; });
     }
 }
 
@@ -400,8 +402,18 @@ void JobAttempts::review(bool is_beat, base::Instant now) {
     });
 }
 
-void JobAttempts::restore(std::map<JobId, JobAttempt> attempts, base::Instant now) {
-    attempts_ = std::move(attempts);
+void JobAttempts::restore(Stored stored, base::Duration shift, base::Instant now) {
+    attempts_ = std::move(stored.attempts);
+    orphans_ = std::move(stored.orphans);
+    strays_ = std::move(stored.strays);
+    for (std::deque<Unmatched>* list : {&orphans_, &strays_}) {
+        for (Unmatched& one : *list) {
+            one.since += shift;
+        }
+    }
+    for (const JobId id : stored.seen) {
+        seen_.add(id);
+    }
     std::set<JobId> kept;
     running_.for_each([&kept](const PoolJob& job) { kept.insert(job.attempt); });
     for (auto& [id, attempt] : attempts_) {

@@ -34,6 +34,20 @@ public:
     // Tells a worker of this machine that no answer is wanted.
     using Cancel = std::function<void(const PoolJob& job, base::Instant now)>;
 
+    // An answer without a ticket, or a ticket whose worker has vanished and may yet answer.
+    struct Unmatched {
+        std::uint64_t request = 0;  // the hash of its key
+        std::string service;
+        JobId id = 0;
+        base::Instant since{};
+    };
+    struct Stored {
+        std::map<JobId, JobAttempt> attempts;
+        std::vector<JobId> seen;
+        std::deque<Unmatched> orphans;
+        std::deque<Unmatched> strays;
+    };
+
     // All of these must outlive this object.
     JobAttempts(JobPeers& peers, KeptAnswers& answers, PoolJobs& running, Cancel cancel,
                 base::Instant now)
@@ -62,18 +76,11 @@ public:
     void review(bool is_beat, base::Instant now);
     void spare_all(base::Instant until) { spared_until_ = until; }
 
-    void restore(std::map<JobId, JobAttempt> attempts, base::Instant now);
-    RecentIds& seen() { return seen_; }
+    Stored store() const { return {attempts_, seen_.all(), orphans_, strays_}; }
+    void restore(Stored stored, base::Duration shift, base::Instant now);
     const std::map<JobId, JobAttempt>& all() const { return attempts_; }
 
 private:
-    // An answer without a ticket, or a ticket whose worker has vanished and may yet answer.
-    struct Unmatched {
-        std::uint64_t request = 0;  // the hash of its key
-        std::string service;
-        JobId id = 0;
-        base::Instant since{};
-    };
     static void add_to(std::deque<Unmatched>& list, Unmatched one);
     static JobId take_from(std::deque<Unmatched>& list, const envelope::RequestKey& request,
                            std::string_view service, base::Instant now);

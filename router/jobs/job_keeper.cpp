@@ -84,6 +84,21 @@ bool JobKeeper::overrules(const envelope::EnvelopeView& answer, base::Instant no
     return true;
 }
 
+void JobKeeper::on_untagged_answer(const Transit& answer, base::Instant now) {
+    const JobId id = owned_.jobs().empty()
+                         ? 0
+                         : owned_.find_running({answer.view.destination, answer.view.in_reply_to});
+    if (id == 0) {
+        return;
+    }
+    const SentAttempt& attempt = owned_.attempts().at(owned_.jobs().at(id).attempt);
+    const JobPeer sender{source_machine_of(answer.view), answer.trust == Trust::tunnel};
+    if (!attempt.request.is_hairpin() &&
+        sender.speaks_for(attempt.machine, attempt.request.is_protected)) {
+        owned_.end(id, now);
+    }
+}
+
 void JobKeeper::fail_for_owner(const PoolJob& job, const envelope::ErrorFields& error,
                                base::Instant now) {
     answers_.keep_error({.tag = {job.job_id, peers_.new_id(), job.machine},
@@ -220,14 +235,14 @@ void JobKeeper::stop(base::Instant now) {
 
 KeptJobs JobKeeper::store() {
     answers_.stop();
-    return {peers_.incarnations(), owned_.store(),         attempts_.all(),
-            answers_.store(),      attempts_.seen().all(), gate_.concluded().all()};
+    return {peers_.incarnations(), owned_.store(), attempts_.store(), answers_.store(),
+            gate_.concluded().all()};
 }
 
 void JobKeeper::restore(KeptJobs kept, base::Duration shift, base::Instant now) {
     peers_.set_predecessors(std::move(kept.incarnations));
     owned_.restore(std::move(kept.owned), shift, now);
-    attempts_.restore(std::move(kept.attempts), now);
+    attempts_.restore(std::move(kept.attempts), shift, now);
     for (KeptAnswer& answer : kept.answers) {
         answer.kept_at = answer.send_at = now;
         answer.is_counted = true;
@@ -235,9 +250,6 @@ void JobKeeper::restore(KeptJobs kept, base::Duration shift, base::Instant now) 
         if (answer.body != nullptr) {
             answers_.put(std::move(answer));
         }
-    }
-    for (const JobId id : kept.seen) {
-        attempts_.seen().add(id);
     }
     for (const JobId id : kept.concluded) {
         gate_.concluded().add(id);

@@ -14,13 +14,12 @@
 
 namespace jetway::router {
 
-// What a router that stops leaves for its successor.
+// A router that stops hands this state to its successor.
 struct KeptJobs {
     std::vector<std::uint64_t> incarnations{};
     OwnedJobs::Stored owned{};
-    std::map<JobId, JobAttempt> attempts{};
+    JobAttempts::Stored attempts{};
     std::vector<KeptAnswer> answers{};
-    std::vector<JobId> seen{};
     std::vector<JobId> concluded{};
 };
 
@@ -38,6 +37,9 @@ public:
     void on_notes(const Transit& notice, base::Instant now);
     // True for the error of an older relay about a job that its owner will send again.
     bool overrules(const envelope::EnvelopeView& answer, base::Instant now);
+    // A worker's router sends an answer without a tag if it is very large, or if that router has lost
+    // the ticket. This ends the request, so that it gets no second outcome.
+    void on_untagged_answer(const Transit& answer, base::Instant now);
     // The owner of a watched job has stopped, and has not come back.
     void fail_for_owner(const PoolJob& job, const envelope::ErrorFields& error, base::Instant now);
     // The policy's timeout of a job is over, and its receiver gets that error.

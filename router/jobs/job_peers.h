@@ -88,7 +88,7 @@ public:
     }
     base::Instant lost_at(std::string_view machine, base::Instant heard_at,
                           base::Duration loss_timeout) const;
-    // How long so many bytes may be in flight on a path that works.
+    // Returns the time that a slow but working path may need for so many bytes.
     static base::Duration transfer_timeout(std::size_t bytes, std::uint32_t earlier_tries);
 
     void post(const JobPeer& to, JobNote note, base::Instant now);

@@ -1,4 +1,4 @@
-// What routers write about the jobs that they own: docs/protocol.md, "Job ownership".
+// Routers tell each other about jobs in these formats: docs/protocol.md, "Job ownership".
 //
 // A job carries a JobTicket to its worker's router, and an outcome carries an OutcomeTag to its
 // receiver's router. Each is the first key of the envelope, and no client ever sees it.

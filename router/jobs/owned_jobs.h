@@ -56,7 +56,7 @@ public:
         std::uint64_t reruns = 0;
         std::uint64_t lost = 0;  // jobs that have failed with their worker
     };
-    // What the pools' queues have to do.
+    // WorkerPools takes the `withdrawn` jobs out of its queues, and puts the `requeued` ones back.
     struct Changes {
         std::set<JobId> withdrawn;
         std::vector<WaitingQueue::Entry> requeued;

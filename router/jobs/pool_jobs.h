@@ -1,4 +1,5 @@
-// PoolJobs: the jobs of worker pools that have left this router and have no answer yet.
+// PoolJobs: the unanswered jobs of this machine's workers, and those that this router watches
+// without owning them.
 #pragma once
 
 #include <functional>

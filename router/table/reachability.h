@@ -38,7 +38,7 @@ public:
     base::Instant expected_until(std::string_view machine) const;
     std::vector<std::string> expected(base::Instant now) const;
 
-    // What absent machines had of a service, or of a `?capability`.
+    // The router remembers which absent machines offered a service or a `?capability`.
     struct Departed {
         std::string service;
         std::vector<std::string> machines;  // with an instance; the last one has left last
@@ -47,7 +47,8 @@ public:
         std::string pool_machine;
     };
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
-    // Since when `machine` is unreachable. If that is empty: the last machine with the service.
+    // Returns when `machine` became unreachable. Without a machine, it returns the latest such time
+    // among the absent machines that offered the service.
     std::optional<base::Instant> unreachable_since(std::string_view service,
                                                    std::string_view machine) const;
 

@@ -1,4 +1,4 @@
-"""What users see of jobs: their list, their attempts, their metrics, and pools without a worker."""
+"""Users can see jobs, their attempts and their metrics, and also pools without a worker."""
 
 import json
 import signal

@@ -166,6 +166,12 @@ TEST_SUITE("sim.jobs") {
             farm.set_online(gpu, false);  // so the answers come before any news of the mesh
             farm.world.start(gpu, 2'000);
             farm.pass(seconds(6));
+            REQUIRE(farm.at(gpu).calls().jobs().answers().all().size() == 2);
+            if (variant % 3 == 0) {  // a graceful restart must keep these orphans, too
+                farm.world.shut_down(gpu, seconds(1));
+                REQUIRE(farm.reaches([&] { return !farm.world.host(gpu).router; }, seconds(2)));
+                farm.world.start(gpu, 3'000);
+            }
             farm.set_online(gpu, true);
             farm.pass(seconds(60));
             CHECK(farm.count("") == 4);

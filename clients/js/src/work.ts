@@ -1,4 +1,4 @@
-// What a handler gets besides the envelope: its signal, its deadline, its attempt, and the caller's parts.
+// Besides the envelope, a handler gets its signal, its deadline, its attempt, and the caller's parts.
 
 import type { Envelope, Served } from "./envelope.js";
 import { JetwayError } from "./error.js";
