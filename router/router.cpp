@@ -503,7 +503,10 @@ void Router::record(const Cause& cause) {
                             view->catalog->stopping) ||
                            (before != nullptr && before->reachable() && before->stopping);
         if (stops && !peering_.stopped()) {
-            restart_.returning().on_stop_heard(now_);
+            base::Duration slowest{};
+            neighbours().for_each(
+                [&slowest](const Neighbour& one) { slowest = std::max(slowest, one.round_trip); });
+            restart_.returning().on_stop_heard(now_, slowest);
         }
         if (options_.history == 0) {
             continue;

@@ -143,9 +143,11 @@ void Applies::check_calls() {
         const Ledger::Entry& entry = stage_.ledger.entries().at(number);
         return entry.delivered + entry.refused > 0;
     };
-    const base::Instant deadline = world_.now() + guarded_call_timeout;
+    const base::Instant since = world_.now();
+    base::Instant deadline = since + guarded_call_timeout;
     while (!std::ranges::all_of(numbers, has_outcome) && world_.now() < deadline) {
         stage_.pass(std::chrono::milliseconds(250));
+        deadline = stage_.has_backlog(since) ? world_.now() + guarded_call_timeout : deadline;
     }
     const HostId provider = services_.back()->host();
     const std::string& whole = world_.host(provider).records.obeyed().back().text;

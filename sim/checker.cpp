@@ -365,6 +365,11 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
     return least_costs(world, cost_graph(world), from);
 }
 
+bool has_jobs(const router::Router& router) {
+    const router::JobKeeper& jobs = router.calls().jobs();
+    return !jobs.owned().attempts().empty() || !jobs.attempts().all().empty();
+}
+
 // Checks that each link has delivered everything that was sent over it, and has both connections.
 std::string Checker::unsettled_sessions(const World& world, HostId id) {
     const router::Router& router = *world.host(id).router;
@@ -401,9 +406,11 @@ std::string Checker::unsettled_sessions(const World& world, HostId id) {
     if (!options_.tunnels) {
         return wrong;
     }
+    // While a job runs, the notes about it are under way all the time.
+    const std::size_t notes_bytes = has_jobs(router) ? 1'024 : 0;
     for (const router::LinkId tunnel : router.neighbours().tunnels()) {
         if (const router::Neighbour& ours = *router.neighbours().find(tunnel);
-            ours.kept_bytes() > 0) {
+            ours.kept_bytes() > notes_bytes) {
             wrong = world.host(id).name + " has envelopes in its tunnel to " + ours.machine;
         }
     }

@@ -121,4 +121,7 @@ private:
 // The lowest cost from one host to every host; envelope::infinity if there is no way.
 std::vector<std::uint32_t> least_costs(const World& world, HostId from);
 
+// Returns true if the router owns a job of a pool, or has one for a worker.
+bool has_jobs(const router::Router& router);
+
 }  // namespace jetway::sim

@@ -241,7 +241,9 @@ void FlowLoad::finish() {
             const router::Router* router = stage_.world.host(host).router.get();
             for (HostId peer = 0; router != nullptr && peer < stage_.plan.machines(); ++peer) {
                 const router::Neighbour* link = router->neighbours().direct_to(stage_.name(peer));
-                if (link != nullptr && link->since <= quiet_since) {
+                // A hairpin waits long for a receiver that is gone, and its notes use the link.
+                if (link != nullptr && link->since <= quiet_since &&
+                    !(has_jobs(*router) && stage_.plan.has(Fault::gone))) {
                     return stage_.name(host) + " keeps an idle direct link to " + stage_.name(peer);
                 }
             }

@@ -62,7 +62,10 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
     if (failure.needs_every_instance) {
         return std::ranges::any_of(failure.instances, has_left);
     }
-    return (failure.error.code == "no-instance" || failure.error.code == "no-route") &&
+    // The refusal of a possible duplicate has the code `link-lost` instead.
+    const base::Error& error = failure.error;
+    return (error.code == "no-instance" || error.code == "no-route" ||
+            error.detail.ends_with("no other way leads there; it may have arrived")) &&
            std::ranges::all_of(failure.instances, has_left);
 }
 

@@ -78,11 +78,31 @@ void Operations::upgrade() {
     }
 }
 
+namespace {
+
+// Returns true if a router reaches a neighbour through `host`, because their own link is suspect.
+bool is_detour(const World& world, HostId host) {
+    bool is_used = false;
+    for (HostId id = 0; id < world.hosts(); ++id) {
+        if (const router::Router* router = world.host(id).router.get()) {
+            router->neighbours().for_each([&](const router::Neighbour& link) {
+                const gossip::LearnedRoute* route = router->gossip().selected(link.machine);
+                is_used = is_used || (link.is_suspect && route != nullptr && route->hops > 1 &&
+                                      world.neighbour(id, route->link) == host);
+            });
+        }
+    }
+    return is_used;
+}
+
+}  // namespace
+
 // A drained machine relays nothing, so it cuts off the machines that depend on it.
 bool Operations::carries_others(HostId host) const {
     const Topology& topology = stage_.plan.topology;
     if (!topology.seeds.empty()) {
-        return topology.machines[host].site == 0 && topology.machines[host].relays;
+        return (topology.machines[host].site == 0 && topology.machines[host].relays) ||
+               is_detour(stage_.world, host);
     }
     return std::ranges::count_if(topology.links, [host](const Link& link) {
                return link.a == host || link.b == host;

@@ -156,7 +156,7 @@ base::Duration Recovery::await_rest() {
     std::string why;
     for (base::Instant deadline = since + timeout; world_.now() < deadline && stage_.is_good();) {
         stage_.pass(rest_check_interval);
-        if (has_progress()) {  // senders are held while a backlog is worked off
+        if (has_progress() || stage_.has_backlog(since)) {
             deadline = std::max(deadline, world_.now() + timeout);
         }
         if (why = why_restless(); !why.empty()) {
@@ -177,9 +177,10 @@ base::Duration Recovery::await_rest() {
 }
 
 void Recovery::await_outcomes() {
+    const base::Instant since = world_.now();
     base::Instant deadline = world_.now() + outcome_timeout;
     while (world_.now() < deadline && stage_.is_good()) {
-        if (has_progress()) {
+        if (has_progress() || (unfinished_ > 0 && stage_.has_backlog(since))) {
             deadline = world_.now() + outcome_timeout;
         } else if (unfinished_ == 0) {
             return;

@@ -69,6 +69,21 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
     judge.on_failure(failure);
 }
 
+bool Stage::has_backlog(base::Instant since) const {
+    const auto is_backed_up = [this](HostId from, HostId to, std::uint64_t bytes_per_second) {
+        const router::Router* router = world.host(from).router.get();
+        const auto* link = router != nullptr ? router->neighbours().to(name(to)) : nullptr;
+        const auto* second =
+            link != nullptr ? router->connections().find(link->stream_terminal) : nullptr;
+        return second != nullptr && second->terminal.output().size() > bytes_per_second;
+    };
+    return world.now() - since < std::chrono::minutes(10) &&
+           std::ranges::any_of(plan.topology.links, [&](const Link& link) {
+               return link.bandwidth > 0 && (is_backed_up(link.a, link.b, link.bandwidth) ||
+                                             is_backed_up(link.b, link.a, link.bandwidth));
+           });
+}
+
 std::uint64_t Stage::returned() const {
     std::uint64_t sum = 0;
     for (HostId host = 0; host < world.hosts(); ++host) {

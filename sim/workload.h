@@ -30,6 +30,9 @@ struct Stage {
     base::Instant any_time(base::Random& random, base::Instant until) const;
     void pass(base::Duration time) const { world.run_until(world.now() + time); }
     bool is_good() const { return judge.violation().empty() && checker.violation().empty(); }
+    // Returns true while a thin link works off a long queue. No wait for an outcome ends meanwhile,
+    // unless it began at `since`, too long ago.
+    bool has_backlog(base::Instant since) const;
     // The service attaches within a moment.
     Service& add_service(HostId host, std::vector<std::string> names, bool answers);
     base::Instant pool_changed_at{};  // when a pool last got another policy

@@ -561,7 +561,7 @@ void Peering::on_ack(Connection& connection, base::ByteView body, base::Instant 
     std::uint64_t count = 0;
     Neighbour* neighbour = neighbours_.find(connection.neighbour);
     if (neighbour == nullptr || !cursor.read_unsigned(count) || !cursor.at_end() ||
-        !neighbour->session.on_ack(count)) {
+        (neighbour->is_opening && count > 0) || !neighbour->session.on_ack(count)) {
         listener_.close(connection, "bad-frame",
                         "ACK must be the number of ENVELOPE frames received");
         return;

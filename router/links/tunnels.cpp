@@ -38,13 +38,14 @@ base::Result<Neighbour*> Tunnels::to(std::string_view machine, base::Instant now
     return &tunnel;
 }
 
-// The HELLO crosses links that may stall for `dead_after`, and then go on.
+// The HELLO may wait in the long queue of a thin link. If the other machine has failed, the stream
+// under the tunnel breaks earlier.
 Connection* Tunnels::open_connection(Arrival arrival, base::Instant now) {
     Connection* connection =
         is_stopped_
             ? nullptr
             : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
-                                   std::move(arrival), now, of_.options.terminal.dead_after);
+                                   std::move(arrival), now, 4 * of_.options.terminal.dead_after);
     if (connection != nullptr) {
         connection->kind = LinkKind::tunnel;
         of_.connections.arm(*connection);

@@ -7,7 +7,15 @@ namespace jetway::router {
 namespace {
 constexpr base::Duration route_spread_timeout = std::chrono::seconds(3);
 constexpr base::Duration reroute_timeout = std::chrono::seconds(6);
+constexpr base::Duration fast_round_trip_max = std::chrono::milliseconds(50);
+constexpr base::Duration slow_link_delay_max = std::chrono::seconds(5);
 }  // namespace
+
+// Across a slow link, a router needs many round trips to empty its queues, and then to link again.
+void Returning::on_stop_heard(base::Instant now, base::Duration round_trip) {
+    watches_until_ = now + patience;
+    slow_link_delay_ = std::clamp(30 * (round_trip - fast_round_trip_max), {}, slow_link_delay_max);
+}
 
 void Returning::note_changes(const RouteTable& table, const gossip::Gossip& gossip,
                              base::Instant now) {
@@ -54,6 +62,7 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
 
 // A router cuts other machines off a while before it ends, but its time counts from its end.
 void Returning::renew_all(base::Instant now, base::Duration timeout) {
+    timeout += timeout == patience ? slow_link_delay_ : base::Duration{};
     for (const std::string& machine : machines_.expected(now)) {
         machines_.expect(machine, now + timeout, now);
     }
@@ -102,6 +111,7 @@ void Returning::note(const std::string& name, base::Instant now, base::Duration 
         }
     }
     if (timeout == patience) {
+        timeout += slow_link_delay_;
         restart_ends_ = now + timeout;
     }
     if (name.starts_with('@')) {

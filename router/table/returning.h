@@ -34,8 +34,8 @@ public:
     Reachability& machines() { return machines_; }
     const Reachability& machines() const { return machines_; }
 
-    // Another router has said that it stops.
-    void on_stop_heard(base::Instant now) { watches_until_ = now + patience; }
+    // Another router has said that it stops. `round_trip` is that of this router's slowest link.
+    void on_stop_heard(base::Instant now, base::Duration round_trip = {});
     // True for a while after that.
     bool watches(base::Instant now) const { return now < watches_until_; }
     // This router chooses its own links.
@@ -86,6 +86,7 @@ private:
     std::map<std::string, std::map<std::uint64_t, base::Instant>, std::less<>> instances_;
     base::Instant watches_until_ = base::Instant::min();
     base::Instant restart_ends_ = base::Instant::min();
+    base::Duration slow_link_delay_{};  // is added to `patience`
     bool links_change_ = false;
     std::uint64_t seen_version_ = 0;
     base::Instant next_sweep_ = base::Instant::min();
