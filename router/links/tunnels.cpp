@@ -45,7 +45,7 @@ Connection* Tunnels::open_connection(Arrival arrival, base::Instant now) {
         is_stopped_
             ? nullptr
             : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
-                                   std::move(arrival), now, 4 * of_.options.terminal.dead_after);
+                                   std::move(arrival), now, 16 * of_.options.terminal.dead_after);
     if (connection != nullptr) {
         connection->kind = LinkKind::tunnel;
         of_.connections.arm(*connection);

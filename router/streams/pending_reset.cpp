@@ -49,9 +49,12 @@ void Streams::settle_pending_reset(Stream& stream) {
     const bool reader_sends = reset.reader_sends || (stream.broken && stream.end.out().kept() > 0);
     const base::Duration reader_timeout =
         reader_sends ? blocked_writer_timeout : slow_reader_timeout;
+    // On a congested path, the stream's turn may come only after a round trip for each other stream.
+    const base::Duration round_trip = stream.peer->budget.round_trip();
+    const auto turns = static_cast<int>(stream.peer->streams.size());
     const base::Duration timeout = waits_for_reader
-                                       ? reader_timeout + 2 * stream.peer->budget.round_trip()
-                                       : timeout_for(stream);
+                                       ? reader_timeout + 2 * round_trip
+                                       : timeout_for(stream) + (2 + turns) * round_trip;
     if (left > 0 && reset.checked_at - reset.progress_at < timeout) {
         const base::Instant next = reset.checked_at + progress_check_interval;
         deadlines_.set(stream.end.number(), stream.deadline, std::min(stream.deadline, next));
