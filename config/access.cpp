@@ -6,11 +6,17 @@
 #include "config/machine.h"
 #include "config/settings.h"
 #include "envelope/address.h"
+#include "envelope/claims.h"
 #include "envelope/pattern.h"
 
 namespace jetway::config {
 
 namespace {
+
+bool valid_rule_entry(std::string_view entry) {
+    return envelope::valid_name_pattern(entry) ||
+           envelope::valid_role(envelope::role_of_entry(entry));
+}
 
 // True if both have a `*`, and some name matches both.
 bool patterns_overlap(std::string_view a, std::string_view b) {
@@ -71,8 +77,8 @@ std::string AccessType::text(const std::vector<envelope::AccessRule>& rules) {
 
 std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section& section,
                                                                   std::string_view name) {
-    constexpr ItemRule machine_pattern{"a machine or a pattern such as `web-*`",
-                                       envelope::valid_name_pattern};
+    constexpr ItemRule machine_pattern{
+        "a machine or a pattern such as `web-*`, or a role such as `role:gpu`", valid_rule_entry};
     const YamlNode* node = section.find(name);
     if (node == nullptr) {
         return std::nullopt;
@@ -116,7 +122,11 @@ std::optional<std::string> MachineName::read(const Section& section, std::string
 
 std::optional<std::string> why_not_call(const MachineConfig& caller, std::string_view service,
                                         const MachineConfig& provider) {
-    for (const envelope::AccessRules* access : {&caller.router.access, &provider.router.access}) {
+    for (const envelope::AccessRules* of_file : {&caller.router.access, &provider.router.access}) {
+        const std::optional<envelope::AccessRules> assumed =
+            of_file->names_roles() ? std::optional(of_file->with_roles(envelope::RoleLookup::any()))
+                                   : std::nullopt;
+        const envelope::AccessRules* access = assumed ? &*assumed : of_file;
         if (auto why = access->why_not_call(service, caller.name)) {
             return why;
         }
@@ -143,7 +153,8 @@ void check_issuers(const Deployment& deployment, Problems& problems) {
 }
 
 void check_access(const MachineConfig& machine, Problems& problems) {
-    const envelope::AccessRules& access = machine.router.access;
+    const envelope::AccessRules access =
+        machine.router.access.with_roles(envelope::RoleLookup::any());
     const Security& security = machine.security;
     const auto refuse = [&](const std::string& why) {
         problems.add(machine.place, in_quotes(machine.name) + ": " + why);

@@ -1,7 +1,10 @@
 #include "envelope/access.h"
 
+#include <algorithm>
+
 #include "base/utf8.h"
 #include "envelope/address.h"
+#include "envelope/claims.h"
 #include "envelope/pattern.h"
 
 namespace jetway::envelope {
@@ -26,9 +29,13 @@ std::string denial(std::string_view machine, std::string_view verb, std::string_
 // The first rule whose list excludes the machine, or null.
 const AccessRule* excluding(const std::array<const AccessRule*, 2>& rules,
                             std::optional<std::vector<std::string>> AccessRule::*list,
-                            std::string_view machine) {
+                            std::string_view machine, const RoleLookup& roles) {
+    const auto includes = [&](const std::string& entry) {
+        const std::string_view role = role_of_entry(entry);
+        return role.empty() ? matches(entry, machine) : roles.has && roles.has(machine, role);
+    };
     for (const AccessRule* rule : rules) {
-        if (rule != nullptr && rule->*list && !matches_any(*(rule->*list), machine)) {
+        if (rule != nullptr && rule->*list && std::ranges::none_of(*(rule->*list), includes)) {
             return rule;
         }
     }
@@ -36,6 +43,10 @@ const AccessRule* excluding(const std::array<const AccessRule*, 2>& rules,
 }
 
 }  // namespace
+
+RoleLookup RoleLookup::any() {
+    return {[](std::string_view, std::string_view) { return true; }};
+}
 
 std::string AccessRule::text() const {
     return service + ": {" + (call ? "call: " + flow_list(*call) : "") +
@@ -62,16 +73,31 @@ const AccessRule* AccessRules::find(std::string_view service) const {
 }
 
 bool AccessRules::may_call(std::string_view service, std::string_view machine) const {
-    return excluding(find_both(service), &AccessRule::call, machine) == nullptr;
+    return excluding(find_both(service), &AccessRule::call, machine, roles) == nullptr;
 }
 
 bool AccessRules::may_offer(std::string_view service, std::string_view machine) const {
-    return excluding(find_both(service), &AccessRule::offer, machine) == nullptr;
+    return excluding(find_both(service), &AccessRule::offer, machine, roles) == nullptr;
+}
+
+bool AccessRules::may_offer_without_roles(std::string_view service,
+                                          std::string_view machine) const {
+    return excluding(find_both(service), &AccessRule::offer, machine, {}) == nullptr;
+}
+
+bool AccessRules::names_roles() const {
+    const auto has_role = [](const std::optional<std::vector<std::string>>& list) {
+        return list && std::ranges::any_of(*list, [](const std::string& entry) {
+                   return !role_of_entry(entry).empty();
+               });
+    };
+    return std::ranges::any_of(
+        rules, [&](const AccessRule& rule) { return has_role(rule.call) || has_role(rule.offer); });
 }
 
 std::optional<std::string> AccessRules::why_not_call(std::string_view service,
                                                      std::string_view machine) const {
-    const AccessRule* rule = excluding(find_both(service), &AccessRule::call, machine);
+    const AccessRule* rule = excluding(find_both(service), &AccessRule::call, machine, roles);
     if (rule == nullptr) {
         return std::nullopt;
     }
@@ -80,7 +106,7 @@ std::optional<std::string> AccessRules::why_not_call(std::string_view service,
 
 std::optional<std::string> AccessRules::why_not_offer(std::string_view service,
                                                       std::string_view machine) const {
-    const AccessRule* rule = excluding(find_both(service), &AccessRule::offer, machine);
+    const AccessRule* rule = excluding(find_both(service), &AccessRule::offer, machine, roles);
     if (rule == nullptr) {
         return std::nullopt;
     }

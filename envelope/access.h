@@ -3,6 +3,8 @@
 #pragma once
 
 #include <array>
+#include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,7 +14,7 @@ namespace jetway::envelope {
 
 struct AccessRule {
     std::string service;  // a name or a pattern
-    // Patterns of machines. Without a list, every machine may.
+    // Patterns of machines, or `role:NAME`. Without a list, every machine may.
     std::optional<std::vector<std::string>> call{};
     std::optional<std::vector<std::string>> offer{};
     bool is_shared = false;  // it is from `mesh.yml`, and not from the machine's own file
@@ -23,11 +25,25 @@ struct AccessRule {
     friend bool operator==(const AccessRule&, const AccessRule&) = default;
 };
 
+// Tells the rules which machine has which role. Without a function, no machine has one.
+struct RoleLookup {
+    std::function<bool(std::string_view machine, std::string_view role)> has{};
+    std::uint64_t version = 0;  // changes when earlier verdicts may have become wrong
+
+    // For checks of files, which can't know the certificates: any machine may have any role.
+    static RoleLookup any();
+
+    friend bool operator==(const RoleLookup& a, const RoleLookup& b) {
+        return a.version == b.version;
+    }
+};
+
 struct AccessRules {
     std::vector<AccessRule> rules{};  // in the order of their files
     bool protects_all = false;        // security.end_to_end
     // Set while the rules of `mesh.yml` aren't known, and one rule refuses all calls in their place.
     std::string why_locked{};
+    RoleLookup roles{};
 
     bool empty() const { return rules.empty() && !protects_all; }
     // The rule of the shared file and that of the machine's own file. Both must allow, and each may
@@ -41,6 +57,11 @@ struct AccessRules {
     }
     bool may_call(std::string_view service, std::string_view machine) const;
     bool may_offer(std::string_view service, std::string_view machine) const;
+    bool may_offer_without_roles(std::string_view service, std::string_view machine) const;
+    bool names_roles() const;
+    AccessRules with_roles(RoleLookup lookup) const {
+        return {rules, protects_all, why_locked, std::move(lookup)};
+    }
     // The reason for a refusal, which quotes the rule, or nothing.
     std::optional<std::string> why_not_call(std::string_view service,
                                             std::string_view machine) const;

@@ -121,6 +121,13 @@ bool read_catalog_key(Cursor& cursor, std::string_view key, CatalogService& entr
     return true;
 }
 
+bool read_role_proof(Cursor& cursor, base::Bytes& proof) {
+    base::ByteView bytes;
+    const bool is_whole = cursor.read_binary(bytes);
+    proof.assign(bytes.begin(), bytes.end());
+    return is_whole;
+}
+
 bool read_catalog_service(Cursor& cursor, CatalogService& entry) {
     std::uint32_t keys = 0;
     if (!cursor.read_map(keys)) {
@@ -196,6 +203,8 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "ownsJobs"    ? cursor.read_boolean(catalog.owns_jobs)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
+            : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
+            : key == "roleProof"   ? read_role_proof(cursor, catalog.role_proof)
             : key == "continues"   ? cursor.read_unsigned(catalog.continues)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
             : key == "addresses"   ? read_list(
@@ -390,7 +399,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U) +
                (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
-               (catalog.owns_jobs ? 1U : 0U));
+               (catalog.owns_jobs ? 1U : 0U) + (catalog.ephemeral ? 1U : 0U) +
+               (catalog.role_proof.empty() ? 0U : 1U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -409,6 +419,12 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.owns_jobs) {
         packer.text("ownsJobs").boolean(true);
+    }
+    if (catalog.ephemeral) {
+        packer.text("ephemeral").boolean(true);
+    }
+    if (!catalog.role_proof.empty()) {
+        packer.text("roleProof").binary(catalog.role_proof);
     }
     if (catalog.direct) {
         packer.text("direct").boolean(true);

@@ -84,6 +84,8 @@ struct Catalog {
     bool owns_jobs = false;       // its router knows job tickets and the notice `pool-jobs`
     bool filters = false;         // its router has `announce` rules
     base::Bytes raw;
+    bool ephemeral = false;    // its own word, so no permission may depend on it
+    base::Bytes role_proof{};  // a signature with its certificate, if it has roles
 };
 
 // A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part

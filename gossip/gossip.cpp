@@ -39,6 +39,7 @@ void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, ba
     Link& link = links_[id];
     link.neighbour = std::move(neighbour);
     link.takes_parts = accepts.catalog_parts;
+    link.is_ephemeral = accepts.is_ephemeral;
     if (accepts.max_frame != 0) {
         link.enough = std::min<std::size_t>(link.enough, accepts.max_frame / 2);
     }
@@ -178,6 +179,16 @@ void Gossip::set_stopping(base::Instant now) {
     revise_own_catalog();
 }
 
+void Gossip::set_claims(bool is_ephemeral, base::Bytes role_proof, base::Instant now) {
+    begin_call(now);
+    if (is_ephemeral != is_ephemeral_ || role_proof != role_proof_) {
+        make_own_catalog();
+        is_ephemeral_ = is_ephemeral;
+        role_proof_ = std::move(role_proof);
+        revise_own_catalog();
+    }
+}
+
 void Gossip::set_continues(std::uint64_t incarnation, base::Instant now) {
     begin_call(now);
     make_own_catalog();
@@ -228,6 +239,8 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->calls = catalog->jobs = catalog->owns_jobs = true;
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;
+    catalog->ephemeral = is_ephemeral_;
+    catalog->role_proof = role_proof_;
     catalog->filters = !rules_.neighbours.empty();
     if (incarnation != incarnation_) {
         catalog->started = incarnation_;

@@ -54,6 +54,7 @@ struct Accepts {
     bool catalog_parts = false;   // it understands long catalogs in parts
     std::uint32_t max_frame = 0;  // the longest frame that it accepts, in bytes; 0 if unknown
     base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
+    bool is_ephemeral = false;            // by its certificate, so it may announce no other machine
 };
 
 // A hub has a route to each machine over each link, and sorting them takes long.
@@ -107,6 +108,11 @@ public:
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
     // Our catalog says whether this router makes direct links.
     void set_direct(bool makes_direct_links, base::Instant now);
+    // Our catalog says whether this machine is ephemeral, and carries the proof of its roles.
+    void set_claims(bool is_ephemeral, base::Bytes role_proof, base::Instant now);
+    // `watch` sees each new catalog of another machine before the rules filter it.
+    using CatalogWatch = std::function<void(LinkId, const envelope::Catalog&)>;
+    void watch_catalogs(CatalogWatch watch) { catalog_watch_ = std::move(watch); }
     // Sets what neighbours may announce. Without rules they may announce everything. Entries that
     // are no longer allowed are dropped at once, and we ask again for entries that are allowed now.
     // Other routers keep the catalogs that we passed on until the next revision of each.
@@ -184,6 +190,10 @@ public:
     const LearnedRoute* selected(std::string_view machine) const {
         const auto found = machines_.find(machine);
         return found != machines_.end() ? found->second.routes.selected() : nullptr;
+    }
+    bool has_catalog(std::string_view machine) const {
+        const auto found = machines_.find(machine);
+        return found != machines_.end() && found->second.catalog != nullptr;
     }
     std::optional<MachineView> find(std::string_view machine,
                                     RouteOrder order = RouteOrder::sorted) const;
@@ -315,6 +325,9 @@ private:
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
     bool makes_direct_links_ = false;
+    bool is_ephemeral_ = false;
+    base::Bytes role_proof_;
+    CatalogWatch catalog_watch_;
     std::uint64_t continues_ = 0;
     bool name_lost_ = false;
     bool withdrawn_ = false;

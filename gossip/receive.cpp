@@ -308,6 +308,9 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
         return !machine.catalog || newer(catalog, *machine.catalog) ||
                (!transit_ && !machine.is_catalog_announced());
     };
+    if (catalog_watch_ && replaces()) {
+        catalog_watch_(id, catalog);
+    }
     if (!replaces() || (filter(link, catalog, now) && !replaces())) {
         return;
     }

@@ -99,6 +99,10 @@ Router::Router(Options options, base::Random random, base::Instant now,
                 forwarder_) {
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
+    options_.access.roles = records_.roles().lookup();
+    gossip_.watch_catalogs([this](LinkId link, const envelope::Catalog& catalog) {
+        records_.roles().on_catalog(link, catalog, now_);
+    });
     set_gossip_rules();
     deploy_services();
     record({Event::start, {}, {}});
@@ -109,6 +113,17 @@ Router::Router(Options options, base::Random random, base::Instant now,
 void Router::set_gossip_rules() {
     gossip_.set_rules(gossip_rules_of(options_), now_);
     record({Event::reconfigure, {}, {}});
+}
+
+// When a machine loses a role, everything happens that a change of the access rules causes.
+void Router::apply_roles() {
+    RoleKeeper& roles = records_.roles();
+    if (roles.turn(now_)) {
+        gossip_.set_claims(roles.own_claims().is_ephemeral, roles.own_proof(), now_);
+        record({Event::reconfigure, {}, {}});
+        reconfigure(options_, now_);
+        has_new_roles_ = true;
+    }
 }
 
 // Tells gossip whether this router makes direct links, and whether it relays.
@@ -261,6 +276,12 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
                        ? std::nullopt
                        : revocations().why_revoked(connection.arrival.certificate())) {
         peering_.expel(connection, *why, now_);
+    } else if (const Refused superseded =
+                   hello.role == envelope::Role::router &&
+                           connection.arrival.by != Entry::local_listener
+                       ? records_.roles().on_hello(connection, hello.machine_id)
+                       : std::nullopt) {
+        peering_.expel(connection, *superseded, now_);
     } else if (connection.kind == LinkKind::direct ||
                (hello.direct && connection.kind == LinkKind::ordinary &&
                 connection.arrival.by == Entry::network_listener)) {
@@ -292,7 +313,8 @@ void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     const base::Duration heartbeat_interval =
         connections_.find(neighbour.terminal)->terminal.liveness().heartbeat_interval();
     gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
-                       {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval});
+                       {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
+                        neighbour.certificate.claims.is_ephemeral});
     record({Event::link_up, neighbour.machine, {}});
     records_.exchange().compare(neighbour);
 }
@@ -612,13 +634,13 @@ base::Instant Router::next_deadline() const {
     if (forwarder_.has_pieces_due()) {
         return now_;
     }
-    return std::min({connections_.next_deadline(), peering_.next_deadline(),
-                     gossip_.next_deadline(), forwarder_.next_deadline(), calls_.next_deadline(),
-                     services_.next_drain_check(), services_.next_awaited_review(),
-                     services_.next_probe(), feed_.next_deadline(),
-                     forwarder_.refusal_log().next_report(), requests_.next_deadline(),
-                     tunnels_.next_deadline(), tunnels_.next_review(), stream_ends_.next_deadline(),
-                     direct_paths_.next_deadline(), table_.next_expiry()});
+    return std::min(
+        {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
+         forwarder_.next_deadline(), calls_.next_deadline(), services_.next_drain_check(),
+         services_.next_awaited_review(), services_.next_probe(), feed_.next_deadline(),
+         forwarder_.refusal_log().next_report(), requests_.next_deadline(),
+         tunnels_.next_deadline(), tunnels_.next_review(), stream_ends_.next_deadline(),
+         direct_paths_.next_deadline(), table_.next_expiry(), records_.roles().next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -646,6 +668,7 @@ void Router::collect_events() {
 
 void Router::end_turn(base::Instant now) {
     now_ = now;
+    apply_roles();
     announce_services();
     for (const std::string& machine : records_.take_revoked()) {
         restart_.returning().machines().on_revoked(machine, now);
@@ -728,6 +751,7 @@ Router::Effects Router::take_effects() {
     effects.has_new_state = records_.take_changed();
     effects.has_new_state |= std::exchange(has_new_state_, false);
     effects.has_new_domains = std::exchange(has_new_domains_, false);
+    effects.has_new_roles = std::exchange(has_new_roles_, false);
     effects.has_new_members = records_.take_new_members();
     effects.has_new_document = records_.take_new_document();
     effects.writes = connections_.take_writes();
@@ -756,6 +780,8 @@ void Router::reconfigure(Options options, base::Instant now) {
     options.machine = options_.machine;
     options.incarnation = options_.incarnation;
     options.history = options_.history;
+    options.access.roles = records_.roles().lookup();
+    options.relays = options.relays && !records_.roles().own_claims().is_ephemeral;
     std::swap(options_, options);
     forwarder_.on_options_changed();
     gossip_.set_options(options_.gossip, now);

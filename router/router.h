@@ -90,6 +90,7 @@ public:
         // Store records().document(), and call reconfigure() with what it says.
         bool has_new_document = false;
         std::vector<DirectDial> direct_dials;
+        bool has_new_roles = false;  // so the access rules may give other verdicts
     };
     Effects take_effects();
 
@@ -291,6 +292,11 @@ public:
         begin_call(now);
         return records_.revoke(revocation, now);
     }
+    // Gives the router this machine's certificate, whose roles count at once.
+    void set_keys(RecordKeys keys, base::Instant now) {
+        records(now).set_keys(std::move(keys));
+        apply_roles();
+    }
     void set_revocation_check(Revocations::Verify verify) {
         records_.set_revocation_check(std::move(verify));
     }
@@ -364,6 +370,7 @@ private:
     void on_tunnel_down(Neighbour tunnel, const base::Error* failure);
     void review_tunnels();
     void set_gossip_rules();
+    void apply_roles();
     void apply_mesh_role();
     void collect_events();
     void on_ended(Connection& connection);
@@ -414,6 +421,7 @@ private:
     std::function<void(std::string_view)> watch_;
     bool has_new_state_ = false;  // see Effects
     bool has_new_domains_ = false;
+    bool has_new_roles_ = false;
     bool has_news_ = true;  // see has_only_forwarded()
 };
 

@@ -1,5 +1,7 @@
 #include "sim/host_records.h"
 
+#include <sstream>
+
 #include "config/shared_config.h"
 #include "envelope/digest.h"
 
@@ -38,10 +40,46 @@ base::Bytes HostRecords::ca_signature_of(base::ByteView statement) {
     return simulated_signature("the CA", statement);
 }
 
+// A proof is a line with the CA's name and the statement's hash, and then the certificate's fields.
+router::RecordKeys HostRecords::keys_of(const router::PeerCertificate& own,
+                                        const std::function<std::int64_t()>& unix_seconds,
+                                        const std::string& ca) {
+    router::RecordKeys keys = simulated_keys(own.names.front());
+    keys.own = own;
+    keys.unix_seconds = unix_seconds;
+    keys.prove = [own, ca](base::ByteView statement) {
+        std::ostringstream fields;
+        fields << '\n'
+               << own.names.front() << ' ' << own.key << ' ' << own.not_before << ' '
+               << own.not_after;
+        for (const std::string& uri : envelope::claim_uris(own.claims)) {
+            fields << ' ' << uri;
+        }
+        base::Bytes proof = simulated_signature(ca, statement);
+        base::append(proof, base::as_bytes(fields.str()));
+        return proof;
+    };
+    keys.author = [](base::ByteView statement, base::ByteView proof) {
+        std::istringstream fields{std::string(base::as_text(proof))};
+        std::string signature;
+        router::PeerCertificate signer{.names = {""}};
+        std::getline(fields, signature) >> signer.names.front() >> signer.key >>
+            signer.not_before >> signer.not_after;
+        std::vector<std::string> uris;
+        for (std::string uri; fields >> uri;) {
+            uris.push_back(uri);
+        }
+        signer.claims = envelope::read_claims(uris);
+        return signature == base::as_text(ca_signature_of(statement)) ? std::optional(signer)
+                                                                      : std::nullopt;
+    };
+    return keys;
+}
+
 void HostRecords::on_start(router::Router& router, const router::Options& own,
                            discovery::Membership* membership, base::Instant now) {
     router::MeshRecords& records = router.records(now);
-    records.set_keys(simulated_keys(own.machine));
+    router.set_keys(keys_ ? *keys_ : simulated_keys(own.machine), now);
     if (!obeyed_.empty() || is_damaged_) {
         records.restore({obeyed_.end() - (obeyed_.empty() ? 0 : 1), obeyed_.end()}, is_damaged_);
         on_new_document(router, own, now);

@@ -15,6 +15,13 @@ public:
     // The signature of the simulated CA.
     static base::Bytes ca_signature_of(base::ByteView statement);
 
+    // Keys for a machine whose certificate has claims. With another `ca`, the certificate is forged.
+    static router::RecordKeys keys_of(const router::PeerCertificate& own,
+                                      const std::function<std::int64_t()>& unix_seconds,
+                                      const std::string& ca = "the CA");
+    // The next router gets these keys. By default, its certificate has only a name.
+    void set_keys(router::RecordKeys keys) { keys_ = std::move(keys); }
+
     // `own` are the options of the machine's own file. `membership` is null without seeds.
     void on_start(router::Router& router, const router::Options& own,
                   discovery::Membership* membership, base::Instant now);
@@ -31,6 +38,7 @@ public:
 
 private:
     std::vector<envelope::MeshDocument> obeyed_;
+    std::optional<router::RecordKeys> keys_;
     bool is_damaged_ = false;
     std::vector<envelope::MemberRecord> members_;
     std::vector<discovery::KnownMachine> reached_;

@@ -112,7 +112,9 @@ struct Host {
                 .certified = certificate.names,
                 .certificate_key = certificate.key,
                 .certified_since = certificate.not_before,
-                .dial_port = 1};
+                .dial_port = 1,
+                .certified_until = certificate.not_after,
+                .claims = certificate.claims};
     }
 };
 

@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "envelope/address.h"
+#include "envelope/claims.h"
 #include "envelope/pattern.h"
 
 namespace jetway::names {
@@ -33,8 +34,16 @@ int rank_of(const AccessRule& rule, std::string_view service) {
 
 bool lists_ignoring_case(const AccessRule& rule, std::string_view machine) {
     return rule.offer && std::ranges::any_of(*rule.offer, [machine](const std::string& pattern) {
-               return envelope::matches(lower_case(pattern), machine);
+               return !envelope::role_of_entry(pattern).empty() ||
+                      envelope::matches(lower_case(pattern), machine);
            });
+}
+
+// A machine with a role can have any name.
+bool includes_entry(const std::vector<std::string>& list, const std::string& entry) {
+    return envelope::role_of_entry(entry).empty()
+               ? envelope::matches_any(list, entry)
+               : std::ranges::count(list, entry) + std::ranges::count(list, "*") > 0;
 }
 
 // Empty if the name isn't below the domain.
@@ -72,7 +81,7 @@ bool ProtectedNames::trusts(const AccessRule& rule, std::string_view service) co
     const auto is_within = [other](const AccessRule* outer) {
         return outer == nullptr || !outer->offer ||
                (other->offer && std::ranges::all_of(*other->offer, [outer](const auto& machines) {
-                    return envelope::matches_any(*outer->offer, machines);
+                    return includes_entry(*outer->offer, machines);
                 }));
     };
     // The machine's other file may narrow the rule.

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "envelope/claims.h"
 
 namespace jetway::router {
 
@@ -26,6 +27,10 @@ struct PeerCertificate {
     std::vector<std::string> names{};
     std::string key{};            // see envelope::Revocation; empty if there is no certificate
     std::int64_t not_before = 0;  // seconds since 1970
+    std::int64_t not_after = 0;
+    envelope::Claims claims{};
+
+    friend bool operator==(const PeerCertificate&, const PeerCertificate&) = default;
 };
 
 struct Arrival {
@@ -41,8 +46,12 @@ struct Arrival {
     std::int64_t certified_since = 0;
     std::string own_address{};  // of a connection to another router
     std::uint16_t dial_port = 0;  // the dialler's TCP port, as this end sees it; 0 if unknown
+    std::int64_t certified_until = 0;
+    envelope::Claims claims{};
 
-    PeerCertificate certificate() const { return {certified, certificate_key, certified_since}; }
+    PeerCertificate certificate() const {
+        return {certified, certificate_key, certified_since, certified_until, claims};
+    }
 };
 
 // Who has the connection, for limits that all connections of one user or address share: "user 1000"

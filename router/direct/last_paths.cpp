@@ -31,8 +31,9 @@ void LastPaths::resume(const Neighbour& link, base::Instant now) {
     path.is_suspended = false;
     path.needed_at = now;
     path.terms.rules = rules_of(link.machine, path);
-    gossip_.on_link_up(link.id, link.machine, 1, now,
-                       {true, link.max_frame, path.heartbeat_interval});
+    gossip_.on_link_up(
+        link.id, link.machine, 1, now,
+        {true, link.max_frame, path.heartbeat_interval, link.certificate.claims.is_ephemeral});
     gossip_.set_backup(link.id, path.terms, now);
 }
 

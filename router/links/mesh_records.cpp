@@ -72,6 +72,7 @@ void MeshRecords::refuse(Connection& from, const std::string& why, base::Instant
 void MeshRecords::set_keys(RecordKeys keys) {
     keys_ = std::move(keys);
     document_.on_keys_changed();
+    roles_.on_keys_changed();
     // Our policy records get the present certificate, which outlasts a change of the CA.
     for (const auto& [service, record] : services_.policies().records()) {
         if (authors_.are_checked() && authors_.is_ours(record)) {
@@ -298,7 +299,12 @@ base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, b
     }
     if (*is_new) {
         of_.reports.push_back(
-            {base::Report::Level::info, "machine revoked", {{"machine", revocation.machine}}});
+            revocation.machine == envelope::claims_subject
+                ? base::Report{base::Report::Level::info, "roles or token revoked", {}}
+                : base::Report{base::Report::Level::info,
+                               "machine revoked",
+                               {{"machine", revocation.machine}}});
+        roles_.on_revocation();
         exchange_.spread(revocation);
         bool is_linked = false;
         peering_.neighbours().for_each([&](const Neighbour& neighbour) {
@@ -326,6 +332,7 @@ void MeshRecords::set_revocation_check(Revocations::Verify verify) {
 void MeshRecords::restore(const std::vector<envelope::Revocation>& revocations) {
     for (const envelope::Revocation& revocation : revocations) {
         revocations_.restore(revocation);
+        roles_.on_revocation();
         exchange_.spread(revocation);
     }
 }

@@ -10,6 +10,7 @@
 #include "router/links/peering.h"
 #include "router/links/policy_authors.h"
 #include "router/links/record_exchange.h"
+#include "router/links/role_keeper.h"
 #include "router/services/local_services.h"
 
 namespace jetway::router {
@@ -64,6 +65,8 @@ public:
         return of_.options.keeps_members && of_.options.deployed == nullptr;
     }
     const Revocations& revocations() const { return revocations_; }
+    RoleKeeper& roles() { return roles_; }
+    const RoleKeeper& roles() const { return roles_; }
     RecordExchange& exchange() { return exchange_; }
 
 private:
@@ -82,6 +85,7 @@ private:
     NewestDocument document_{keys_};
     Roster roster_{revocations_};
     PolicyAuthors authors_{of_.options, keys_, revocations_};
+    RoleKeeper roles_{of_, peering_, gossip_, keys_, revocations_};
     RecordExchange exchange_;
     std::vector<std::string> revoked_;
     base::Bytes upload_;

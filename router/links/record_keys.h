@@ -21,6 +21,8 @@ struct RecordKeys {
     // The certificate in a proof, if it is from a trusted CA and its key has signed the statement.
     std::function<std::optional<PeerCertificate>(base::ByteView statement, base::ByteView proof)>
         author = [](base::ByteView, base::ByteView) { return std::optional<PeerCertificate>(); };
+    PeerCertificate own{};  // this machine's certificate
+    std::function<std::int64_t()> unix_seconds = [] { return std::int64_t{0}; };
 };
 
 }  // namespace jetway::router

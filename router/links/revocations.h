@@ -32,19 +32,24 @@ public:
     // Returns false if it is known already. Errors: `forbidden`, `overloaded`.
     base::Result<bool> add(const envelope::Revocation& revocation);
     // For one that was verified before it was stored.
-    void restore(const envelope::Revocation& revocation) {
-        all_.emplace(revocation.statement, revocation);
-    }
+    void restore(const envelope::Revocation& revocation);
 
     // The revocation that covers the certificate, or null.
     const envelope::Revocation* find(const PeerCertificate& certificate) const;
     // The reason for a refusal, if the certificate is revoked.
     std::optional<std::string> why_revoked(const PeerCertificate& certificate) const;
+    // Returns true if a revocation has envelope::role_key() or renewal_key(), and covers a
+    // certificate that began at `not_before`.
+    bool has_claim(const std::string& key, std::int64_t not_before) const;
+    // The certificate's roles, without those that were taken away.
+    std::vector<std::string> roles_of(const PeerCertificate& certificate) const;
     const All& all() const { return all_; }
 
 private:
     Verify verify_;
     All all_;
+    std::multimap<std::string, const envelope::Revocation*> by_key_;
+    std::multimap<std::string, const envelope::Revocation*> by_machine_;  // in lower case
 };
 
 }  // namespace jetway::router

@@ -14,11 +14,16 @@ bool SharedPolicies::may_set(const envelope::AccessRules& access, std::string_vi
         return own == nullptr || !own->offer || envelope::matches_any(*own->offer, machine) ||
                by_service.contains(service);
     }
-    return access.may_offer(service, machine) && (!are_restricted || has_owners);
+    // A record outlasts its author, whose roles nobody knows any more then.
+    return access.may_offer_without_roles(service, machine) && (!are_restricted || has_owners);
 }
 
 std::string SharedPolicies::why_not_set(const envelope::AccessRules& access,
                                         std::string_view service, std::string_view machine) const {
+    if (access.may_offer(service, machine) && !access.may_offer_without_roles(service, machine)) {
+        return "a role doesn't allow " + std::string(machine) + " to set the policy of `" +
+               std::string(service) + "`: write it into mesh.yml, or run the command at the issuer";
+    }
     if (!are_restricted || machine == issuer) {
         return access.why_not_offer(service, machine).value_or("") +
                ", so set its policy at a machine that may";

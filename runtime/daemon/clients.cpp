@@ -17,6 +17,8 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     if (const io::Certificate* certificate = stream.peer_certificate()) {
         arrival.certificate_key = certificate->key;
         arrival.certified_since = certificate->not_before;
+        arrival.certified_until = certificate->not_after;
+        arrival.claims = envelope::read_claims(certificate->uris);
     }
     if (by != router::Entry::local_listener) {
         arrival.round_trip = stream.tcp_statistics().round_trip;

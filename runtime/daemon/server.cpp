@@ -197,6 +197,9 @@ void Server::carry_out(const router::Router::Effects& effects) {
     if (effects.has_new_document) {
         mesh_config_.on_new_document();
     }
+    if (effects.has_new_roles) {
+        ninep_.apply_access_rules();
+    }
     if (effects.has_new_domains) {
         names_.on_domains_changed();
     }

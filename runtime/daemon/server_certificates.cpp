@@ -23,8 +23,10 @@ router::RecordKeys record_keys(const std::shared_ptr<const io::TlsContext>& tls)
                 if (!signer) {
                     return std::nullopt;
                 }
-                return router::PeerCertificate{signer->names, signer->key, signer->not_before};
-            }};
+                return peer_certificate(*signer);
+            },
+            .own = tls->own() ? peer_certificate(*tls->own()) : router::PeerCertificate(),
+            .unix_seconds = unix_seconds};
 }
 
 }  // namespace
@@ -40,7 +42,7 @@ void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
     router_.set_revocation_check([tls = tls_](const envelope::Revocation& revocation) {
         return tls && tls->is_signed_by_ca(revocation.statement, revocation.signature);
     });
-    router_.records(loop_.now()).set_keys(record_keys(tls_));
+    router_.set_keys(record_keys(tls_), loop_.now());
     report_validity();
 }
 

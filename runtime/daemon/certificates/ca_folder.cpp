@@ -41,9 +41,14 @@ std::int64_t unix_seconds() {
     return static_cast<std::int64_t>(io::wall_clock_ms() / 1'000);
 }
 
+router::PeerCertificate peer_certificate(const io::Certificate& certificate) {
+    return {certificate.names, certificate.key, certificate.not_before, certificate.not_after,
+            envelope::read_claims(certificate.uris)};
+}
+
 bool is_revoked(const io::Certificate& certificate,
                 const std::vector<envelope::Revocation>& revocations) {
-    const router::PeerCertificate peer{certificate.names, certificate.key, certificate.not_before};
+    const router::PeerCertificate peer = peer_certificate(certificate);
     return std::ranges::any_of(revocations,
                                [&peer](const auto& one) { return router::covers(one, peer); });
 }

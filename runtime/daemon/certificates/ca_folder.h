@@ -14,11 +14,13 @@
 
 #include "envelope/records.h"
 #include "protocols/enrollment/invitation.h"
+#include "router/connections/arrival.h"
 #include "runtime/io/tls/issuer.h"
 
 namespace jetway::daemon {
 
 std::int64_t unix_seconds();
+router::PeerCertificate peer_certificate(const io::Certificate& certificate);
 bool is_revoked(const io::Certificate& certificate,
                 const std::vector<envelope::Revocation>& revocations);
 

@@ -113,7 +113,6 @@ bool Certificate::names_dns(const std::string& name) const {
 
 Certificate certificate_of(const x509_st& x509) {
     Certificate facts;
-    bool is_single_machine = false;
     const OwnedNames names(static_cast<GENERAL_NAMES*>(
         X509_get_ext_d2i(&x509, NID_subject_alt_name, nullptr, nullptr)));
     for (int i = 0; names && i < sk_GENERAL_NAME_num(names.get()); ++i) {
@@ -127,10 +126,10 @@ Certificate certificate_of(const x509_st& x509) {
         } else if (name->type == GEN_IPADD) {
             facts.addresses.push_back(address_of(name->d.iPAddress));
         } else if (name->type == GEN_URI) {
-            is_single_machine |= text_of(name->d.uniformResourceIdentifier) == single_machine_uri;
+            facts.uris.push_back(text_of(name->d.uniformResourceIdentifier));
         }
     }
-    if (is_single_machine && !facts.names.empty()) {
+    if (std::erase(facts.uris, single_machine_uri) > 0 && !facts.names.empty()) {
         facts.hosts.assign(facts.names.begin() + 1, facts.names.end());
         facts.names.resize(1);
     }

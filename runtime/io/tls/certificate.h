@@ -26,6 +26,7 @@ struct Certificate {
     std::string key{};  // SHA-256 of its SubjectPublicKeyInfo, in hexadecimal
     // DNS names that are only for programs such as curl. They are not in `names`.
     std::vector<std::string> hosts{};
+    std::vector<std::string> uris{};  // without `single_machine_uri`; see envelope::Claims
 
     // Its first DNS name, or its common name, or "nobody".
     std::string subject() const;

@@ -91,6 +91,9 @@ base::Result<void> add_names(X509* x509, const Issuer::Request& request) {
     if (!request.hosts.empty()) {
         add_text(GEN_URI, single_machine_uri);
     }
+    for (const std::string& uri : request.uris) {
+        add_text(GEN_URI, uri);
+    }
     for (const std::string& text : request.addresses) {
         ASN1_OCTET_STRING* value = a2i_IPADDRESS(text.c_str());
         if (value == nullptr) {

@@ -41,6 +41,7 @@ public:
         std::int64_t from = 0;               // valid from, in seconds since 1970
         std::int64_t until = 0;              // valid until
         std::vector<std::string> hosts{};    // see Certificate; only with a single name
+        std::vector<std::string> uris{};
 
         // Adds an IP address or a host name, unless it is a wildcard address or there already.
         void add_host(const std::string& host);

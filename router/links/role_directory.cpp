@@ -1,0 +1,113 @@
+#include "router/links/role_directory.h"
+
+#include <algorithm>
+
+#include "envelope/digest.h"
+#include "envelope/packer.h"
+#include "envelope/records.h"
+
+namespace jetway::router {
+
+base::Bytes role_statement(std::string_view machine) {
+    base::Bytes statement;
+    envelope::Packer(statement).array(2).text("jetway.roles/1").text(machine);
+    return statement;
+}
+
+const std::vector<std::string>& RoleDirectory::roles_of(std::string_view machine) const {
+    static const std::vector<std::string> none;
+    const auto found = machines_.find(machine);
+    return found != machines_.end() ? found->second.roles : none;
+}
+
+bool RoleDirectory::has(std::string_view machine, std::string_view role) const {
+    return std::ranges::count(roles_of(machine), role) > 0;
+}
+
+bool RoleDirectory::is_superseded(std::string_view machine, std::string_view key) const {
+    const auto found = machines_.find(machine);
+    return found != machines_.end() && !found->second.roles.empty() &&
+           found->second.certificate.key != key;
+}
+
+std::vector<std::string> RoleDirectory::valid_roles(const PeerCertificate& certificate) const {
+    return keys_.unix_seconds() <= certificate.not_after ? revocations_.roles_of(certificate)
+                                                         : std::vector<std::string>();
+}
+
+bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
+    if (certificate.names.empty()) {
+        return false;
+    }
+    const auto known = machines_.find(certificate.names.front());
+    if (known == machines_.end() ? certificate.claims.roles.empty()
+                                 : certificate.not_before < known->second.certificate.not_before &&
+                                       revocations_.find(known->second.certificate) == nullptr) {
+        return false;
+    }
+    if (known != machines_.end() && revocations_.find(certificate) != nullptr) {
+        return false;
+    }
+    Machine& machine = machines_[certificate.names.front()];
+    has_new_key_ = has_new_key_ || machine.certificate.key != certificate.key;
+    machine.certificate = certificate;
+    machine.is_absent = false;
+    const std::vector<std::string> before = std::exchange(machine.roles, valid_roles(certificate));
+    has_changed_ = has_changed_ || !std::ranges::includes(machine.roles, before);
+    return machine.roles != before;
+}
+
+bool RoleDirectory::on_catalog(const envelope::Catalog& catalog) {
+    if (catalog.role_proof.empty()) {
+        return true;
+    }
+    const std::string& name = catalog.machine_id;
+    const std::uint64_t digest = envelope::first_of_sha256(catalog.role_proof);
+    if (const auto known = machines_.find(name);
+        known != machines_.end() && known->second.proof_digest == digest) {
+        return true;
+    }
+    std::optional<PeerCertificate> signer =
+        catalog.role_proof.size() <= envelope::PolicyRecord::proof_bytes_max
+            ? keys_.author(role_statement(name), catalog.role_proof)
+            : std::nullopt;
+#ifdef JETWAY_WITHOUT_ROLE_PROOFS  // a test build with this bug: the simulator must find it
+    if (signer) {
+        signer->names = {name};
+    }
+#endif
+    if (!signer || signer->names.empty() || signer->names.front() != name) {
+        return false;
+    }
+    on_certificate(*signer);
+    if (const auto known = machines_.find(name); known != machines_.end()) {
+        known->second.proof_digest = digest;
+    }
+    return true;
+}
+
+void RoleDirectory::review() {
+    for (auto& [name, machine] : machines_) {
+        std::vector<std::string> roles = valid_roles(machine.certificate);
+        has_changed_ = has_changed_ || roles != machine.roles;
+        machine.roles = std::move(roles);
+    }
+}
+
+void RoleDirectory::prune(const std::function<bool(const std::string& machine)>& is_present) {
+    for (auto one = machines_.begin(); one != machines_.end();) {
+        const bool was_absent = std::exchange(one->second.is_absent, !is_present(one->first));
+        one = was_absent && one->second.is_absent ? machines_.erase(one) : std::next(one);
+    }
+}
+
+void RoleDirectory::relearn(const std::function<void()>& learn) {
+    const auto before = std::exchange(machines_, {});
+    learn();
+    has_changed_ =
+        has_changed_ || !std::ranges::equal(before, machines_, [](const auto& a, const auto& b) {
+            return a.first == b.first && a.second.roles == b.second.roles;
+        });
+}
+
+}  // namespace jetway::router
