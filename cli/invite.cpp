@@ -11,12 +11,17 @@
 #include "cli/join_client.h"
 #include "cli/machine_setup.h"
 #include "cli/options.h"
+#include "cli/token_warnings.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
+#include "protocols/enrollment/admission.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "protocols/enrollment/token.h"
 #include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
+#include "runtime/io/files/file.h"
 #include "runtime/io/sockets/listener.h"
 
 namespace jetway::cli {
@@ -28,6 +33,8 @@ struct InviteOptions {
     std::string file = packaged_deployment;
     std::vector<std::string> addresses;
     std::vector<std::string> hosts;
+    std::vector<std::string> roles;
+    bool is_ephemeral = false;
     std::uint64_t uses = 1;
     base::Duration expires = std::chrono::hours(1);
 };
@@ -44,6 +51,14 @@ base::Result<void> check_invited_name(const InviteOptions& options) {
     }
     if (options.hosts.size() > hosts_max) {
         return base::Error{"usage", "--host: expected at most " + std::to_string(hosts_max)};
+    }
+    if (const auto roles = enrollment::checked_roles(options.roles); !roles) {
+        return roles.error();
+    }
+    if (options.is_ephemeral) {
+        return options.hosts.empty()
+                   ? enrollment::check_ephemeral_pattern(options.name)
+                   : base::Error{"usage", "ephemeral members have no host names: leave out --host"};
     }
     if (options.name.find('*') != std::string::npos) {
         return envelope::valid_name_pattern(options.name)
@@ -79,8 +94,6 @@ base::Result<std::vector<base::Address>> token_addresses(const InviteOptions& op
 base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
                                                 const config::MachineConfig& machine) {
     constexpr std::size_t secret_bytes = 16;
-    constexpr std::int64_t kept_after_expiry =
-        std::int64_t{30} * 24 * 3'600;  // to say why it fails
     const std::string& issuer = machine.security.issuer;
     if (issuer.empty()) {
         return base::Error{
@@ -108,27 +121,26 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
     if (!addresses || !ca_text || !revocations) {
         return !addresses ? addresses.error() : !ca_text ? ca_text.error() : revocations.error();
     }
-    if (const auto free = folder.check_name_is_free(options.name, *revocations); !free) {
+    if (const auto free = folder.check_name_is_free(options.name, *revocations, options.hosts);
+        !free) {
         return free.error();
-    }
-    if (const auto distinct =
-            daemon::check_names_differ(daemon::machine_request(options.name, options.hosts),
-                                       folder.certificates(), *revocations);
-        !distinct) {
-        return distinct.error();
     }
     const enrollment::Token token{.addresses = *addresses,
                                   .issuer = issuer,
                                   .ca_hash = envelope::sha256_hex(base::as_bytes(*ca_text)),
                                   .secret = io::random_secret(secret_bytes)};
     const std::int64_t now = daemon::unix_seconds();
-    folder.remove_invitations_expired_before(now - kept_after_expiry);
+    folder.remove_invitations_expired_before(now - enrollment::kept_after_expiry);
     const base::Result<void> stored = folder.store_invitation(
         base::to_hex(token.secret),
         {.name = options.name,
          .expires = now + std::chrono::ceil<std::chrono::seconds>(options.expires).count(),
          .uses_left = options.uses,
-         .hosts = options.hosts});
+         .hosts = options.hosts,
+         .roles = *enrollment::checked_roles(options.roles),
+         .is_ephemeral = options.is_ephemeral,
+         .uses = options.uses,
+         .salt = base::to_hex(io::random_secret(secret_bytes))});
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
 }
 
@@ -160,6 +172,22 @@ void warn_if_unusable(const enrollment::Token& token, const config::MachineConfi
     }
 }
 
+void warn_of_named_machines(const enrollment::Token& token, const config::MachineConfig& machine,
+                            const std::string& file) {
+    const AsOwnerOf owner(ca_folder_of(machine, file));
+    const std::string id = enrollment::token_id(base::to_hex(token.secret));
+    const auto invitation = daemon::CaFolder(ca_folder_of(machine, file)).invitation_of(id);
+    if (!invitation) {
+        return;
+    }
+    const config::MachineConfig combined =
+        daemon::with_stored_mesh_file(machine, io::folder_of(file));
+    for (const std::string& warning :
+         token_warnings({{id, *invitation}}, combined.router.access.rules)) {
+        complain("warning: " + warning);
+    }
+}
+
 int invite_machine(const InviteOptions& options) {
     if (const base::Result<void> valid = check_invited_name(options); !valid) {
         return fail_setup(valid.error());
@@ -178,11 +206,15 @@ int invite_machine(const InviteOptions& options) {
         return fail_setup(token.error());
     }
     warn_if_unusable(*token, machine, options.file);
+    warn_of_named_machines(*token, machine, options.file);
     complain(
         "run this on " +
         (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +
         " within " + base::format_duration(options.expires) + ", and keep it secret:");
     print("sudo jetway join " + enrollment::token_text(*token) + "\n");
+    if (options.is_ephemeral) {
+        complain("or give the token to `jetway agent`, in the variable JETWAY_JOIN_TOKEN");
+    }
     return exit_yes;
 }
 
@@ -193,7 +225,8 @@ void add_invite(CLI::App& verb, Context& context) {
         "Run it on the machine of `jetway init`. It prints the line for the new machine.\n\n"
         "Examples:\n"
         "  sudo jetway invite laptop\n"
-        "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token");
+        "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token\n"
+        "  sudo jetway invite 'gpu-*' --role gpu --ephemeral --uses 10000 --expires 90d");
     const auto options = std::make_shared<InviteOptions>();
     verb.add_option("NAME", options->name, "the new machine, or a pattern with *")->required();
     verb.add_option("--uses", options->uses, "how many machines can join with the token")
@@ -208,6 +241,11 @@ void add_invite(CLI::App& verb, Context& context) {
                     "a DNS name or IP address for the new machine's certificate; may be repeated")
         ->type_name("HOST")
         ->allow_extra_args(false);
+    verb.add_option("--role", options->roles, "a role for access rules; may be repeated")
+        ->type_name("ROLE")
+        ->allow_extra_args(false);
+    verb.add_flag("--ephemeral", options->is_ephemeral,
+                  "the issuer names the machines, and the mesh forgets them when they stop");
     add_file_option(verb, options->file);
     verb.callback([options, &context] { context.exit_code = invite_machine(*options); });
 }

@@ -1,46 +1,123 @@
 #include "protocols/enrollment/invitation.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/in_quotes.h"
 #include "base/spelling.h"
 #include "envelope/address.h"
+#include "envelope/claims.h"
+#include "envelope/digest.h"
 #include "envelope/json.h"
 #include "envelope/pattern.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::enrollment {
 
+namespace {
+
+// These return false if the value has the wrong type.
+bool read_value(const envelope::Json& value, std::string& to) {
+    to = value.is_string() ? value.get<std::string>() : "";
+    return value.is_string();
+}
+
+bool read_value(const envelope::Json& value, bool& to) {
+    to = value == true;
+    return value.is_boolean();
+}
+
+bool read_value(const envelope::Json& value, std::uint64_t& to) {
+    to = value.is_number_unsigned() ? value.get<std::uint64_t>() : 0;
+    return value.is_number_unsigned();
+}
+
+bool read_value(const envelope::Json& value, std::int64_t& to) {
+    to = value.is_number_unsigned() ? value.get<std::int64_t>() : -1;
+    return to >= 0;
+}
+
+bool read_value(const envelope::Json& value, Invitation::Use& to) {
+    return value.is_array() && value.size() == 2 && read_value(value[0], to.digest) &&
+           read_value(value[1], to.time);
+}
+
+template <typename T>
+bool read_value(const envelope::Json& value, std::vector<T>& to) {
+    return value.is_array() && std::all_of(value.begin(), value.end(), [&to](const auto& one) {
+               return read_value(one, to.emplace_back());
+           });
+}
+
+bool read_fields(envelope::Json& fields, Invitation& to) {
+    const auto optional = [&fields](const char* key, auto& field) {
+        return !fields.contains(key) || read_value(fields[key], field);
+    };
+    return (fields["format"] == 1 || fields["format"] == 2) &&
+           read_value(fields["name"], to.name) && read_value(fields["expires"], to.expires) &&
+           read_value(fields["usesLeft"], to.uses_left) && optional("hosts", to.hosts) &&
+           optional("roles", to.roles) && optional("ephemeral", to.is_ephemeral) &&
+           optional("uses", to.uses) && optional("salt", to.salt) &&
+           optional("cancelled", to.is_cancelled) && optional("lastRenewal", to.last_renewal) &&
+           optional("recentUses", to.recent_uses);
+}
+
+}  // namespace
+
+std::string token_id(std::string_view secret) {
+    return envelope::sha256_hex(base::as_bytes(secret));
+}
+
 std::string invitation_text(const Invitation& invitation) {
-    return envelope::write_json({{"format", 1},
+    envelope::Json recent = envelope::Json::array();
+    for (const Invitation::Use& use : invitation.recent_uses) {
+        recent.push_back({use.digest, use.time});
+    }
+    // Releases before 0.3.0 would ignore these fields, but they refuse format 2.
+    const bool is_new =
+        invitation.is_ephemeral || !invitation.roles.empty() || invitation.is_cancelled;
+    return envelope::write_json({{"format", is_new ? 2 : 1},
                                  {"name", invitation.name},
                                  {"expires", invitation.expires},
                                  {"usesLeft", invitation.uses_left},
                                  {"hosts", invitation.hosts},
-                                 {"lastUse", invitation.last_use}}) +
+                                 {"roles", invitation.roles},
+                                 {"ephemeral", invitation.is_ephemeral},
+                                 {"uses", invitation.uses},
+                                 {"salt", invitation.salt},
+                                 {"cancelled", invitation.is_cancelled},
+                                 {"lastRenewal", invitation.last_renewal},
+                                 {"recentUses", std::move(recent)}}) +
            "\n";
 }
 
 base::Result<Invitation> parse_invitation(std::string_view text) {
     base::Result<envelope::Json> json = envelope::parse_json(text);
-    if (json && json->is_object()) {
-        envelope::Json& fields = *json;
-        if (fields["format"] == 1 && fields["name"].is_string() &&
-            fields["expires"].is_number_unsigned() && fields["usesLeft"].is_number_unsigned()) {
-            Invitation invitation{fields["name"], fields["expires"], fields["usesLeft"]};
-            for (const envelope::Json& host : fields["hosts"]) {
-                if (host.is_string()) {
-                    invitation.hosts.push_back(host.get<std::string>());
-                }
-            }
-            if (fields["lastUse"].is_string()) {
-                invitation.last_use = fields["lastUse"].get<std::string>();
-            }
-            if (envelope::valid_name_pattern(invitation.name) && invitation.expires >= 0) {
-                return invitation;
-            }
-        }
+    Invitation invitation;
+    if (json && json->is_object() && read_fields(*json, invitation) &&
+        envelope::valid_name_pattern(invitation.name) && checked_roles(invitation.roles) &&
+        (!invitation.is_ephemeral || check_ephemeral_pattern(invitation.name))) {
+        invitation.roles = *checked_roles(invitation.roles);
+        return invitation;
     }
     return base::Error{"damaged", "the file of this invitation is damaged"};
+}
+
+base::Result<std::vector<std::string>> checked_roles(std::vector<std::string> roles) {
+    std::ranges::sort(roles);
+    roles.erase(std::unique(roles.begin(), roles.end()), roles.end());
+    if (const auto bad = std::ranges::find_if_not(roles, envelope::valid_role);
+        bad != roles.end()) {
+        return base::Error{
+            "usage",
+            base::in_quotes(*bad) +
+                " is no role: expected 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit"};
+    }
+    if (roles.size() > envelope::Claims::roles_max) {
+        return base::Error{"usage", "a machine can have at most " +
+                                        std::to_string(envelope::Claims::roles_max) + " roles"};
+    }
+    return roles;
 }
 
 base::Result<void> check_machine_name(std::string_view name) {
@@ -55,16 +132,29 @@ base::Result<void> check_machine_name(std::string_view name) {
     return {};
 }
 
-base::Result<std::string> admit(const Invitation& invitation, std::string_view asked,
-                                std::string_view host, std::int64_t now) {
+base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now) {
     const std::string remedy = ": get a new one with `jetway invite`";
+    if (invitation.is_cancelled) {
+        return base::Error{"forbidden", "the token was cancelled" + remedy};
+    }
     if (invitation.uses_left == 0) {
         return base::Error{"forbidden", "the token has been used" + remedy};
     }
     if (now >= invitation.expires) {
         return base::Error{"forbidden", "the token has expired" + remedy};
     }
-    const bool is_pattern = invitation.name.find('*') != std::string::npos;
+    return {};
+}
+
+base::Result<std::string> admit(const Invitation& invitation, std::string_view asked,
+                                std::string_view host, std::int64_t now) {
+    const base::Result<void> open = check_is_open(invitation, now);
+    return open ? choose_name(invitation, asked, host) : open.error();
+}
+
+base::Result<std::string> choose_name(const Invitation& invitation, std::string_view asked,
+                                      std::string_view host) {
+    const bool is_pattern = invitation.is_pattern();
     const std::string name(!asked.empty() ? asked : is_pattern ? host : invitation.name);
     if (!envelope::matches(invitation.name, name.substr(0, envelope::max_address))) {
         return base::Error{"forbidden", "the token is for " + base::in_quotes(invitation.name) +

@@ -11,16 +11,34 @@
 namespace jetway::enrollment {
 
 struct Invitation {
+    static constexpr std::size_t recent_uses_max = 512;
+    struct Use {
+        std::uint64_t digest = 0;  // identifies the join, which comes again if its answer is lost
+        std::int64_t time = 0;
+
+        friend bool operator==(const Use&, const Use&) = default;
+    };
+
     std::string name{};        // of a machine, or a pattern
     std::int64_t expires = 0;  // seconds since 1970
     std::uint64_t uses_left = 0;
     std::vector<std::string> hosts{};  // further names and IP addresses for the certificate
-    // Identifies the join that took the last use, for the case that the issuer then failed to store
-    // the certificate.
-    std::string last_use{};
+    std::vector<std::string> roles{};  // sorted
+    bool is_ephemeral = false;
+    // The uses that it had at first. It is 0 if a release before 0.3.0 has written the file.
+    std::uint64_t uses = 0;
+    std::string salt{};  // a secret of the issuer, so that no client can search for a name's key
+    bool is_cancelled = false;
+    std::int64_t last_renewal = 0;  // of an ephemeral member after `expires`, exact to a day
+    std::vector<Use> recent_uses{};
+
+    bool is_pattern() const { return name.find('*') != std::string::npos; }
 
     friend bool operator==(const Invitation&, const Invitation&) = default;
 };
+
+// The ID of the token with this secret. Both are in hexadecimal.
+std::string token_id(std::string_view secret);
 
 // The content of its file. Errors have the code `damaged`.
 std::string invitation_text(const Invitation& invitation);
@@ -29,8 +47,16 @@ base::Result<Invitation> parse_invitation(std::string_view text);
 // Fails with `usage` unless a machine can have this name.
 base::Result<void> check_machine_name(std::string_view name);
 
+// Sorts the roles and drops repeated ones. Fails with `usage` unless a machine can have them.
+base::Result<std::vector<std::string>> checked_roles(std::vector<std::string> roles);
+
+// Fails with `forbidden` if the invitation is cancelled, used up or expired.
+base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now);
 // The name that the new machine gets. `asked` is the one that it wants, or empty. Errors have the
 // code `forbidden`.
+base::Result<std::string> choose_name(const Invitation& invitation, std::string_view asked,
+                                      std::string_view host);
+// Both of the above.
 base::Result<std::string> admit(const Invitation& invitation, std::string_view asked,
                                 std::string_view host, std::int64_t now);
 

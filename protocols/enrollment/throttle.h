@@ -1,5 +1,6 @@
-// Throttle: limits the failed attempts to join, for each address. Successful ones don't count, so a
-// fleet behind one NAT can join at once.
+// Throttle: counts the attempts to join with an unknown token, for each address. Beyond the limit,
+// the issuer tells such clients to back off. It never refuses a known token for that reason, because
+// a whole site can share one address.
 #pragma once
 
 #include <algorithm>

@@ -7,8 +7,10 @@
 #include "base/spelling.h"
 #include "config/state_files.h"
 #include "envelope/digest.h"
+#include "envelope/revocation_expiry.h"
 #include "protocols/enrollment/validity.h"
 #include "router/links/revocations.h"
+#include "runtime/daemon/certificates/member_index.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/files/file_lock.h"
 #include "runtime/io/loop/loop.h"
@@ -18,7 +20,7 @@ namespace jetway::daemon {
 
 namespace {
 
-constexpr std::size_t ca_file_bytes_max = std::size_t{16} << 20U;
+constexpr std::size_t ca_file_bytes_max = std::size_t{256} << 20U;
 
 std::vector<std::filesystem::path> files_in(const std::string& folder) {
     std::vector<std::filesystem::path> files;
@@ -28,11 +30,6 @@ std::vector<std::filesystem::path> files_in(const std::string& folder) {
         files.push_back(entry->path());
     }
     return files;
-}
-
-base::Result<enrollment::Invitation> read_invitation(const std::string& path) {
-    const base::Result<std::string> text = io::read_regular_file(path, ca_file_bytes_max);
-    return text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
 }
 
 }  // namespace
@@ -51,27 +48,6 @@ bool is_revoked(const io::Certificate& certificate,
     const router::PeerCertificate peer = peer_certificate(certificate);
     return std::ranges::any_of(revocations,
                                [&peer](const auto& one) { return router::covers(one, peer); });
-}
-
-base::Result<void> check_names_differ(const io::Issuer::Request& wanted,
-                                      const std::map<std::string, io::Certificate>& issued,
-                                      const std::vector<envelope::Revocation>& revocations) {
-    const std::string name = base::lower_case(wanted.name);
-    for (const auto& [file, other] : issued) {
-        const std::string machine = base::lower_case(other.subject());
-        const bool has_our_name =
-            other.names_dns(name) || std::ranges::count(other.hosts, name) > 0;
-        if (machine == name || (!has_our_name && std::ranges::count(wanted.hosts, machine) == 0) ||
-            other.not_after < unix_seconds() || is_revoked(other, revocations)) {
-            continue;
-        }
-        return base::Error{"forbidden",
-                           has_our_name ? wanted.name + " is a host name of the machine " +
-                                              other.subject() + ", so no machine can have that name"
-                                        : "the host " + machine +
-                                              " is the name of another machine: choose another"};
-    }
-    return {};
 }
 
 io::Issuer::Request machine_request(const std::string& machine,
@@ -162,64 +138,100 @@ std::set<std::string> CaFolder::of_former_ca(const std::vector<std::string>& mac
     return found;
 }
 
-bool CaFolder::is_of_removed_ca(const std::string& machine) const {
-    const base::Result<std::string> cas = ca_text();
-    const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
-    const auto pem = certificate_text(machine);
-    return trust && pem && !(*trust)->has_issuer_of(*pem);
+// Other users can't open the key, so they can't hold its lock.
+base::Result<io::FileLock> CaFolder::lock(base::Duration timeout) const {
+    return io::lock_file(path("ca.key"), timeout);
 }
 
 base::Result<void> CaFolder::store_certificate(const std::string& machine,
                                                const std::string& pem) const {
-    return io::write_file(path(machine + ".pem"), pem, 0644);
+    const base::Result<void> kept = keep_if_outlasting(machine, pem);
+    return kept ? io::write_file(path(machine + ".pem"), pem, 0644) : kept;
+}
+
+// After `security.lifetime` was shortened, a certificate stays valid for longer than its successor.
+base::Result<void> CaFolder::keep_if_outlasting(const std::string& machine,
+                                                const std::string& successor) const {
+    const base::Result<std::string> text = certificate_text(machine);
+    const auto replaced = text ? io::parse_certificate(*text) : text.error();
+    const auto next = replaced ? io::parse_certificate(successor) : replaced;
+    if (!next || replaced->not_after <= next->not_after || replaced->not_before > unix_seconds() ||
+        peer_certificate(*replaced).claims.token.empty()) {
+        return {};
+    }
+    const auto kept = io::read_certificate(outlasting_path());
+    return kept && kept->not_after >= replaced->not_after
+               ? base::Result<void>()
+               : io::write_file(outlasting_path(), *text, 0644);
 }
 
 base::Result<void> CaFolder::check_name_is_free(
-    const std::string& machine, const std::vector<envelope::Revocation>& revocations) const {
-    if (const std::int64_t from = enrollment::after_revocations(revocations, machine, 0);
-        from > unix_seconds() + enrollment::clock_skew_max) {
-        return base::Error{"forbidden", "the revocation of " + machine +
-                                            " covers all its certificates until " +
-                                            io::date_and_time_of(from) +
-                                            ": check the issuer's clock. If it is right, wait "
-                                            "until then, or choose another name"};
+    const std::string& machine, const std::vector<envelope::Revocation>& revocations,
+    const std::vector<std::string>& hosts) const {
+    const enrollment::Invitation invitation{.name = machine, .hosts = hosts};
+    router::Revocations revoked;
+    for (const envelope::Revocation& revocation : revocations) {
+        revoked.restore(revocation);
     }
-    const std::optional<io::Certificate> present = certificate(machine);
-    if (!present || present->not_after < unix_seconds() || is_revoked(*present, revocations) ||
-        is_of_removed_ca(present->subject())) {
-        return {};
+    MemberIndex members(*this, revoked);
+    if (invitation.is_pattern()) {
+        members.list();
+    } else {
+        members.read_all();  // any certificate can have the name as a host
     }
-    return base::Error{"forbidden", "the mesh has a machine " + present->subject() +
-                                        ": choose another name, or first run `jetway revoke " +
-                                        present->subject() + "`"};
-}
-
-std::string CaFolder::invitation_path(const std::string& secret) const {
-    return path("invitations/" + envelope::sha256_hex(base::as_bytes(secret)));
+    return enrollment::check_name_is_free(machine, invitation, members.facts());
 }
 
 base::Result<enrollment::Invitation> CaFolder::invitation(const std::string& secret) const {
-    if (io::is_missing(invitation_path(secret))) {
-        return base::Error{
-            "forbidden", "the issuer doesn't know this token: get a new one with `jetway invite`"};
-    }
-    return read_invitation(invitation_path(secret));
+    return invitation_of(enrollment::token_id(secret));
 }
 
 base::Result<void> CaFolder::store_invitation(const std::string& secret,
                                               const enrollment::Invitation& invitation) const {
+    return store_invitation_of(enrollment::token_id(secret), invitation);
+}
+
+base::Result<enrollment::Invitation> CaFolder::invitation_of(const std::string& token) const {
+    const std::string file = path("invitations/" + token);
+    if (token.empty() || io::is_missing(file)) {
+        return base::Error{"forbidden", "the issuer doesn't know this token"};
+    }
+    const base::Result<std::string> text = io::read_regular_file(file, ca_file_bytes_max);
+    return text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
+}
+
+base::Result<void> CaFolder::store_invitation_of(const std::string& token,
+                                                 const enrollment::Invitation& invitation) const {
     const base::Result<void> made = io::make_folders(path("invitations"));
-    return made ? io::write_file(invitation_path(secret), enrollment::invitation_text(invitation),
-                                 0600)
+    return made ? io::write_file(path("invitations/" + token),
+                                 enrollment::invitation_text(invitation), 0600)
                 : made;
 }
 
-void CaFolder::remove_invitations_expired_before(std::int64_t time) const {
+std::vector<std::string> CaFolder::tokens() const {
+    std::vector<std::string> all;
     for (const std::filesystem::path& file : files_in(path("invitations"))) {
-        if (const auto invitation = read_invitation(file);
-            invitation && invitation->expires < time) {
-            std::error_code ignored;
-            std::filesystem::remove(file, ignored);
+        if (envelope::is_sha256_hex(file.filename().string())) {
+            all.push_back(file.filename());
+        }
+    }
+    return all;
+}
+
+std::map<std::string, enrollment::Invitation> CaFolder::invitations() const {
+    std::map<std::string, enrollment::Invitation> all;
+    for (const std::string& token : tokens()) {
+        if (auto invitation = invitation_of(token)) {
+            all.emplace(token, std::move(*invitation));
+        }
+    }
+    return all;
+}
+
+void CaFolder::remove_invitations_expired_before(std::int64_t time) const {
+    for (const auto& [token, invitation] : invitations()) {
+        if (std::max(invitation.expires, invitation.last_renewal) < time) {
+            static_cast<void>(io::remove_file(path("invitations/" + token), io::Durable::no));
         }
     }
 }
@@ -245,6 +257,10 @@ base::Result<void> CaFolder::add_revocation(const envelope::Revocation& revocati
     if (!all) {
         return all.error();
     }
+    const std::int64_t horizon = envelope::is_horizon(revocation) ? revocation.issued_until : 0;
+    std::erase_if(*all, [&](const envelope::Revocation& one) {
+        return one.statement == revocation.statement || envelope::has_expired(one, horizon);
+    });
     all->push_back(revocation);
     return io::write_file(path("revocations.json"), config::revocations_text(*all), 0644);
 }

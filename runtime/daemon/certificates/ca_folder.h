@@ -1,9 +1,10 @@
 // CaFolder: the folder with a CA's key, and with what the CA has done. Blocking.
 //
 //   ca.pem, ca.key       the CA
-//   MACHINE.pem          the latest certificate of each machine
+//   MACHINE.pem          the latest certificate of each permanent member
 //   invitations/HASH     one for each token, by the SHA-256 of its secret
-//   revocations.json     what `jetway revoke` has signed
+//   revocations.json     what `jetway revoke` has signed, until it expires
+//   outlasting.crt       of the certificates that were replaced by shorter ones, the last to expire
 #pragma once
 
 #include <map>
@@ -15,6 +16,7 @@
 #include "envelope/records.h"
 #include "protocols/enrollment/invitation.h"
 #include "router/connections/arrival.h"
+#include "runtime/io/files/file_lock.h"
 #include "runtime/io/tls/issuer.h"
 
 namespace jetway::daemon {
@@ -24,12 +26,6 @@ router::PeerCertificate peer_certificate(const io::Certificate& certificate);
 bool is_revoked(const io::Certificate& certificate,
                 const std::vector<envelope::Revocation>& revocations);
 
-// Fails with `forbidden` if the machine of `wanted` is a further DNS name in another machine's valid
-// certificate, or if one of its hosts is another machine. Routers before 0.3.0 take every DNS name
-// of a certificate for a machine's name.
-base::Result<void> check_names_differ(const io::Issuer::Request& wanted,
-                                      const std::map<std::string, io::Certificate>& issued,
-                                      const std::vector<envelope::Revocation>& revocations);
 // A request for one machine's certificate, without its times.
 io::Issuer::Request machine_request(const std::string& machine,
                                     const std::vector<std::string>& hosts);
@@ -44,6 +40,8 @@ public:
     std::string path(const std::string& file) const { return folder_ + "/" + file; }
     base::Result<std::string> ca_text() const;
     base::Result<io::Issuer> issuer() const;
+    // While a process holds this lock, no other one issues a certificate or changes an invitation.
+    base::Result<io::FileLock> lock(base::Duration timeout) const;
 
     // Letter case doesn't matter, as in certificates.
     std::optional<io::Certificate> certificate(const std::string& machine) const;
@@ -54,24 +52,32 @@ public:
     std::set<std::string> of_former_ca(const std::vector<std::string>& machines) const;
     base::Result<void> store_certificate(const std::string& machine, const std::string& pem) const;
     // Fails with `forbidden` if a machine has that name, and its certificate still counts.
-    // The same while a revocation would cover a new certificate.
-    base::Result<void> check_name_is_free(
-        const std::string& machine, const std::vector<envelope::Revocation>& revocations) const;
+    // The same while a revocation would cover a new certificate, or if a host is another machine.
+    base::Result<void> check_name_is_free(const std::string& machine,
+                                          const std::vector<envelope::Revocation>& revocations,
+                                          const std::vector<std::string>& hosts = {}) const;
 
     // `secret` is in hexadecimal. Error `forbidden` if there is no such invitation.
     base::Result<enrollment::Invitation> invitation(const std::string& secret) const;
     base::Result<void> store_invitation(const std::string& secret,
                                         const enrollment::Invitation& invitation) const;
+    // The same by a token's ID.
+    base::Result<enrollment::Invitation> invitation_of(const std::string& token) const;
+    base::Result<void> store_invitation_of(const std::string& token,
+                                           const enrollment::Invitation& invitation) const;
+    std::vector<std::string> tokens() const;
+    // It leaves out the files that can't be read.
+    std::map<std::string, enrollment::Invitation> invitations() const;
     void remove_invitations_expired_before(std::int64_t time) const;
 
     base::Result<std::vector<envelope::Revocation>> revocations() const;
     // Several processes may call it at once.
     base::Result<void> add_revocation(const envelope::Revocation& revocation) const;
+    std::string outlasting_path() const { return path("outlasting.crt"); }
 
 private:
-    bool is_of_removed_ca(const std::string& machine) const;
-    std::string invitation_path(const std::string& secret) const;
-
+    base::Result<void> keep_if_outlasting(const std::string& machine,
+                                          const std::string& successor) const;
     std::string folder_;
 };
 

@@ -3,7 +3,7 @@
 //   a connection without a certificate ──► `ca`, then `join` with a token's secret
 //   a member, through the mesh ──────────► `renew`
 //
-// The CA's key is read for each certificate, and isn't kept in memory.
+// Requests take turns: Registrar decides one, a thread stores the result, and the answer follows.
 #pragma once
 
 #include <list>
@@ -17,18 +17,29 @@
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/certificates/enroll_channel.h"
 
+namespace jetway::io {
+template <typename T>
+class Background;
+}
+
 namespace jetway::daemon {
+
+struct Grant;
+class Registrar;
 
 class Issuing {
 public:
     static constexpr std::size_t sessions_max = 128;
 
     // `carriers` is borrowed.
-    explicit Issuing(Carriers& carriers) : carriers_(carriers) {}
+    explicit Issuing(Carriers& carriers);
+    ~Issuing();
+    Issuing(const Issuing&) = delete;
+    Issuing& operator=(const Issuing&) = delete;
 
     // Without a folder, this router is not the issuer.
     void configure(std::optional<CaFolder> folder, base::Duration lifetime);
-    bool is_on() const { return folder_.has_value(); }
+    bool is_on() const { return registrar_ != nullptr; }
 
     // A connection with TLS, whose peer may have shown a certificate.
     void accept(std::unique_ptr<io::Stream> stream);
@@ -43,27 +54,26 @@ private:
         std::string address;
         std::unique_ptr<EnrollChannel> channel{};
         bool has_sent_ca = false;
+        std::optional<enrollment::Message> request{};  // a `join` or `renew` without an answer yet
+        base::Instant asked_at{};
+        base::Instant due_at = base::never;  // for the next attempt to decide it
+        bool is_storing = false;
     };
 
     // Returns true if the session goes on.
     bool on_message(Session& session, const enrollment::Message& message);
-    base::Result<enrollment::Message> join(const enrollment::Message& message,
-                                           const std::string& address);
-    base::Result<std::string> use_invitation(enrollment::Invitation invitation,
-                                             const io::Issuer::Request& request,
-                                             const enrollment::Message& message);
-    base::Result<std::string> certify(io::Issuer::Request request, const std::string& csr) const;
-    base::Result<void> store(const std::string& machine, const std::string& certificate);
-    std::vector<envelope::Revocation> revocations() const;
+    void serve_next();
+    bool serve(Session& session);
+    void on_stored(const Grant& grant, const base::Result<void>& stored);
+    base::Error throttled(const std::string& address, const std::string& secret, base::Error why);
     void refuse(Session& session, const base::Error& why);
 
     Carriers& carriers_;
-    std::optional<CaFolder> folder_;
-    base::Duration lifetime_{};
-    std::map<std::string, io::Certificate> issued_;
-    std::set<std::string> of_former_ca_;  // machines
+    std::unique_ptr<Registrar> registrar_;
     enrollment::Throttle throttle_;
     std::list<Session> sessions_;
+    std::unique_ptr<io::Background<void>> storing_;
+    io::Timer timer_;
 };
 
 }  // namespace jetway::daemon

@@ -1,5 +1,7 @@
 #include "runtime/daemon/certificates/renewal.h"
 
+#include "base/backoff.h"
+#include "protocols/enrollment/admission.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/io/files/file.h"
 
@@ -37,12 +39,18 @@ bool Renewal::is_overdue() const {
     return tls_ && unix_seconds() >= validity_of(*tls_).overdue_at();
 }
 
+// True if `jetway roles` has changed this machine's roles.
+bool Renewal::is_outdated() const {
+    return carriers_.router().revocations().has_claim(envelope::renewal_key(tls_->own()->subject()),
+                                                      tls_->own()->not_before);
+}
+
 // An issuer whose clock was ahead replaces its certificate as soon as the clock is right. A member
 // can't: with such a certificate it doesn't reach the issuer.
 bool Renewal::is_due() const {
     const std::int64_t now = unix_seconds();
     const enrollment::Validity validity = validity_of(*tls_);
-    return now >= validity.renew_at() || !is_from_newest_ca_ ||
+    return now >= validity.renew_at() || !is_from_newest_ca_ || is_outdated() ||
            (issuing_.is_on() && validity.from > now + enrollment::clock_skew_max);
 }
 
@@ -77,7 +85,7 @@ void Renewal::ask_issuer(const std::string& csr) {
             [this](const base::Result<enrollment::Message>& answer) {
                 finish(answer ? base::Result<std::string>(answer->certificate) : answer.error());
             });
-        channel_->send({.request = "renew", .csr = csr});
+        channel_->send({.request = "renew", .csr = csr, .time = std::to_string(unix_seconds())});
     });
 }
 
@@ -90,6 +98,12 @@ base::Result<void> Renewal::install(const std::string& certificate) {
                            "is not in " +
                                files_.ca};
     }
+    if (peer_certificate(*tls_->own()).claims.is_ephemeral &&
+        !peer_certificate(*parsed).claims.is_ephemeral) {
+        return base::Error{
+            "certificate",
+            "the new certificate would make this ephemeral machine permanent: upgrade " + issuer_};
+    }
     const base::Result<void> written = io::write_file(files_.certificate, certificate, 0644);
     return written ? on_renewed_() : written;
 }
@@ -99,6 +113,10 @@ void Renewal::finish(const base::Result<std::string>& certificate) {
     const std::unique_ptr<EnrollChannel> ended = std::move(channel_);  // it may own `certificate`
     is_asking_ = false;
     if (!tls_) {
+        return;
+    }
+    if (!certificate && certificate.error().code == enrollment::undecided) {
+        timer_.set(carriers_.loop().now() + renewal_check_interval);
         return;
     }
     const base::Result<void> installed = certificate ? install(*certificate) : certificate.error();
@@ -115,7 +133,12 @@ void Renewal::finish(const base::Result<std::string>& certificate) {
                                   now)) {
         carriers_.report(*report);
     }
-    timer_.set(now + (is_due() ? validity_of(*tls_).retry_delay() : renewal_check_interval));
+    // A machine that was offline can learn of new roles before it has a route to the issuer.
+    const base::Duration delay =
+        is_due() ? validity_of(*tls_).retry_delay() : renewal_check_interval;
+    backoff_ = is_outdated() ? base::next_backoff(backoff_, renewal_check_interval, delay)
+                             : base::Duration();
+    timer_.set(now + (is_outdated() ? backoff_ : delay));
 }
 
 }  // namespace jetway::daemon

@@ -23,6 +23,7 @@ public:
     bool is_overdue() const;
 
 private:
+    bool is_outdated() const;
     bool is_due() const;
     void on_time();
     void ask_issuer(const std::string& csr);
@@ -39,6 +40,7 @@ private:
     std::unique_ptr<EnrollChannel> channel_;
     bool is_asking_ = false;
     bool is_from_newest_ca_ = false;
+    base::Duration backoff_{};
     base::FailureLog failures_;
     io::Timer timer_;
 };

@@ -269,6 +269,13 @@ base::Result<std::string> Issuer::certify(const Request& request, const std::str
     return certify(request, *key);
 }
 
+base::Result<std::string> Issuer::certify_again(const Request& request,
+                                                const std::string& certificate) const {
+    const auto all = parse_certificates(certificate);
+    EVP_PKEY* key = all ? X509_get0_pubkey(all->front().get()) : nullptr;
+    return key != nullptr ? certify(request, *key) : failed("the earlier certificate is damaged");
+}
+
 base::Result<base::Bytes> Issuer::sign(base::ByteView message) const {
     std::optional<base::Bytes> signature = sign_message(*native_->key, message);
     if (!signature) {

@@ -62,6 +62,9 @@ public:
     base::Result<Issued> issue(const Request& request) const;
     // The same for the key of a signing request, of which nothing else is used. The result is PEM.
     base::Result<std::string> certify(const Request& request, const std::string& csr) const;
+    // The same for the key of an earlier certificate.
+    base::Result<std::string> certify_again(const Request& request,
+                                            const std::string& certificate) const;
     // See TlsContext::is_signed_by_ca.
     base::Result<base::Bytes> sign(base::ByteView message) const;
 

@@ -1,0 +1,68 @@
+// Registrar: gathers the facts for enrollment::decide_join() and decide_renewal(), and signs the
+// certificate of a verdict. It also sweeps the CA's folder, in slices that keep the loop responsive.
+//
+// The CA's key is read for each certificate, and isn't kept in memory.
+// Left to Issuing: the connections, and the thread that waits for the disk.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "protocols/enrollment/message.h"
+#include "runtime/daemon/carriers.h"
+#include "runtime/daemon/certificates/member_index.h"
+
+namespace jetway::daemon {
+
+// A signed verdict. It holds CaFolder::lock() until it is stored.
+struct Grant {
+    CaFolder folder;
+    io::FileLock lock;
+    enrollment::Verdict verdict;
+    std::string certificate;
+
+    // Any thread may call it.
+    base::Result<void> store();
+};
+
+class Registrar {
+public:
+    // `carriers` is borrowed.
+    Registrar(Carriers& carriers, CaFolder folder);
+
+    // Also begins a sweep.
+    void configure(base::Duration lifetime);
+    MemberIndex& members() { return members_; }
+
+    // Both fail with enrollment::undecided if the caller should ask again soon.
+    base::Result<Grant> join(const enrollment::Message& message, const std::string& address);
+    base::Result<Grant> renew(const io::Certificate& present, const enrollment::Message& message);
+
+    // The certificate of each machine, unless it is revoked.
+    std::map<std::string, router::ProcessFigures::Issued> issued();
+
+private:
+    using Decide = std::function<base::Result<enrollment::Verdict>(const enrollment::Facts&)>;
+
+    base::Result<Grant> grant(const Decide& decide, const std::string& csr,
+                              const io::Certificate* present);
+    enrollment::Facts facts();
+    enrollment::Presence presence_of(const std::string& name) const;
+    bool is_invited(const std::string& name);
+    void sweep();
+
+    Carriers& carriers_;
+    MemberIndex members_;
+    base::Duration lifetime_{};
+    std::uint64_t ca_made_unix_ms_ = 0;
+    base::Instant settled_at_{};
+    std::int64_t confirmed_time_ = 0;                   // see enrollment::can_forget()
+    std::map<std::string, std::string> invited_names_;  // by token, in lower case
+    std::vector<std::string> unswept_;
+    bool is_indexed_ = false;
+    io::Timer sweep_timer_;
+};
+
+}  // namespace jetway::daemon
