@@ -92,6 +92,12 @@ int run_command_line(int argc, char** argv, const char* commit) {
             return exit_usage;
         }
     }
+    // CLI11 would take a word such as `[a,b]` for a list.
+    if (const auto mark = std::ranges::find(arguments, "--");
+        mark != arguments.end() && arguments.front() == "agent") {
+        context.command.assign(mark + 1, arguments.end());
+        arguments.erase(mark, arguments.end());
+    }
     std::reverse(arguments.begin(), arguments.end());  // CLI11 takes them from last to first
     try {
         app.parse(std::move(arguments));

@@ -6,6 +6,7 @@
 #include "cli/verbs.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/certificates.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/processes/process.h"
 
@@ -59,6 +60,53 @@ base::Result<std::vector<NewMachine::File>> make_first_certificates(const NewMac
                                          {"ca.pem", ca->pem().certificate}};
 }
 
+// Returns this machine if an earlier `init` with this file has finished.
+std::optional<config::MachineConfig> present_issuer(const std::string& file) {
+    const base::Result<std::string> text = io::read_regular_file(file, config::max_yaml_bytes);
+    const config::Checked checked = text ? config::parse_deployment(*text) : config::Checked();
+    if (!checked.deployment) {
+        return std::nullopt;
+    }
+    const config::MachineConfig machine = certified_machine_of(*checked.deployment, file);
+    const bool is_issuer = machine.security.issuer == machine.name &&
+                           daemon::CaFolder(ca_folder_of(machine, file)).issuer() &&
+                           daemon::load_certificates(machine, io::folder_of(file));
+    return is_issuer ? std::optional(machine) : std::nullopt;
+}
+
+base::Result<void> check_same_init(const InitOptions& options,
+                                   const std::vector<base::Address>& seeds,
+                                   const config::MachineConfig& machine) {
+    const std::string& file = options.setup.file;
+    if (!options.setup.machine.empty() && options.setup.machine != machine.name) {
+        return base::Error{
+            "EEXIST", file + " says that this machine is " + machine.name +
+                          ", and stays as it is. For a new mesh, name another file with --file"};
+    }
+    for (const base::Address& seed : seeds) {
+        if (std::ranges::count(machine.seeds, seed.text(), &base::Address::text) == 0) {
+            return setup_differs(file, "--address " + seed.text(), "seeds");
+        }
+    }
+    const base::Result<base::Duration> lifetime = base::parse_duration(options.lifetime);
+    if (!options.lifetime.empty() && (!lifetime || *lifetime != machine.security.lifetime)) {
+        return setup_differs(file, "--lifetime " + options.lifetime, "security.lifetime");
+    }
+    return check_same_setup(options.setup, machine);
+}
+
+// `init` has found files in its way. That is no failure if they are its own result.
+int repeat_init(const InitOptions& options, const std::vector<base::Address>& seeds,
+                const base::Error& obstacle) {
+    const std::optional<config::MachineConfig> machine = present_issuer(options.setup.file);
+    const base::Result<void> same = machine ? check_same_init(options, seeds, *machine) : obstacle;
+    if (!same) {
+        return fail_setup(same.error());
+    }
+    print(machine->name + " is already the first machine of this mesh. Nothing has changed.\n");
+    return exit_yes;
+}
+
 int init_mesh(const InitOptions& options) {
     const base::Result<std::vector<base::Address>> seeds =
         parse_issuer_addresses(options.addresses);
@@ -89,6 +137,9 @@ int init_mesh(const InitOptions& options) {
     base::Result<void> done = enrollment::check_machine_name(name);
     SetupJournal journal("init", machine.certificates_folder());
     done = done ? machine.prepare(journal) : done;
+    if (!done && done.error().code == "EEXIST") {
+        return repeat_init(options, *seeds, done.error());
+    }
     done = done ? journal.begin("") : done;
     if (done) {
         const auto files = make_first_certificates(machine);
@@ -111,13 +162,15 @@ int init_mesh(const InitOptions& options) {
 void add_init(CLI::App& verb, Context& context) {
     verb.footer(
         "Makes a CA and this machine's certificate, writes the deployment file, and\n"
-        "restarts the packaged router. It never overwrites a file of your own.\n\n"
+        "restarts the packaged router. It never overwrites a file of your own. If you repeat\n"
+        "the command, it changes nothing.\n\n"
         "Examples:\n"
         "  sudo jetway init --address hub.example:9001\n"
         "  jetway init --address 10.0.0.1:9001 --machine hub --file ~/mesh/deployment.yml");
     const auto options = std::make_shared<InitOptions>();
     verb.add_option("--address", options->addresses,
-                    "where other machines reach this one, also wss://…; may be repeated")
+                    "where other machines reach this one, also wss://…; repeat it for more. "
+                    "Without --listen, the router listens only at the port of the first")
         ->required()
         ->type_name("HOST:PORT")
         ->allow_extra_args(false);

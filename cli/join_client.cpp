@@ -3,7 +3,6 @@
 #include <optional>
 
 #include "base/units.h"
-#include "cli/systemd.h"
 #include "faces/console/causes.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/runtime.h"
@@ -133,13 +132,11 @@ private:
     transport::Dialler dialler_;
 };
 
-}  // namespace
-
-base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
-                                              const enrollment::Message& request,
-                                              const transport::ProxySettings& proxy) {
+base::Result<enrollment::Message> ask_each_address(const enrollment::Token& token,
+                                                   const enrollment::Message& request,
+                                                   const transport::ProxySettings& proxy) {
     client::Runtime runtime;
-    base::Error failure{"no-router", "can't join"};
+    base::Error failure{"no-router", request.request == "join" ? "can't join" : "no answer"};
     for (const base::Address& address : token.addresses) {
         const JoinAttempt attempt(runtime.loop(), address, token, request, proxy);
         runtime.wait_until([&attempt] { return attempt.result().has_value(); }, base::never);
@@ -157,12 +154,24 @@ base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
         failure.detail += (&address == &token.addresses.front() ? " at " : "; at ") +
                           address.text() + ": " + result.error().detail;
     }
-    if (failure.code == "no-router" && proxy.url.empty() && proxy_of_environment().url.empty()) {
-        failure.detail += ". The router of " + token.issuer +
-                          " must run, and its port must be open. Behind a proxy, "
-                          "run `sudo https_proxy=URL jetway join …`";
-    }
     return failure;
+}
+
+}  // namespace
+
+base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
+                                              const enrollment::Message& request,
+                                              const transport::ProxySettings& proxy) {
+    base::Result<enrollment::Message> answer = ask_each_address(token, request, proxy);
+    if (answer) {
+        return answer;
+    }
+    const base::Error& error = answer.error();
+    const bool is_final = error.code == "forbidden" || error.code == "certificate" ||
+                          error.code == "too-large" || error.code == "damaged" ||
+                          error.code == "usage";
+    return is_final ? error
+                    : base::Error{error.code, error.detail, base::Cause::of(issuer_unavailable)};
 }
 
 base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address) {

@@ -166,8 +166,8 @@ int restart_router(const SetupOptions& options, const std::string& machine, bool
     return exit_code;
 }
 
-// Gives the router a DNS listener, unless its file has one.
-base::Result<void> add_names_setting(const std::string& file, const std::string& machine) {
+// Returns the file's text with a DNS listener, or an empty text if the file has one.
+base::Result<std::string> with_names_setting(const std::string& file, const std::string& machine) {
     const base::Result<std::string> text = io::read_regular_file(file, config::max_yaml_bytes);
     if (!text) {
         return text.error();
@@ -178,14 +178,22 @@ base::Result<void> add_names_setting(const std::string& file, const std::string&
         return own && !own->names.listen.empty();
     };
     if (listens(*text)) {
-        return {};
+        return std::string();
     }
-    const std::string longer = *text + (text->ends_with('\n') ? "" : "\n") + names_setting() + "\n";
+    std::string longer = *text + (text->ends_with('\n') ? "" : "\n") + names_setting() + "\n";
     if (!listens(longer)) {
         return base::Error{"usage", "--names can't extend " + file + ": write `" + names_setting() +
                                         "` into it, and run `jetway names " + file + " --apply`"};
     }
-    return io::write_file(file, longer, 0644);
+    return longer;
+}
+
+base::Result<void> add_names_setting(const std::string& file, const std::string& machine) {
+    const base::Result<std::string> text = with_names_setting(file, machine);
+    if (!text) {
+        return text.error();
+    }
+    return text->empty() ? base::Result<void>() : io::write_file(file, *text, 0644);
 }
 
 }  // namespace
@@ -271,6 +279,17 @@ config::MachineConfig own_machine_of(const config::Deployment& deployment) {
     return own ? *own : deployment.machines.front();
 }
 
+config::MachineConfig certified_machine_of(const config::Deployment& deployment,
+                                           const std::string& file) {
+    const auto is_certified = [&file](const config::MachineConfig& machine) {
+        return machine.security.complete() &&
+               !io::is_missing(daemon::certificate_files(machine, io::folder_of(file)).certificate);
+    };
+    const config::MachineConfig own = own_machine_of(deployment);
+    const std::optional<config::MachineConfig> named = deployment.machine(deployment.own_machine);
+    return named && is_certified(*named) && !is_certified(own) ? *named : own;
+}
+
 std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file) {
     return machine.security.complete()
                ? io::folder_of(daemon::certificate_files(machine, io::folder_of(file)).ca)
@@ -291,7 +310,7 @@ std::optional<CaPlace> find_ca(const std::string& certs, const std::string& file
             fail_setup({"usage", file + " has no certificates: name the CA's folder with --certs"});
         return std::nullopt;
     }
-    return CaPlace{ca_folder_of(machine, file), machine.security.issuer};
+    return CaPlace{ca_folder_of(machine, file), machine.security.issuer, machine.security.lifetime};
 }
 
 bool is_replaceable(const std::string& file) {
@@ -314,6 +333,37 @@ base::Result<void> check_writable(const std::string& folder) {
         return base::Error{"EACCES", "can't write to " + existing};
     }
     return {};
+}
+
+base::Error setup_differs(const std::string& file, const std::string& option,
+                          const std::string& key) {
+    return {"EEXIST", "this machine is set up already, but not with " + option + ", and " + file +
+                          " stays as it is. Change `" + key + "` there, and reload the router"};
+}
+
+base::Result<void> check_same_setup(const SetupOptions& options,
+                                    const config::MachineConfig& machine) {
+    const std::string text = (options.listen.starts_with(':') ? "0.0.0.0" : "") + options.listen;
+    const auto is_wanted = [&text](const base::Address& present) {
+        const base::Result<base::Address> wanted = base::parse_address(text);
+        const bool is_place = text.find('/') == std::string::npos;
+        return wanted && (is_place ? wanted->host == present.host && wanted->port == present.port
+                                   : wanted->text() == present.text());
+    };
+    if (!text.empty() && std::ranges::none_of(machine.listen, is_wanted)) {
+        return setup_differs(options.file, "--listen " + options.listen, "listen");
+    }
+    return options.names && machine.names.listen.empty()
+               ? setup_differs(options.file, "--names", "names")
+               : base::Result<void>();
+}
+
+base::Result<void> check_takes_names(const std::string& file, const std::string& machine) {
+    const base::Result<std::string> text = with_names_setting(file, machine);
+    if (!text) {
+        return text.error();
+    }
+    return text->empty() ? base::Result<void>() : check_writable(io::folder_of(file));
 }
 
 std::string NewMachine::certificates_folder() const {
@@ -346,8 +396,9 @@ base::Result<void> NewMachine::prepare(SetupJournal& journal) const {
         return base::Error{"usage", "--listen " + listen + " would not be encrypted"};
     }
     // With the file of a run that was cut off, the router may be listening already.
-    base::Result<void> done =
-        has_its_file(*this) ? base::Result<void>() : check_can_listen(machine.listen.front(), file);
+    base::Result<void> done = listen.empty() || has_its_file(*this)
+                                  ? base::Result<void>()
+                                  : check_can_listen(machine.listen.front(), file);
     done = done ? io::make_folders(io::folder_of(file)) : done;
     done = done ? make_state_folder(file) : done;
     done = done ? journal.lock() : done;

@@ -51,12 +51,16 @@ base::Result<std::vector<base::Address>> parse_issuer_addresses(
 std::string own_machine_name(const config::Deployment& deployment);
 // This machine's part of a deployment, or any part if the file doesn't know this machine.
 config::MachineConfig own_machine_of(const config::Deployment& deployment);
+// The same, but the file's `machine` wins over a JETWAY_MACHINE that has no certificate here.
+config::MachineConfig certified_machine_of(const config::Deployment& deployment,
+                                           const std::string& file);
 // The folder of its `ca.pem`; empty if it has no certificates.
 std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file);
 
 struct CaPlace {
     std::string folder;
     std::string issuer;  // `security.issuer`; may be empty
+    base::Duration lifetime{};  // `security.lifetime`
 };
 // The folder `certs`, or else that of the deployment file. On failure it prints why, and sets
 // `exit_code`.
@@ -67,13 +71,22 @@ bool is_replaceable(const std::string& file);
 // Fails unless this user can write to the folder, or make it.
 base::Result<void> check_writable(const std::string& folder);
 
+// The error of a repeated command whose `option` doesn't match the `key` of the file.
+base::Error setup_differs(const std::string& file, const std::string& option,
+                          const std::string& key);
+// Fails unless the machine has the settings of --listen and --names.
+base::Result<void> check_same_setup(const SetupOptions& options,
+                                    const config::MachineConfig& machine);
+// Fails if --names can't extend this file.
+base::Result<void> check_takes_names(const std::string& file, const std::string& machine);
+
 // A machine that gets its first deployment file.
 struct NewMachine {
     std::string file;
     std::string name{};
     std::string issuer{};
     std::vector<base::Address> seeds{};
-    std::string listen{};
+    std::string listen{};    // empty: nowhere
     std::string lifetime{};  // empty: the default
     bool relays = true;
     std::string second_listen{};

@@ -4,6 +4,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -28,6 +29,7 @@ struct Context {
     bool colour = false;       // stdout is a terminal, and NO_COLOR is not set
     bool to_terminal = false;  // stdout is a terminal
     int exit_code = exit_yes;  // set by the verb
+    std::vector<std::string> command{};  // the words after `jetway agent … --`
 };
 
 Context make_context();

@@ -16,7 +16,10 @@
     ROW(init, "init", deploy, "Start an encrypted mesh on this machine")                   \
     ROW(invite, "invite", deploy, "Print a token with which a machine can join")           \
     ROW(join, "join", deploy, "Join this machine to a mesh")                               \
+    ROW(agent, "agent", deploy, "Join a mesh, and run a router and a command")             \
     ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
+    ROW(tokens, "tokens", deploy, "List and cancel the tokens for joining")                \
+    ROW(roles, "roles", deploy, "Show and change the roles of a member")                   \
     ROW(apply, "apply", deploy, "Give all machines one configuration")                     \
     ROW(run, "run", deploy, "Run the router of this machine")                              \
     ROW(ingress, "ingress", deploy, "Run the HTTP ingress")                                \

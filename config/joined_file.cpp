@@ -26,7 +26,7 @@ std::string JoinedFile::text() const {
     all += "machines:\n";
     all += "  \"*\":\n";
     all += "    listen: ";
-    all += second_listen.empty() ? quoted(listen) + "\n"
+    all += second_listen.empty() ? (listen.empty() ? "[]" : quoted(listen)) + "\n"
                                  : "[" + quoted(listen) + ", " + quoted(second_listen) + "]\n";
     return all;
 }

@@ -320,6 +320,9 @@ int run(const RunOptions& options) {
         {Level::info, "router started", {{"machine", machine}, {"version", JETWAY_VERSION}}});
     io::notify_manager("READY=1");
     heartbeat.emplace(loop);
+    io::Timer watch(loop,
+                    [&] { watch.set(loop.now() + options.watch(server->router(), loop.now())); });
+    watch.set(options.watch ? loop.now() : base::never);
     loop.run();
     log.write({Level::info, "router ended", {}}, loop.now());
     return 0;

@@ -3,7 +3,14 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <string>
+
+#include "base/time.h"
+
+namespace jetway::router {
+class Router;
+}  // namespace jetway::router
 
 namespace jetway::daemon {
 
@@ -18,6 +25,8 @@ struct RunOptions {
     std::string log_format = "auto";  // text, json, or auto: text on a terminal, otherwise JSON
     std::string log_level = "info";
     pid_t parent = 0;  // if it isn't 0, the router ends with this process, which has started it
+    // It is called when the router has started, and again after each delay that it returns.
+    std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the

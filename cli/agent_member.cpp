@@ -1,0 +1,209 @@
+#include "cli/agent_member.h"
+
+#include <algorithm>
+#include <random>
+#include <thread>
+
+#include "base/backoff.h"
+#include "cli/agent_supervisor.h"
+#include "cli/join_client.h"
+#include "cli/output.h"
+#include "envelope/claims.h"
+#include "router/router.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/listeners.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/sockets/listener.h"
+#include "terminal/backoff.h"
+
+namespace jetway::cli {
+
+namespace {
+
+// Paths start at the agent's folder. The router's file also has the options of this start.
+constexpr const char* agent_joined_file = "./deployment.yml";
+constexpr const char* agent_router_file = "./router.yml";
+
+// Looks at the running router, and tells the supervisor what it must do.
+class AgentWatch {
+public:
+    AgentWatch(const AgentMember& member, const io::Certificate& certificate)
+        : member_(member), name_(certificate.subject()), expires_(certificate.not_after) {}
+
+    base::Duration operator()(const router::Router& router, base::Instant now) {
+        started_at_ = std::min(started_at_, now);
+        if (!is_ready_ && knows_mesh(router.gossip(), now)) {
+            is_ready_ = true;
+            if (member_.router.log_level != "error") {
+                complain("connected as " + name_ + ", with JETWAY_SOCKET=" + member_.router.socket);
+            }
+            notify_supervisor(member_.supervisor, AgentNotice::ready);
+        }
+        if (now == started_at_ || (!router.gossip().links().empty() && !has_expired())) {
+            check_delay_ = interval_max;
+            check_at_ = now + 2 * interval_max;
+        } else if (now >= check_at_) {
+            check_delay_ = base::next_backoff(check_delay_, interval_max, check_delay_max);
+            check_at_ = now + check_delay_;
+            notify_supervisor(member_.supervisor, AgentNotice::needs_check);
+        }
+        return is_ready_ ? interval_max
+                         : std::clamp((now - started_at_) / 10, interval_min, interval_max);
+    }
+
+private:
+    static constexpr base::Duration interval_min = std::chrono::milliseconds(5);
+    static constexpr base::Duration interval_max = std::chrono::seconds(1);
+    static constexpr base::Duration check_delay_max = std::chrono::seconds(30);
+    static constexpr base::Duration catalog_timeout = std::chrono::seconds(5);
+
+    // Catalogs follow the routes. The timeout is for one that never comes.
+    bool knows_mesh(const gossip::Gossip& gossip, base::Instant now) {
+        if (std::ranges::none_of(gossip.links(), [&gossip](const auto& one) {
+                return gossip.heard_whole(one.link);
+            })) {
+            heard_at_ = base::never;
+            return false;
+        }
+        heard_at_ = std::min(heard_at_, now);
+        bool has_all = true;
+        gossip.for_each_selected([&](std::string_view machine, const auto&) {
+            has_all = has_all && gossip.has_catalog(machine);
+        });
+        return has_all || now >= heard_at_ + catalog_timeout;
+    }
+
+    bool has_expired() {
+        if (daemon::unix_seconds() > expires_) {
+            const auto renewed = io::read_certificate(
+                NewMachine{agent_joined_file}.certificates_folder() + "/" + name_ + ".pem");
+            expires_ = renewed ? renewed->not_after : expires_;
+        }
+        return daemon::unix_seconds() > expires_;
+    }
+
+    const AgentMember& member_;
+    std::string name_;
+    std::int64_t expires_;
+    bool is_ready_ = false;
+    base::Instant started_at_ = base::never;
+    base::Instant heard_at_ = base::never;
+    base::Instant check_at_ = base::never;
+    base::Duration check_delay_{};
+};
+
+// Finds what would keep the router from starting, before the token is used.
+base::Result<void> check_agent_router(const AgentMember& member) {
+    const config::Checked checked = config::parse_deployment(member.deployment("agent"));
+    if (!checked.deployment) {
+        return base::Error{"usage", checked.problems.front().text};
+    }
+    const config::MachineConfig machine = *checked.deployment->machine("agent");
+    if (const auto open = config::insecure_listeners(machine); !open.empty()) {
+        return base::Error{
+            "usage",
+            open.front().text() +
+                " would be open to other hosts without encryption: use a loopback address"};
+    }
+    io::Loop loop;
+    std::vector<std::unique_ptr<io::Listener>> listeners;
+    for (const auto& wanted : daemon::wanted_listeners(machine, member.router.socket, false)) {
+        auto listener =
+            io::Listener::open(loop, wanted.target.endpoint, [](std::unique_ptr<io::Stream>) {});
+        if (!listener) {
+            const base::Error& why = listener.error();
+            return base::Error{why.code,
+                               why.detail + (why.code == "ENAMETOOLONG" ? ": see --socket" : "")};
+        }
+        listeners.push_back(std::move(*listener));
+    }
+    return {};
+}
+
+base::Result<JoinOutcome> join_as_agent(const AgentMember& member, JoinRequest::Rejoin rejoin) {
+    base::Result<JoinOutcome> joined =
+        join_machine({.setup = {.file = agent_joined_file, .machine = member.machine, .listen = {}},
+                      .token = member.token,
+                      .relays = false,
+                      .listens = false,
+                      .rejoin = rejoin});
+    if (joined && joined->journal) {
+        if (envelope::read_claims(joined->certificate.uris).is_ephemeral) {
+            static_cast<void>(
+                io::write_file(AgentFolder::ephemeral_mark, "", 0600, io::Durable::no));
+        }
+        joined->journal->finish();
+    }
+    return joined;
+}
+
+base::Result<io::Certificate> wait_to_join(const AgentMember& member, JoinRequest::Rejoin rejoin) {
+    constexpr unsigned attempts_per_message = 16;
+    base::Random random(std::random_device{}());
+    terminal::Backoff backoff;
+    for (unsigned attempt = 0;; ++attempt) {
+        const base::Result<JoinOutcome> joined = join_as_agent(member, rejoin);
+        if (joined) {
+            return joined->certificate;
+        }
+        if (joined.error().cause.code != issuer_unavailable) {
+            return joined.error();
+        }
+        if (attempt % attempts_per_message == 0) {
+            complain("waiting for the issuer " + member.token.issuer + ": " +
+                     joined.error().detail);
+        }
+        std::this_thread::sleep_for(backoff.next(random));
+    }
+}
+
+int fail_as_agent(const AgentMember& member, const base::Error& error) {
+    if (error.cause.code == base::cause::revoked) {
+        complain(error.detail +
+                 ", so the agent stops. To join as a new member, use a new token, or remove " +
+                 member.folder.path());
+        return agent_exit_revoked;
+    }
+    const bool has_relative_path = error.detail.find("./") != std::string::npos ||
+                                   error.detail.find(" state") != std::string::npos;
+    complain((has_relative_path ? "in " + member.folder.path() + ": " : "") + error.detail);
+    return error.code.empty() ? exit_negative : exit_code_of(error.code);
+}
+
+}  // namespace
+
+int AgentMember::run_router(bool is_restart) const {
+    using Rejoin = JoinRequest::Rejoin;
+    base::Result<void> done = folder.enter();
+    done = done && !is_restart ? check_agent_router(*this) : done;
+    const base::Result<io::Certificate> certificate =
+        done ? wait_to_join(*this, is_restart ? Rejoin::never : Rejoin::with_another_token)
+             : done.error();
+    done = certificate ? io::write_file(agent_router_file, deployment(certificate->subject()), 0600,
+                                        io::Durable::no)
+                       : certificate.error();
+    if (!done) {
+        return fail_as_agent(*this, done.error());
+    }
+    daemon::RunOptions options = router;
+    options.file = agent_router_file;
+    options.watch = AgentWatch(*this, *certificate);
+    return daemon::run(options);
+}
+
+int AgentMember::check() const {
+    const base::Result<void> entered = folder.enter();
+    const base::Result<JoinOutcome> joined =
+        entered ? join_as_agent(*this, JoinRequest::Rejoin::never) : entered.error();
+    if (joined) {
+        return joined->journal ? agent_exit_renewed : exit_yes;
+    }
+    // Only the issuer's refusal is final. A wrong certificate can be that of a captive portal.
+    if (joined.error().code == "forbidden") {
+        return fail_as_agent(*this, joined.error());
+    }
+    complain("waiting for a new certificate: " + joined.error().detail);
+    return exit_yes;
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,30 @@
+// AgentMember: the work of an agent's child processes (agent_supervisor.h). It joins with
+// join_machine(), and runs the router with daemon::run().
+#pragma once
+
+#include <unistd.h>
+
+#include <functional>
+#include <string>
+
+#include "cli/agent_folder.h"
+#include "cli/join_machine.h"
+#include "runtime/daemon/run.h"
+
+namespace jetway::cli {
+
+struct AgentMember {
+    // Both return an exit code, and print the reason of a failure.
+    int run_router(bool is_restart) const;
+    int check() const;
+
+    AgentFolder& folder;
+    enrollment::Token token;
+    std::string machine;  // the name to ask for; may be empty
+    // Returns the text of the router's deployment file.
+    std::function<std::string(const std::string& machine)> deployment;
+    daemon::RunOptions router;
+    pid_t supervisor = ::getpid();
+};
+
+}  // namespace jetway::cli
