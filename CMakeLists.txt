@@ -56,10 +56,10 @@ jetway_room(router/streams hot jetway_envelope)
 jetway_room(protocols/names hot jetway_envelope)
 jetway_room(protocols/tracing hot jetway_envelope)
 jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_services jetway_streams jetway_control
-  FOLDERS ${router_folders})
-# Tests replace this file by one with a bug.
+  jetway_enrollment FOLDERS ${router_folders})
+# Tests replace each of these files by one with a bug.
 set_source_files_properties(router/stream_ends/stream_access.cpp router/forwarding/forwarder_shortcut.cpp
-                            PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+                            router/links/role_directory.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(router/control cold jetway_router)
 jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
 jetway_room(protocols/ninep hot jetway_envelope)

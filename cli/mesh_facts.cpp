@@ -8,13 +8,23 @@ namespace jetway::cli {
 
 namespace {
 
+void add_claims(MeshFacts& facts, const std::string& machine, const envelope::Json& row) {
+    for (const envelope::Json& role : console::list_at(row, "roles")) {
+        facts.roles[machine].insert(role.is_string() ? role.get<std::string>() : "");
+    }
+    if (console::flag_at(row, "ephemeral")) {
+        facts.ephemeral.insert(machine);
+    }
+}
+
 void add_graph_facts(MeshFacts& facts, const envelope::Json& graph) {
     for (const char* list : {"machines", "missing"}) {
         for (const envelope::Json& row : console::list_at(graph, list)) {
             const std::string machine = console::text_at(row, "machineId");
+            add_claims(facts, machine, row);
             if (console::flag_at(row, "reachable")) {
                 facts.reachable.push_back(machine);
-            } else {
+            } else if (!facts.ephemeral.contains(machine)) {
                 facts.offline.insert(machine);
             }
             for (const envelope::Json& service : console::list_at(row, "services")) {
@@ -50,6 +60,13 @@ envelope::AccessRule rule_of_text(std::string_view text) {
 
 }  // namespace
 
+envelope::RoleLookup MeshFacts::role_lookup() const {
+    return {[this](std::string_view machine, std::string_view role) {
+        const auto found = roles.find(machine);
+        return found != roles.end() && found->second.contains(std::string(role));
+    }};
+}
+
 OwnRules read_own_rules(client::Client& router, const MeshFacts& mesh, base::Duration timeout) {
     std::set<std::string> providers;
     for (const auto& [service, machines] : mesh.instances) {
@@ -71,6 +88,7 @@ OwnRules read_own_rules(client::Client& router, const MeshFacts& mesh, base::Dur
             for (const envelope::Json& row : console::list_at(*answer, "settings")) {
                 if (console::text_at(row, "key") == "access" &&
                     console::text_at(row, "source") == "deployment.yml") {
+                    own[machine].roles = mesh.role_lookup();
                     own[machine].rules.push_back(rule_of_text(console::text_at(row, "value")));
                 }
             }

@@ -23,6 +23,11 @@ struct MeshFacts {
     std::map<std::string, std::set<std::string>> instances;  // the machines of each service
     std::map<std::string, Policy> policies;                  // by service, without the defaults
     std::map<std::string, Policy> commanded;                 // those that a command has set
+    std::map<std::string, std::set<std::string>, std::less<>> roles;  // of reachable machines
+    std::set<std::string> ephemeral;
+
+    // The lookup borrows this object.
+    envelope::RoleLookup role_lookup() const;
 };
 
 base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration timeout);

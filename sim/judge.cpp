@@ -149,6 +149,11 @@ void Judge::on_failure(const Failure& failure) {
     if (failure.instances.empty() && !error.code.empty() && error.code != "timeout") {
         return;  // it was refused, as it had to be
     }
+    if (failure.instances.empty() && failure.is_hairpin && failure.caller != failure.receiver &&
+        !plan_.access.promises(service_name::collector, world_.host(failure.caller).name,
+                               world_.host(failure.receiver).name)) {
+        return;  // the receiver's router must refuse the caller's error, too
+    }
     fail_unless(exemption_for(failure),
                 failure.what + " from " + world_.host(failure.caller).name + " at " +
                     seconds_text(failure.sent) +

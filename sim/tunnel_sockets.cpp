@@ -72,12 +72,13 @@ void TunnelSockets::shake_hands(Socket& socket) {
     const std::string name(socket.received.begin(), line_end);
     socket.received.erase(socket.received.begin(), line_end + 1);
     const bool has_dialled = socket.tunnel != 0;
-    const router::Arrival arrival{
+    router::Arrival arrival{
         .by = has_dialled ? router::Entry::dialled : router::Entry::network_listener,
         .peer_address = name,
         .encrypted = true,
         .certified = {name},
         .round_trip = (now_ - socket.began) / (has_dialled ? 2 : 1)};
+    certify_(arrival);
     if (has_dialled) {
         socket.terminal = router_.tunnels(now_).on_opened(socket.tunnel, arrival, now_);
     } else {

@@ -17,6 +17,11 @@ public:
     // Both must outlive this object. `now` is the world's time.
     TunnelSockets(router::Router& router, const base::Instant& now) : router_(router), now_(now) {}
 
+    // Sets who adds the rest of the peer's certificate to an arrival that has only its name.
+    void set_certifier(std::function<void(router::Arrival&)> certify) {
+        certify_ = std::move(certify);
+    }
+
     void open(const router::Tunnels::Open& wanted);
     void accept(const std::shared_ptr<router::StreamEnd>& end);
     // Both do nothing if the terminal is no tunnel.
@@ -62,6 +67,7 @@ private:
 
     router::Router& router_;
     const base::Instant& now_;
+    std::function<void(router::Arrival&)> certify_ = [](router::Arrival&) {};
     std::list<Socket> sockets_;
     bool has_news_ = false;
 };

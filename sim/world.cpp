@@ -130,6 +130,14 @@ void World::start(HostId id, std::uint64_t incarnation) {
     host.router->set_cpu_clock(
         [clock = base::Instant()]() mutable { return clock += std::chrono::milliseconds(1); });
     host.tunnels = std::make_unique<TunnelSockets>(*host.router, now_);
+    host.tunnels->set_certifier([this](router::Arrival& arrival) {
+        const auto peer = std::ranges::find(hosts_, arrival.peer_address, &Host::name);
+        if (peer != hosts_.end() && !(*peer)->certificate.key.empty()) {
+            const base::Duration round_trip = arrival.round_trip;
+            arrival = (*peer)->arrival(arrival.by);
+            arrival.round_trip = round_trip;
+        }
+    });
     host.router->set_revocation_check([](const envelope::Revocation& revocation) {
         return revocation.signature == ca_signature;
     });

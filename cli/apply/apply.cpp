@@ -10,6 +10,7 @@
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
+#include "cli/token_warnings.h"
 #include "cli/verbs.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
@@ -55,6 +56,12 @@ public:
 
     bool has_signed(const MeshDocument& document) const {
         return ca_.has_signed(document.statement, document.signature);
+    }
+
+    std::vector<std::string> warnings_of_tokens(const std::string& text) const {
+        const AsOwnerOf owner(path_);
+        return token_warnings(daemon::CaFolder(path_).invitations(),
+                              config::parse_mesh_file(text).file.access);
     }
 
     std::optional<MeshDocument> last_signed() const {
@@ -159,15 +166,31 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
+// Something in a mesh configuration that routers before 0.3.0 can't obey.
+struct NewFeature {
+    bool (*is_in)(const std::string& text);
+    const char* consequence;
+    const char* remedy;
+};
+
+constexpr std::array<NewFeature, 2> new_features{{
+    {[](const std::string& text) { return text.size() > MeshDocument::legacy_text_bytes_max; },
+     "a file of more than 32 KiB needs Jetway 0.3.0, and older routers keep their present rules. ",
+     "shorten the file"},
+    {[](const std::string& text) {
+         return envelope::AccessRules{config::parse_mesh_file(text).file.access}.names_roles();
+     },
+     "a rule with a role needs Jetway 0.3.0, and a router of 0.2.0 then refuses all calls. ",
+     "name machines instead"},
+}};
+
 // Returns false if the file must not be applied. Members that can't be asked only stop the first
-// large file, because a large mesh always has some.
-bool check_mesh_file_size(const SizeObstacles& obstacles, const MeshDocument& present, bool force) {
-    const bool is_first = present.text.size() <= MeshDocument::legacy_text_bytes_max;
-    const bool is_allowed =
-        force || (obstacles.too_old.empty() && (obstacles.unknown.empty() || !is_first));
-    const std::string start = std::string(is_allowed ? "warning: " : "") +
-                              "a file of more than 32 KiB needs Jetway 0.3.0, and older routers "
-                              "keep their present rules. ";
+// file with the feature, because a large mesh always has some.
+bool check_older_members(const NewFeature& feature, const OlderMembers& obstacles,
+                         const MeshDocument& present, bool force) {
+    const bool is_allowed = force || (obstacles.too_old.empty() &&
+                                      (obstacles.unknown.empty() || feature.is_in(present.text)));
+    const std::string start = std::string(is_allowed ? "warning: " : "") + feature.consequence;
     if (!obstacles.too_old.empty()) {
         complain(start + "These are too old: " + name_list(obstacles.too_old));
     }
@@ -175,7 +198,8 @@ bool check_mesh_file_size(const SizeObstacles& obstacles, const MeshDocument& pr
         complain(start + "These can't be asked for their version: " + name_list(obstacles.unknown));
     }
     if (!is_allowed) {
-        complain("nothing was applied: upgrade and start them, shorten the file, or add --force");
+        complain(std::string("nothing was applied: upgrade and start them, ") + feature.remedy +
+                 ", or add --force");
     }
     return is_allowed;
 }
@@ -253,9 +277,13 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
             "no other machine is reachable. If this one was restored from a backup, they may have "
             "a higher serial, which would replace this one");
     }
+    std::ranges::copy(signer.warnings_of_tokens(*text), std::back_inserter(preview.warnings));
     print_preview(preview, *mesh, present.serial);
-    if (!check_mesh_file_size(size_obstacles(text->size(), statuses, *mesh), present,
-                              options.force)) {
+    if (std::ranges::any_of(new_features, [&](const NewFeature& feature) {
+            return feature.is_in(*text) &&
+                   !check_older_members(feature, older_members(statuses, *mesh), present,
+                                        options.force);
+        })) {
         return exit_invalid;
     }
     if (options.dry_run) {
@@ -325,7 +353,7 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.add_flag("--rollback", options->rollback,
                   "go back to the previous version, under a new serial");
     verb.add_flag("-y,--yes", options->yes, "don't ask, even on a terminal");
-    verb.add_flag("--force", options->force, "apply a file that is too large for older members");
+    verb.add_flag("--force", options->force, "apply a file that older members can't obey");
     add_file_option(verb, options->file);
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");

@@ -44,16 +44,12 @@ std::vector<std::string> too_old_among(const client::Answers& statuses) {
     return machines;
 }
 
-SizeObstacles size_obstacles(std::size_t text_bytes, const client::Answers& statuses,
-                             const MeshFacts& mesh) {
-    if (text_bytes <= envelope::MeshDocument::legacy_text_bytes_max) {
-        return {};
-    }
-    SizeObstacles found{.too_old = {}, .unknown = {mesh.offline.begin(), mesh.offline.end()}};
+OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh) {
+    OlderMembers found{.too_old = {}, .unknown = {mesh.offline.begin(), mesh.offline.end()}};
     for (const auto& [machine, status] : statuses) {
-        if (!status) {
+        if (!status && !mesh.ephemeral.contains(machine)) {
             found.unknown.push_back(machine);
-        } else if (!takes_mesh_file(*status, text_bytes)) {
+        } else if (status && !takes_mesh_file(*status, envelope::MeshDocument::text_bytes_max)) {
             found.too_old.push_back(machine);
         }
     }
@@ -107,7 +103,7 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
                 delivery.too_old.push_back(machine);
             } else if (has_it && problem.empty()) {
                 delivery.applied.push_back(machine);
-            } else if (!has_it && !is_last_round) {
+            } else if (!has_it && !is_last_round && (status || !mesh.ephemeral.contains(machine))) {
                 pending.push_back(machine);
             } else if (!status) {
                 delivery.unconfirmed[machine] = status.error().detail;
@@ -128,7 +124,7 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
         const base::Result<MeshFacts> later = read_mesh_facts(router, timeout);
         for (const std::string& machine : mesh.reachable) {
             if (later && std::ranges::count(later->reachable, machine) == 0 &&
-                delivery.unconfirmed.erase(machine) > 0) {
+                delivery.unconfirmed.erase(machine) > 0 && !mesh.ephemeral.contains(machine)) {
                 delivery.offline.push_back(machine);
             }
         }

@@ -15,14 +15,13 @@ base::Result<void> upload_document(client::Client& router, const envelope::MeshD
 // The machines whose answer to `status` shows that they know no mesh configuration.
 std::vector<std::string> too_old_among(const client::Answers& statuses);
 
-// The members that stand in the way of a mesh configuration because of its size.
-struct SizeObstacles {
+// The members that stand in the way of a mesh configuration that needs 0.3.0.
+struct OlderMembers {
     std::vector<std::string> too_old;
     std::vector<std::string> unknown;  // they can't be asked
 };
 
-SizeObstacles size_obstacles(std::size_t text_bytes, const client::Answers& statuses,
-                             const MeshFacts& mesh);
+OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh);
 
 struct Delivery {
     std::vector<std::string> applied;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/near_miss.h"
+#include "envelope/claims.h"
 #include "envelope/pattern.h"
 #include "router/services/words.h"
 
@@ -149,7 +150,13 @@ void warn_unless_matched(const std::string& pattern, const std::string& kind,
 }
 
 void warn_of_names(const config::MeshFile& file, const std::vector<std::string>& services,
-                   const std::vector<std::string>& machines, std::vector<std::string>& warnings) {
+                   const std::vector<std::string>& machines, const MeshFacts& mesh,
+                   std::vector<std::string>& warnings) {
+    std::vector<std::string> roles;
+    for (const auto& [machine, own] : mesh.roles) {
+        std::ranges::transform(own, std::back_inserter(roles),
+                               [](const std::string& role) { return "role:" + role; });
+    }
     std::set<std::pair<std::string, std::string>> checked;
     const auto check = [&](const std::string& pattern, const std::string& kind, const auto& names) {
         if (checked.emplace(pattern, kind).second) {
@@ -171,7 +178,8 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
         }
         for (const auto& list : {rule.call, rule.offer}) {
             for (const std::string& pattern : list.value_or(std::vector<std::string>())) {
-                check(pattern, "machine", machines);
+                envelope::role_of_entry(pattern).empty() ? check(pattern, "machine", machines)
+                                                         : check(pattern, "running machine", roles);
             }
         }
     }
@@ -219,10 +227,12 @@ void warn_of_replaced(const config::MeshFile& before, const config::MeshFile& af
 
 void warn_of_losses(const config::MeshFile& file, const MeshFacts& mesh, const std::string& issuer,
                     std::vector<std::string>& warnings) {
-    const envelope::AccessRules access{.rules = file.access};
+    const envelope::AccessRules access{.rules = file.access, .roles = mesh.role_lookup()};
+    const envelope::AccessRules if_offline = access.with_roles(envelope::RoleLookup::any());
     for (const auto& [service, machines] : mesh.instances) {
         for (const std::string& machine : machines) {
-            if (!access.may_offer(service, machine)) {
+            if (!(mesh.offline.contains(machine) ? if_offline : access)
+                     .may_offer(service, machine)) {
                 warnings.emplace_back(machine) +=
                     " has an instance of " + service + ", which will get no more calls";
             }
@@ -231,7 +241,9 @@ void warn_of_losses(const config::MeshFile& file, const MeshFacts& mesh, const s
     const services::SharedPolicies authors{.issuer = issuer,
                                            .are_restricted = file.restricts_policies};
     for (const auto& [service, policy] : mesh.policies) {
-        if (!authors.may_set(access, service, policy.set_at) &&
+        const bool is_announced = !file.restricts_policies && !mesh.commanded.contains(service) &&
+                                  access.may_offer(service, policy.set_at);
+        if (!is_announced && !authors.may_set(access, service, policy.set_at) &&
             (mesh.commanded.contains(service) || !file.policies.contains(service))) {
             warnings.push_back("the policy of " + service + " (" + policy.text + ") is from " +
                                policy.set_at +
@@ -260,7 +272,7 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
         preview.warnings.push_back("line " + std::to_string(warning.line) + ": " + warning.text);
     }
     warn_of_replaced(before, after, mesh, preview.warnings);
-    warn_of_names(after, services, machines, preview.warnings);
+    warn_of_names(after, services, machines, mesh, preview.warnings);
     warn_of_losses(after, mesh, issuer, preview.warnings);
     if (before.settings.names.domain != after.settings.names.domain) {
         preview.warnings.emplace_back(
@@ -280,7 +292,8 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
     const RuleIndex old_rules(before);
     const RuleIndex new_rules(after);
     for (const std::string& service : concerned) {
-        AccessChanges(old_rules.rules_of(service), new_rules.rules_of(service),
+        AccessChanges(old_rules.rules_of(service).with_roles(mesh.role_lookup()),
+                      new_rules.rules_of(service).with_roles(mesh.role_lookup()),
                       rules_at_instances(service, mesh, own), machines)
             .add(service, preview.access);
     }

@@ -9,6 +9,7 @@ namespace jetway::router {
 namespace {
 
 constexpr base::Duration tunnel_idle_timeout = std::chrono::minutes(5);
+constexpr base::Duration tunnel_hello_timeout = std::chrono::minutes(4);
 constexpr base::Duration tunnel_retry_delay = std::chrono::seconds(1);
 
 }  // namespace
@@ -42,10 +43,9 @@ base::Result<Neighbour*> Tunnels::to(std::string_view machine, base::Instant now
 // under the tunnel breaks earlier.
 Connection* Tunnels::open_connection(Arrival arrival, base::Instant now) {
     Connection* connection =
-        is_stopped_
-            ? nullptr
-            : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
-                                   std::move(arrival), now, 16 * of_.options.terminal.dead_after);
+        is_stopped_ ? nullptr
+                    : of_.connections.open(of_.options.terminal, "tunnel", terminal::Type::network,
+                                           std::move(arrival), now, tunnel_hello_timeout);
     if (connection != nullptr) {
         connection->kind = LinkKind::tunnel;
         of_.connections.arm(*connection);
@@ -122,11 +122,16 @@ void Tunnels::note_failure(const std::string& machine, const base::Error& why, b
         Failure{{why.code == "forbidden" || why.code == "certificate" ? "forbidden" : "no-route",
                  "no tunnel to " + machine + ": " + why.detail},
                 now + tunnel_retry_delay});
-    if (auto report = failure_log_.note(
-            machine + ' ' + why.code,
-            {base::Report::Level::warning, base::event::tunnel_failed,
-             why.cause.after({{"peer", machine}, {"code", why.code}, {"why", why.detail}})},
-            now)) {
+    if (failures_.at(machine).why.code == "no-route" &&
+        returning_.machines().is_ephemeral(machine)) {
+        of_.reports.push_back({base::Report::Level::debug,
+                               base::event::tunnel_failed,
+                               {{"peer", machine}, {"code", why.code}, {"why", why.detail}}});
+    } else if (auto report = failure_log_.note(
+                   machine + ' ' + why.code,
+                   {base::Report::Level::warning, base::event::tunnel_failed,
+                    why.cause.after({{"peer", machine}, {"code", why.code}, {"why", why.detail}})},
+                   now)) {
         of_.reports.push_back(std::move(*report));
     }
 }

@@ -21,6 +21,7 @@ StreamTransport::StreamTransport(const Options& options, const gossip::Gossip& g
                  base::Random(random.next())) {
     open_.share_limits_with(protected_);
     protected_.share_limits_with(open_);
+    protected_.set_nested();
 }
 
 streams::Streams::OnOpen StreamTransport::queue_asked(bool is_protected) {

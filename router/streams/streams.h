@@ -134,6 +134,8 @@ public:
 
     // Streams that are open keep what they have.
     void set_options(const Options& options) { options_ = options; }
+    // The carrier runs over other streams, which need several round trips to open.
+    void set_nested() { is_nested_ = true; }
     // The streams of `other` count for the limits here, too. It must outlive all calls.
     void share_limits_with(const Streams& other) { other_ = &other; }
 
@@ -281,6 +283,7 @@ private:
     OnOpen on_open_;
     base::Random random_;
     Counters counters_;
+    bool is_nested_ = false;
     base::Instant now_{};
     std::uint64_t turn_ = 0;
     bool unfinished_ = false;  // the last turn has left something to do

@@ -15,6 +15,7 @@ constexpr std::size_t most_messages = 32;  // with bytes of programs
 constexpr std::size_t most_news = 256;
 
 constexpr int congested_timeout_factor = 4;
+constexpr int nested_timeout_factor = 16;
 
 }  // namespace
 
@@ -70,7 +71,8 @@ base::Duration Streams::timeout_for(const Stream& stream) const {
     }
     const Peer& peer = *stream.peer;
     const bool is_congested = peer.has_sound_route && !peer.no_way && !options_.is_patience_fixed;
-    return is_congested ? congested_timeout_factor * options_.patience : options_.patience;
+    const int factor = is_nested_ ? nested_timeout_factor : congested_timeout_factor;
+    return is_congested ? factor * options_.patience : options_.patience;
 }
 
 // A machine counts as gone when a stream has waited that long for an answer, and no other stream

@@ -460,6 +460,15 @@ class JoinedEf14ef45(Joined):
         self.upgrade("old")
         until(lambda: self.jetway("old", "config", "--yaml").stdout == rules.read_text(), 30, "the file")
 
+    def test_a_rule_with_a_role_needs_force_while_a_member_is_old(self):
+        self.upgrade("hub")
+        self.is_whole(deadline=30)
+        rules = self.world.write("mesh.yml", "access: {db: {call: ['role:ci']}}\n")
+        refused = self.apply(rules)
+        self.assertEqual(refused.returncode, 3, refused.stderr)
+        self.assertIn("These are too old: old", refused.stderr)
+        self.assertIn("Not applied at old: it refuses all calls", self.apply(rules, "--force").stdout)
+
     def test_a_request_is_handed_over_to_the_upgraded_router(self):
         worker = self.routers["new"].client("slow")
         self.await_service("old", "slow")

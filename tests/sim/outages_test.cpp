@@ -106,6 +106,21 @@ const std::vector<Place> tutorial = {{.site = 1}, {.site = 2, .servers = {"db"}}
 }  // namespace
 
 TEST_SUITE("sim.outages") {
+    TEST_CASE("a call waits for a router that restarts behind a slow link") {
+        Sites mesh({{.site = 1}, {.site = 2}});
+        mesh.world.degrade(mesh.path(hub, app), milliseconds(300), 0);
+        mesh.world.degrade(mesh.path(hub, store), milliseconds(300), 0);
+        mesh.service(store, {"api"});
+        mesh.pass(minutes(5));
+        REQUIRE(mesh.answers(app, "api", seconds(5)));
+        mesh.stop_gracefully(store);
+        const base::Instant stopped = mesh.world.now();
+        mesh.world.at(stopped + seconds(5), [&] { mesh.world.start(store, 2'000); });
+        mesh.pass(seconds(1));
+        CHECK(mesh.answers(app, "api", seconds(20)));
+        CHECK(mesh.world.now() - stopped > router::Returning::patience);
+    }
+
     TEST_CASE("a direct link outlasts the hub, busy or quiet, and closes when it is spare again") {
         for (const bool is_silent : {true, false}) {
             Sites mesh({{.site = 1, .relays = is_silent}, {.site = 2}});
