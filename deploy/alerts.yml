@@ -5,6 +5,7 @@ groups:
     rules:
       # A machine without a route leaves /sd/prometheus, so `up` can't tell. The terms are: routers
       # that others miss, those that have just gone, and those that were missing and still can't be scraped.
+      # Ephemeral members may leave at any time.
       - alert: JetwayRouterMissing
         expr: >-
           max by (machine) (
@@ -13,6 +14,7 @@ groups:
             or (max_over_time(ALERTS{alertname="JetwayRouterMissing"}[1h]) and on (machine) up{service=""} == 0)
             or (max_over_time(ALERTS{alertname="JetwayRouterMissing"}[1h]) unless on () jetway_info)
           ) unless on (machine) jetway_info
+            unless on (machine) max_over_time(jetway_ephemeral[65m]) == 1
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -71,6 +71,7 @@ struct Machine {
     std::uint8_t asks = 0;         // requests without success so far; each doubles the wait
     bool forgetting = false;       // `due` is the time to forget it
     bool touched = false;          // its route must be selected again
+    bool was_ephemeral = false;    // by the last catalog that was forgotten
 
     Exchange* find(LinkId link);
     Exchange& at(LinkId link);  // creates it if there is none

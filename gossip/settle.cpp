@@ -12,6 +12,8 @@ namespace {
 
 constexpr base::Duration request_repeat = std::chrono::milliseconds(250);
 constexpr base::Duration distance_kept = std::chrono::minutes(10);
+// Stale announcements end with their link, long before this. Kept distances count as machines.
+constexpr base::Duration ephemeral_distance_kept = std::chrono::minutes(1);
 constexpr std::uint8_t most_doublings = 8;  // of request_repeat: up to 64 s
 constexpr std::uint8_t request_hops = 255;
 
@@ -65,7 +67,8 @@ void Gossip::settle(Record& record, base::Instant now) {
         forget_catalog(record);
         machine.asks = 0;
         machine.forgetting = machine.routes.distance().has_value();
-        set_due(record, machine.forgetting ? now + distance_kept : base::never);
+        const base::Duration kept = machine.was_ephemeral ? ephemeral_distance_kept : distance_kept;
+        set_due(record, machine.forgetting ? now + kept : base::never);
         erase_if_unused(record);
         return;
     }
@@ -153,7 +156,9 @@ void Gossip::ask(Record& record, base::Instant now) {
 // Neighbours that got the catalog from us rely on us to have it. So we send each of them a
 // retraction, even if the machine comes back before we do.
 void Gossip::forget_catalog(Record& record) {
-    record.second.catalog.reset();
+    if (const auto catalog = std::exchange(record.second.catalog, nullptr)) {
+        record.second.was_ephemeral = catalog->ephemeral;
+    }
     record.second.catalog_id = {};
     for (Exchange& exchange : record.second.exchanges) {
         exchange.retract = exchange.announced_route != 0;

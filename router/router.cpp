@@ -23,6 +23,16 @@ bool is_congested_tunnel(const Connection& connection, const StreamForwarder& st
            streams.has_sound_route(connection.terminal.peer_machine());
 }
 
+// Without written costs, the cost of a route also shows the delay of the links beyond the first.
+base::Duration longest_round_trip(const NeighbourTable& neighbours, const MachineEntry* route) {
+    base::Duration longest = route != nullptr && route->cost < gossip::backup_cost
+                                 ? (route->cost - route->hops) * LinkQuality::delay_step
+                                 : base::Duration{};
+    neighbours.for_each(
+        [&longest](const Neighbour& one) { longest = std::max(longest, one.round_trip); });
+    return longest;
+}
+
 }  // namespace
 
 Router::Router(Options options, base::Random random, base::Instant now,
@@ -271,11 +281,8 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
     Connection& connection = *connections_.find(from);
     if (peering_.stopped()) {
         close(connection, "shutdown", "this router is shutting down");
-    } else if (const Refused why =
-                   connection.arrival.by == Entry::local_listener
-                       ? std::nullopt
-                       : revocations().why_revoked(connection.arrival.certificate())) {
-        peering_.expel(connection, *why, now_);
+    } else if (records_.refuse_if_revoked(connection, now_)) {
+        return;
     } else if (const Refused superseded =
                    hello.role == envelope::Role::router &&
                            connection.arrival.by != Entry::local_listener
@@ -524,11 +531,11 @@ void Router::record(const Cause& cause) {
         const bool stops = (view && view->selected != nullptr && view->catalog != nullptr &&
                             view->catalog->stopping) ||
                            (before != nullptr && before->reachable() && before->stopping);
-        if (stops && !peering_.stopped()) {
-            base::Duration slowest{};
-            neighbours().for_each(
-                [&slowest](const Neighbour& one) { slowest = std::max(slowest, one.round_trip); });
-            restart_.returning().on_stop_heard(now_, slowest);
+        if (stops && !peering_.stopped() &&
+            !restart_.returning().machines().is_ephemeral(machine)) {
+            restart_.returning().on_stop_heard(
+                now_,
+                longest_round_trip(neighbours(), records_.keeps_members() ? before : nullptr));
         }
         if (options_.history == 0) {
             continue;
@@ -540,6 +547,20 @@ void Router::record(const Cause& cause) {
             }
         }
         history_.note(machine, way, view ? view->catalog : nullptr, cause, now_);
+    }
+}
+
+void Router::forget_machines() {
+    refresh();
+    Reachability& machines = restart_.returning().machines();
+    const auto loss_timeout = [&](const std::string& service) {
+        return loss_timeout_of(pool_policy(table_, machines, service), options_);
+    };
+    for (const std::string& machine : machines.sweep(loss_timeout, now_)) {
+        traffic_.forget(machine);
+        if (machines.is_ephemeral(machine) && !records_.roles().own_claims().is_ephemeral) {
+            records_.exchange().spread_member(machine);  // for older routers: see Roster
+        }
     }
 }
 
@@ -597,10 +618,14 @@ void Router::on_deadline(base::Instant now) {
     peering_.settle_contests(now);
     peering_.end_suspended(now);
     tunnels_.on_deadline(now);
+    records_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
     if (forwarder_.waiting() > 0 || !calls_.pools().empty()) {
         refresh();
+    }
+    if (restart_.returning().machines().next_sweep() <= now) {
+        forget_machines();
     }
     if (table_.next_expiry() <= now) {
         table_.review_expected();
@@ -631,16 +656,18 @@ void Router::excuse_silence() {
 }
 
 base::Instant Router::next_deadline() const {
-    if (forwarder_.has_pieces_due()) {
+    if (forwarder_.has_pieces_due() ||
+        (!streams_.queues().empty() && streams_.queues().has_due())) {
         return now_;
     }
     return std::min(
         {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
          forwarder_.next_deadline(), calls_.next_deadline(), services_.next_drain_check(),
          services_.next_awaited_review(), services_.next_probe(), feed_.next_deadline(),
-         forwarder_.refusal_log().next_report(), requests_.next_deadline(),
-         tunnels_.next_deadline(), tunnels_.next_review(), stream_ends_.next_deadline(),
-         direct_paths_.next_deadline(), table_.next_expiry(), records_.roles().next_deadline()});
+         restart_.returning().machines().next_sweep(), forwarder_.refusal_log().next_report(),
+         requests_.next_deadline(), tunnels_.next_deadline(), tunnels_.next_review(),
+         stream_ends_.next_deadline(), direct_paths_.next_deadline(), table_.next_expiry(),
+         records_.roles().next_deadline(), records_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -716,6 +743,7 @@ void Router::end_turn(base::Instant now) {
     collect_events();
     requests_.end_turn(now);
     forwarder_.send_pieces(now);
+    streams_.queues().send(now);
 }
 
 void Router::review_output(const std::vector<TerminalId>& writes) {
@@ -741,7 +769,7 @@ void Router::take_writes(std::vector<TerminalId>& writes, base::Instant now) {
 Router::Effects Router::take_effects() {
     // These wait for a queue to become shorter, or for their share of the time.
     has_news_ = gossip_.has_busy_link() || records_.exchange().has_unsent() ||
-                requests_.queue().waiting() > 0;
+                requests_.queue().waiting() > 0 || !streams_.queues().empty();
     Effects effects;
     effects.connects = clients_.take_connects();
     effects.dials = peering_.take_dials(now_);

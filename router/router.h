@@ -372,6 +372,7 @@ private:
     void set_gossip_rules();
     void apply_roles();
     void apply_mesh_role();
+    void forget_machines();
     void collect_events();
     void on_ended(Connection& connection);
     void record(const Cause& cause);

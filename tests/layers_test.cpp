@@ -19,8 +19,14 @@ namespace fs = std::filesystem;
 
 const fs::path root = source_root;
 
-const std::set<std::string> mesh = {
-    "base", "envelope", "terminal", "gossip", "router/services", "router", "protocols/tracing"};
+const std::set<std::string> mesh = {"base",
+                                    "envelope",
+                                    "terminal",
+                                    "gossip",
+                                    "router/services",
+                                    "router",
+                                    "protocols/tracing",
+                                    "protocols/enrollment"};
 
 std::set<std::string> mesh_and(std::set<std::string> more) {
     more.insert(mesh.begin(), mesh.end());
@@ -39,7 +45,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"protocols/enrollment", {"base", "envelope"}},
     {"router",
      {"base", "envelope", "terminal", "gossip", "router/services", "router/streams",
-      "protocols/tracing"}},
+      "protocols/tracing", "protocols/enrollment"}},
     {"router/discovery", mesh},
     {"config", mesh_and({"protocols/http"})},
     {"faces/ingress", mesh_and({"config", "protocols/http"})},

@@ -1,4 +1,3 @@
-#include "base/report.h"
 #include "faces/console/doctor.h"
 
 #include <algorithm>
@@ -6,12 +5,16 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "base/report.h"
 #include "faces/console/causes.h"
+#include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
 #include "faces/console/event_sentence.h"
 #include "faces/console/fields.h"
+#include "faces/console/revocation_count.h"
 #include "faces/console/text.h"
 #include "faces/console/views.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::console {
 
@@ -52,6 +55,7 @@ public:
             slow(router);
             endless_answers(router);
             events(router);
+            find_jobs_of_departed(router, found_);
             catalog(router);
             settings(router);
             certificate(router);
@@ -70,6 +74,10 @@ public:
         std::stable_sort(found_.begin(), found_.end(), [](const Finding& a, const Finding& b) {
             return a.severity < b.severity;
         });
+        for (Finding& finding : found_) {
+            const RouterAnswers* router = find(routers_, finding.machine);
+            finding.pattern = router != nullptr ? router->pattern : "";
+        }
         return std::move(found_);
     }
 
@@ -98,6 +106,11 @@ private:
         }
     }
 
+    // If such a machine is still there, it reports the link itself.
+    static bool is_ephemeral(const Json& link) {
+        return enrollment::is_ephemeral_name(text_at(link, "machineId"));
+    }
+
     // Such a machine has one finding, and its links have none.
     bool is_missing_member(const std::string& machine) const {
         const RouterAnswers* there = find(routers_, machine);
@@ -121,7 +134,8 @@ private:
     // Reports each link that is down once, from the end that knows why.
     void links(const RouterAnswers& router) {
         for (const Json& row : list_at(router.neighbours, "direct")) {
-            if (flag_at(row, "lastPath") && router.machine < text_at(row, "machineId")) {
+            if (flag_at(row, "lastPath") && !is_ephemeral(row) && router.pattern.empty() &&
+                router.machine < text_at(row, "machineId")) {
                 add(Severity::note, router.machine,
                     "the direct link to " + text_at(row, "machineId") +
                         " is a last path: if it breaks, the two machines may lose each other",
@@ -131,7 +145,8 @@ private:
         for (const Json& row : list_at(router.neighbours, "neighbours")) {
             const std::string peer = text_at(row, "machineId");
             const std::string state = text_at(row, "state");
-            if (is_missing_member(peer) && (state != "down" || flag_at(row, "discovered"))) {
+            if (is_ephemeral(row) ||
+                (is_missing_member(peer) && (state != "down" || flag_at(row, "discovered")))) {
                 continue;
             }
             if (state == "suspended") {
@@ -315,7 +330,7 @@ private:
 
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
-            if (number_at(row, "lastMs") > recent_ms ||
+            if (number_at(row, "lastMs") > recent_ms || is_refusal_of_departure(row) ||
                 NormalTrouble::is_lost_question(router, row)) {
                 continue;
             }
@@ -402,7 +417,7 @@ private:
                 name == base::event::connection_refused &&
                 (code == "version" || code == "forbidden" || code == "bad-hello");
             if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
-                normal_.is_misdial(router, event) ||
+                normal_.is_misdial(router, event) || is_event_of_departure(router, event) ||
                 (refused_peer && has_refusal(router, fields)) ||
                 (level != "warning" && level != "error" && !refused_peer)) {
                 continue;
@@ -528,10 +543,11 @@ private:
     }
 
     void revocations() {
-        std::uint64_t most = 0;
+        RevocationCount count;
         for (const RouterAnswers& router : routers_) {
-            most = std::max(most, number_at(router.status, "revocations"));
+            count.add(router.status);
         }
+        const std::uint64_t most = count.expected();
         for (const RouterAnswers& router : routers_) {
             const std::uint64_t known = number_at(router.status, "revocations");
             if (router.status.is_object() && known < most) {

@@ -24,6 +24,8 @@ struct RouterAnswers {
     envelope::Json config{};  // only of the router that `doctor` is connected to
     // In a mesh that keeps a roster: its row in `missing` of the graph, or else that in `machines`.
     envelope::Json member{};
+    std::string pattern{};  // of its name, if it is ephemeral
+    envelope::Json roles = envelope::Json::array();
 };
 
 struct Finding {
@@ -35,6 +37,7 @@ struct Finding {
     std::string look;     // a command that shows more
     // Findings of several machines are the same if this is. If it is empty, `what` counts.
     std::string kind{};
+    std::string pattern{};  // of the machine's name, if it is ephemeral
 };
 
 // Older refusals and events are not reported.

@@ -8,6 +8,7 @@
 
 #include "faces/console/commands.h"
 #include "faces/console/doctor.h"
+#include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
@@ -77,9 +78,37 @@ void keep_own_services(RouterAnswers& router) {
     router.services = {{"services", std::move(kept)}};
 }
 
+// While machines come and go, a full answer can cover just a few seconds.
+bool lacks_recent_events(const Json& answer) {
+    constexpr std::size_t full = 1'000;
+    const Json& events = list_at(answer, "events");
+    return events.size() >= full && number_at(events.front(), "ageMs") <= recent_ms;
+}
+
+void add_older_events(RouterAnswers& router, const Json& answer) {
+    Json& events = router.events["events"];
+    const std::uint64_t first = number_at(events.front(), "number");
+    const Json& more = list_at(answer, "events");
+    const auto end = std::find_if(more.begin(), more.end(), [first](const Json& event) {
+        return number_at(event, "number") >= first;
+    });
+    events.insert(events.begin(), more.begin(), end);
+}
+
+// Each answer to `services` lists the whole fleet, so a healthy ephemeral member is spared it.
+bool is_worth_asking(Json RouterAnswers::*question, const Json& machine) {
+    if (question == &RouterAnswers::services && flag_at(machine, "ephemeral")) {
+        return std::ranges::any_of(list_at(machine, "services"), [](const Json& service) {
+            return text_at(service, "health") != "up";
+        });
+    }
+    return question != &RouterAnswers::config;
+}
+
 class DoctorCommand final : public Command {
 public:
-    DoctorCommand(std::string machine, bool json) : only_(std::move(machine)), json_(json) {}
+    DoctorCommand(std::string machine, bool json, bool lists_each)
+        : only_(std::move(machine)), json_(json), lists_each_(lists_each) {}
 
     void start(Host& host) override { host.ask({.name = "graph", .machine = host.machine()}); }
 
@@ -88,11 +117,9 @@ public:
         if (asked != asked_.end()) {
             RouterAnswers& router = routers_[asked->second.router];
             if (answer) {
-                router.*questions[asked->second.question].second = *answer;
-                if (questions[asked->second.question].second == &RouterAnswers::services) {
-                    keep_own_services(router);
-                }
-            } else if (answer.error().code == "timeout" || answer.error().code == "no-route") {
+                take(asked->second, *answer);
+            } else if (answer.error().code == "timeout" || answer.error().code == "no-route" ||
+                       !router.pattern.empty()) {
                 router.reachable = false;
             }
             asked_.erase(asked);
@@ -112,7 +139,22 @@ private:
     struct Question {
         std::size_t router;
         std::size_t question;
+        bool is_for_warnings = false;
     };
+
+    void take(const Question& asked, const Json& answer) {
+        RouterAnswers& router = routers_[asked.router];
+        const auto field = questions[asked.question].second;
+        if (asked.is_for_warnings) {
+            return add_older_events(router, answer);
+        }
+        router.*field = answer;
+        if (field == &RouterAnswers::services) {
+            keep_own_services(router);
+        } else if (field == &RouterAnswers::events && lacks_recent_events(answer)) {
+            waiting_.push_back({asked.router, asked.question, true});
+        }
+    }
 
     void read_machines(const Json& graph) {
         for (const Json& row : list_at(graph, "machines")) {
@@ -122,11 +164,13 @@ private:
             }
             RouterAnswers router;
             router.machine = machine;
-            router.reachable = flag_at(row, "reachable");
+            router.reachable = flag_at(row, "reachable") && !flag_at(row, "silent");
+            router.pattern = text_at(row, "pattern");
+            router.roles = list_at(row, "roles");
             router.member = flag_at(graph, "keepsMembers") ? row : Json();
             const bool is_home = machine == text_at(graph, "machineId");
             for (std::size_t i = 0; router.reachable && i < questions.size(); ++i) {
-                if (is_home || questions[i].second != &RouterAnswers::config) {
+                if (is_home || is_worth_asking(questions[i].second, row)) {
                     waiting_.push_back({routers_.size(), i});
                 }
             }
@@ -155,20 +199,46 @@ private:
         }
     }
 
+    std::vector<Finding> examine_staying(const std::string& home) {
+        const auto is_optional = [&](const RouterAnswers& router) {
+            return only_.empty() && router.machine != home && is_coming_or_going(router);
+        };
+        std::erase_if(routers_, [&](const RouterAnswers& router) {
+            return is_optional(router) && !router.reachable;
+        });
+        for (RouterAnswers& router : routers_) {
+            if (is_optional(router)) {
+                for (const auto& question : questions) {
+                    router.*question.second = Json();
+                }
+            }
+        }
+        std::vector<Finding> findings = examine(routers_);
+        for (Finding& finding : findings) {
+            if (lists_each_ && !finding.pattern.empty()) {
+                finding.kind = finding.machine + " " + finding.what;
+            }
+        }
+        return findings;
+    }
+
     void ask_more(Host& host) {
         while (asked_.size() < asked_at_once && !waiting_.empty()) {
             const Question next = waiting_.front();
             waiting_.pop_front();
-            asked_.emplace(host.ask({.name = questions[next.question].first,
-                                     .machine = routers_[next.router].machine}),
-                           next);
+            asked_.emplace(
+                host.ask({.name = questions[next.question].first,
+                          .args = next.is_for_warnings ? Json{{"level", "warning"}} : Json(),
+                          .machine = routers_[next.router].machine}),
+                next);
         }
         if (!asked_.empty()) {
             return;
         }
-        const std::vector<Finding> findings = examine(routers_);
+        const std::vector<Finding> findings = examine_staying(host.machine());
         host.print(json_ ? json_line(findings_json(findings, routers_)) + "\n"
-                         : findings_text(findings, routers_.size(), host.colour()));
+                         : fleet_text(routers_) +
+                               findings_text(findings, routers_.size(), host.colour()));
         const bool wrong = std::any_of(findings.begin(), findings.end(), [](const auto& finding) {
             return finding.severity != Finding::Severity::note;
         });
@@ -177,6 +247,7 @@ private:
 
     std::string only_;  // this machine; empty: all
     bool json_;
+    bool lists_each_;
     std::vector<RouterAnswers> routers_;
     std::deque<Question> waiting_;
     std::map<std::uint64_t, Question> asked_;
@@ -192,9 +263,10 @@ std::string findings_text(const std::vector<Finding>& findings, std::size_t mach
         const Tone tone = first.severity == Finding::Severity::note ? Tone::faint : Tone::bad;
         const std::string figures =
             group.has_other_figures ? "; the details are those of " + first.machine : "";
-        text += paint(severity_name(first.severity), tone, colour) + "  " +
-                printable(some_names(group.machines) + ": " + first.what + figures) + "\n" +
-                paint("  look: " + printable(first.look), Tone::faint, colour) + "\n";
+        text +=
+            paint(severity_name(first.severity), tone, colour) + "  " +
+            printable(some_names(names_by_pattern(group.machines)) + ": " + first.what + figures) +
+            "\n" + paint("  look: " + printable(first.look), Tone::faint, colour) + "\n";
     }
     return text +
            (groups.empty() ? paint("nothing is wrong", Tone::good, colour)
@@ -210,10 +282,18 @@ Json findings_json(const std::vector<Finding>& findings,
                         {"machineId", finding.machine},
                         {"what", finding.what},
                         {"look", finding.look}});
+        if (!finding.pattern.empty()) {
+            rows.back()["pattern"] = finding.pattern;
+            rows.back()["kind"] = finding.kind.empty() ? finding.what : finding.kind;
+        }
     }
     Json machines = Json::array();
     for (const RouterAnswers& router : routers) {
         machines.push_back({{"machineId", router.machine}, {"reachable", router.reachable}});
+        if (!router.roles.empty() || !router.pattern.empty()) {
+            machines.back()["roles"] = router.roles;
+            machines.back()["ephemeral"] = !router.pattern.empty();
+        }
     }
     return {{"schema", "jetway.doctor/1"},
             {"machines", std::move(machines)},
@@ -222,7 +302,8 @@ Json findings_json(const std::vector<Finding>& findings,
 
 Made make_doctor(const Words& words) {
     const std::string machine = words.has("--at") ? words.value("--at") : words.word(0);
-    return CommandPtr(std::make_unique<DoctorCommand>(machine, words.has("--json")));
+    return CommandPtr(
+        std::make_unique<DoctorCommand>(machine, words.has("--json"), words.has("--each")));
 }
 
 }  // namespace jetway::console

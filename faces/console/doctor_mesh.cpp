@@ -8,8 +8,10 @@
 #include "base/report.h"
 #include "envelope/pattern.h"
 #include "faces/console/causes.h"
+#include "faces/console/doctor_fleet.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::console {
 
@@ -77,11 +79,11 @@ std::vector<std::vector<std::size_t>> groups_without(const Neighbours& neighbour
     return groups;
 }
 
-// The machines that have run for so long, and whose only link leads to `relay`, each as a site.
+// The machines that have run for so long, and whose only link leads to `relay`.
 std::vector<std::string> leaves_of(const std::string& relay,
                                    const std::vector<RouterAnswers>& routers,
                                    std::uint64_t uptime_min_ms) {
-    std::vector<std::string> sites;
+    std::vector<std::string> leaves;
     for (const RouterAnswers& router : routers) {
         NameSet linked;
         for (const envelope::Json& link : list_at(router.neighbours, "neighbours")) {
@@ -90,10 +92,10 @@ std::vector<std::string> leaves_of(const std::string& relay,
             }
         }
         if (linked == NameSet{relay} && number_at(router.status, "uptimeMs") >= uptime_min_ms) {
-            sites.push_back("(" + router.machine + ")");
+            leaves.push_back(router.machine);
         }
     }
-    return sites;
+    return leaves;
 }
 
 // A rule whose service nobody has is harmless, unless it was meant for one with a similar name.
@@ -104,9 +106,13 @@ void find_idle_rules(const std::vector<RouterAnswers>& routers, std::vector<Find
         return;
     }
     std::vector<std::string> rules;
+    NameSet of_fleets;  // a role offers their services, and it may have no machine now
     for (const envelope::Json& row : list_at(home->config, "settings")) {
         if (const std::string rule = text_at(row, "value"); text_at(row, "key") == "access") {
             rules.push_back(rule.substr(0, rule.find(':')));
+            if (rule.find("role:", rule.find("offer: [")) != std::string::npos) {
+                of_fleets.insert(rules.back());
+            }
         }
     }
     NameSet services;
@@ -127,7 +133,7 @@ void find_idle_rules(const std::vector<RouterAnswers>& routers, std::vector<Find
         }
         const std::optional<std::string> meant = base::near_miss(rule, open);
         const bool is_shared = number_at(object_at(home->config, "meshConfig"), "serial") > 0;
-        if (meant || is_shared) {
+        if (meant || (is_shared && !of_fleets.contains(rule))) {
             found.push_back(
                 {meant ? Finding::Severity::warning : Finding::Severity::note, home->machine,
                  "the access rule for " + rule + " matches no service" +
@@ -219,8 +225,10 @@ void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector
 void find_single_relays(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
     constexpr std::uint64_t link_choice_ms = 3'000;  // a router that has just started has one link
     const Neighbours neighbours = links_between(routers);
+    const bool has_ephemeral =
+        std::ranges::any_of(routers, [](const auto& one) { return !one.pattern.empty(); });
     for (std::size_t relay = 0; relay < routers.size(); ++relay) {
-        if (routers[relay].member.is_null()) {
+        if (routers[relay].member.is_null() || !routers[relay].pattern.empty()) {
             continue;
         }
         std::vector<std::string> sites;
@@ -235,15 +243,24 @@ void find_single_relays(const std::vector<RouterAnswers>& routers, std::vector<F
                 sites.push_back("(" + some_names(machines) + ")");
             }
         }
-        if (neighbours[relay].empty()) {
-            sites = leaves_of(routers[relay].machine, routers, link_choice_ms);
-        }
-        if (sites.size() > 1) {
+        const bool is_only_relay = neighbours[relay].empty();
+        std::vector<std::string> leaves =
+            is_only_relay || has_ephemeral
+                ? leaves_of(routers[relay].machine, routers, link_choice_ms)
+                : std::vector<std::string>();
+        std::erase_if(leaves, [is_only_relay](const std::string& leaf) {
+            return !is_only_relay && !enrollment::is_ephemeral_name(leaf);
+        });
+        if (sites.size() + leaves.size() > 1) {
+            for (const std::string& name : names_by_pattern(leaves)) {
+                sites.push_back("(" + name + ")");
+            }
             std::ranges::sort(sites);
             found.push_back({Finding::Severity::note, routers[relay].machine,
                              "these sites reach each other only through this machine: " +
                                  some_names(sites, " ") +
-                                 ". Add a second member that all of them can dial",
+                                 ". Add a second member that all of them can dial" +
+                                 (is_only_relay ? ", because no other machine relays" : ""),
                              "jetway plan live"});
         }
     }

@@ -1,13 +1,17 @@
-// `members`: the machines of the mesh, with their versions and the expiry of their certificates.
+// `members`: the machines of the mesh, with their versions, roles and the expiry of their certificates.
 #include <algorithm>
 #include <deque>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <vector>
 
+#include "envelope/claims.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
+#include "faces/console/revocation_count.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::console {
 
@@ -15,7 +19,7 @@ namespace {
 
 class MembersCommand final : public Command {
 public:
-    explicit MembersCommand(bool json) : json_(json) {}
+    MembersCommand(bool json, bool lists_each) : json_(json), lists_each_(lists_each) {}
 
     void start(Host& host) override {
         questions_ = {{"graph", host.machine()}, {"certificates", host.machine()}};
@@ -32,8 +36,12 @@ public:
             read_graph(*answer);
         } else if (answer && question.request == "status") {
             read_status(members_[question.machine], *answer);
+            revocations_.add(*answer);
         } else if (answer) {
             read_certificates(*answer, question.machine == host.machine());
+        } else if (answer.error().code != "timeout" &&
+                   enrollment::is_ephemeral_name(question.machine)) {
+            members_.erase(question.machine);  // it has just left
         }
         ask_more(host);
     }
@@ -48,6 +56,9 @@ private:
         bool is_revoked = false;  // a certificate of it; it may have a newer one
         bool is_issued = false;   // it has a certificate that isn't revoked
         bool is_from_former_ca = false;
+        std::string pattern;  // of its name, if it is ephemeral
+        envelope::Json roles = envelope::Json::array();
+        std::string roles_text;
         std::string version;
         std::uint64_t expires_unix_ms = 0;
         std::uint64_t revocations = 0;
@@ -59,8 +70,11 @@ private:
 
     void read_graph(const envelope::Json& graph) {
         for (const envelope::Json& row : list_at(graph, "machines")) {
-            members_.try_emplace(text_at(row, "machineId"));
-            if (flag_at(row, "reachable")) {
+            Member& member = members_[text_at(row, "machineId")];
+            member.pattern = text_at(row, "pattern");
+            member.roles = list_at(row, "roles");
+            member.roles_text = joined_at(row, "roles");
+            if (flag_at(row, "reachable") && !flag_at(row, "silent")) {
                 questions_.push_back({"status", text_at(row, "machineId")});
             }
         }
@@ -83,7 +97,13 @@ private:
 
     void read_certificates(const envelope::Json& answer, bool is_first) {
         for (const envelope::Json& row : list_at(answer, "revocations")) {
-            members_[text_at(row, "machineId")].is_revoked = true;
+            const std::string name = text_at(row, "machineId");
+            if (name != envelope::claims_subject) {
+                members_[name].is_revoked = true;
+            }
+            if (enrollment::is_ephemeral_name(name)) {
+                members_[name].pattern = enrollment::ephemeral_pattern(name);
+            }
         }
         for (const envelope::Json& row : list_at(answer, "issued")) {
             Member& member = members_[text_at(row, "machineId")];
@@ -92,7 +112,6 @@ private:
             member.expires_unix_ms =
                 member.is_up ? member.expires_unix_ms : number_at(row, "expiresUnixMs");
         }
-        revocations_ = std::max<std::uint64_t>(revocations_, list_at(answer, "revocations").size());
         if (is_first) {
             issuer_ = text_at(object_at(answer, "certificate"), "issuer");
             if (!issuer_.empty() && issuer_ != text_at(answer, "machineId")) {
@@ -122,45 +141,90 @@ private:
                             {"expiresUnixMs", member.expires_unix_ms},
                             {"formerCa", member.is_from_former_ca},
                             {"revocations", member.revocations}});
+            if (!member.roles.empty() || !member.pattern.empty()) {
+                rows.back()["roles"] = member.roles;
+                rows.back()["ephemeral"] = !member.pattern.empty();
+            }
         }
         return {{"schema", "jetway.members/1"}, {"issuer", issuer_}, {"members", std::move(rows)}};
+    }
+
+    Cell note_of(const std::string& name, const Member& member) const {
+        if (member.is_up && member.revocations < revocations_.expected()) {
+            return {"lacks " +
+                        format_plural(revocations_.expected() - member.revocations, "revocation"),
+                    Tone::bad};
+        }
+        return member.is_from_former_ca  ? Cell("certificate of a former CA", Tone::bad)
+               : !member.pattern.empty() ? Cell("ephemeral")
+                                         : Cell(name == issuer_ ? "issuer" : "");
+    }
+
+    struct Row {
+        std::string name;
+        Member member;  // the one whose certificate expires first
+        std::size_t count = 0;
+    };
+
+    // Ephemeral members share a row if only their names and certificates differ.
+    std::map<std::vector<std::string>, Row> rows() const {
+        std::map<std::vector<std::string>, Row> all;
+        for (const auto& [name, member] : members_) {
+            Row& row =
+                all[{lists_each_ || member.pattern.empty() ? name : member.pattern, member.state(),
+                     member.version, member.roles_text, note_of(name, member).text}];
+            if (row.count++ == 0 || member.expires_unix_ms < row.member.expires_unix_ms) {
+                row.name = name;
+                row.member = member;
+            }
+        }
+        return all;
     }
 
     std::string as_text(const Host& host) const {
         const auto now = static_cast<std::uint64_t>(
             std::chrono::duration_cast<std::chrono::milliseconds>(host.wall().time_since_epoch())
                 .count());
-        Table table({"MACHINE", "STATE", "VERSION", "CERTIFICATE EXPIRES", "NOTE"});
-        for (const auto& [name, member] : members_) {
+        const bool has_roles = std::ranges::any_of(
+            members_, [](const auto& one) { return !one.second.roles.empty(); });
+        std::vector<Column> columns{"MACHINE", "STATE", "VERSION", "CERTIFICATE EXPIRES", "NOTE"};
+        if (has_roles) {
+            columns.emplace_back("ROLES");
+        }
+        Table table(std::move(columns));
+        for (const auto& [key, row] : rows()) {
+            const Member& member = row.member;
             const std::uint64_t expires = member.expires_unix_ms;
-            const bool is_behind = member.is_up && member.revocations < revocations_;
-            table.add({name,
-                       {member.state(), member.is_up ? Tone::good : Tone::bad},
-                       member.version,
-                       expires == 0     ? Cell("")
-                       : expires >= now ? Cell("in " + format_age(expires - now))
-                                        : Cell(format_age(now - expires) + " ago", Tone::bad),
-                       is_behind ? Cell("lacks " + format_plural(revocations_ - member.revocations,
-                                                                 "revocation"),
-                                        Tone::bad)
-                       : member.is_from_former_ca ? Cell("certificate of a former CA", Tone::bad)
-                                                  : Cell(name == issuer_ ? "issuer" : "")});
+            const Tone absent = member.pattern.empty() ? Tone::bad : Tone::faint;
+            std::vector<Cell> cells{
+                row.count == 1 ? row.name : member.pattern + " (" + format_count(row.count) + ")",
+                {member.state(), member.is_up ? Tone::good : absent},
+                member.version,
+                expires == 0     ? Cell("")
+                : expires >= now ? Cell("in " + format_age(expires - now))
+                                 : Cell(format_age(now - expires) + " ago", Tone::bad),
+                note_of(row.name, member)};
+            if (has_roles) {
+                cells.emplace_back(member.roles_text);
+            }
+            table.add(std::move(cells));
         }
         return table.text(host.colour());
     }
 
     bool json_;
+    bool lists_each_;
     std::deque<Question> questions_;
     std::map<std::uint64_t, Question> asked_;
     std::map<std::string, Member> members_;
     std::string issuer_;
-    std::uint64_t revocations_ = 0;
+    RevocationCount revocations_;
 };
 
 }  // namespace
 
 Made make_members(const Words& words) {
-    return CommandPtr(std::make_unique<MembersCommand>(words.has("--json")));
+    return CommandPtr(std::make_unique<MembersCommand>(words.has("--json"), words.has("--each")));
 }
 
 }  // namespace jetway::console

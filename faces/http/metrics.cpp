@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "faces/http/metrics_text.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::http {
 
@@ -91,6 +92,8 @@ private:
     void about() {
         gauge("jetway_info", "The router: always 1.");
         out_.add({{"machine", text(all_, "machineId")}, {"version", text(all_, "version")}}, 1);
+        gauge("jetway_ephemeral", "1 if this machine is an ephemeral member.",
+              at(all_, "ephemeral") == true ? 1 : 0);
         gauge("jetway_uptime_seconds", "Time since the router's start.",
               number(all_, "uptimeMs") * milli);
         gauge("jetway_state", "1 for the state that the router is in.");
@@ -296,7 +299,9 @@ private:
         for (const Json& link : at(direct, "links")) {
             // The label `machine` of a target from /sd/prometheus replaces this one.
             const std::string peer = text(link, "machineId");
-            out_.add({{"machine", peer}, {"peer", peer}}, text(link, "state") == "up" ? 1 : 0);
+            if (!enrollment::is_ephemeral_name(peer)) {
+                out_.add({{"machine", peer}, {"peer", peer}}, text(link, "state") == "up" ? 1 : 0);
+            }
         }
         counter("jetway_direct_link_events_total",
                 "Attempts for direct links, and how they ended.");
@@ -311,6 +316,11 @@ private:
     }
 
     void links() {
+        const Json& ephemeral = at(all_, "ephemeralLinks");
+        gauge("jetway_ephemeral_links", "Links to ephemeral members.", number(ephemeral, "open"));
+        counter("jetway_ephemeral_links_ended_total",
+                "Links to ephemeral members that have ended.");
+        out_.add({}, number(ephemeral, "ended"));
         gauge("jetway_link_state", "1 for the state that a link is in.");
         for (const Json& link : at(all_, "links")) {
             for (const std::string_view state : {"up", "suspect", "suspended", "down"}) {

@@ -9,6 +9,7 @@
 #include "envelope/digest.h"
 #include "faces/http/metrics.h"
 #include "faces/http/page.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "protocols/http/query.h"
 
 namespace jetway::http {
@@ -146,6 +147,9 @@ HttpResponse discovery(const std::string& host, const Json& answer) {
         labels["__param_at"] = machine;
         labels["machine"] = machine;
         labels["instance"] = name;
+        if (enrollment::is_ephemeral_name(machine)) {
+            labels["ephemeral"] = "true";
+        }
         targets.push_back({{"targets", {host}}, {"labels", std::move(labels)}});
     };
     for (const Json& machine : answer.value("machines", Json::array())) {

@@ -1,6 +1,7 @@
 #include "protocols/names/address_book.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace jetway::names {
 
@@ -19,6 +20,7 @@ std::uint32_t hash_of(std::string_view name) {
 
 std::optional<std::uint32_t> AddressBook::address_of(std::string_view name) {
     if (const auto known = addresses_.find(name); known != addresses_.end()) {
+        gone_.erase(known->second);
         return known->second;
     }
     if (names_.size() >= std::min<std::size_t>(most, range_.size() / 2)) {
@@ -47,6 +49,22 @@ bool AddressBook::add(std::string_view name, std::uint32_t address) {
 const std::string* AddressBook::name_at(std::uint32_t address) const {
     const auto found = names_.find(address);
     return found == names_.end() ? nullptr : &found->second;
+}
+
+bool AddressBook::release(const std::function<bool(const std::string& name)>& is_gone) {
+    const std::set<std::uint32_t> before = std::exchange(gone_, {});
+    const auto is_released = [&](const auto& one) {
+        if (!is_gone(one.second)) {
+            return false;
+        }
+        if (!before.contains(one.first)) {
+            gone_.insert(one.first);
+            return false;
+        }
+        addresses_.erase(one.second);
+        return true;
+    };
+    return std::erase_if(names_, is_released) > 0;
 }
 
 std::string AddressBook::text() const {

@@ -3,8 +3,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -26,6 +28,10 @@ public:
     std::size_t size() const { return names_.size(); }
     const base::Ipv4Range& range() const { return range_; }
 
+    // Releases the addresses of the names that are gone at this call and at the one before it.
+    // Returns true if there were any.
+    bool release(const std::function<bool(const std::string& name)>& is_gone);
+
     // One line for each name: "127.200.1.2 db".
     std::string text() const;
     // Adds the lines of such a text. Lines that don't fit are left out.
@@ -37,6 +43,7 @@ private:
     base::Ipv4Range range_;
     std::map<std::uint32_t, std::string> names_;
     std::map<std::string_view, std::uint32_t> addresses_;  // the keys are in `names_`
+    std::set<std::uint32_t> gone_;                         // at the last release()
 };
 
 }  // namespace jetway::names

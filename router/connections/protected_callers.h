@@ -14,11 +14,12 @@ class ProtectedCallers {
 public:
     void add(std::string_view answer_to) {
         if (!contains(answer_to)) {
-            names_.emplace(names_.size() < size_max ? key_of(answer_to) : everybody);
+            insert(key_of(answer_to));
         }
     }
     bool contains(std::string_view destination) const {
-        return names_.contains(key_of(destination)) || names_.contains(everybody);
+        return names_.contains(key_of(destination)) || names_.contains(everybody) ||
+               (names_.size() > crowd && covers_ephemeral(key_of(destination)));
     }
     bool empty() const { return names_.empty(); }
 
@@ -30,6 +31,12 @@ public:
 private:
     static constexpr std::size_t size_max = 4'096;
     static constexpr std::string_view everybody = "@";
+    // Beyond this many names, all ephemeral machines share one.
+    static constexpr std::size_t crowd = 256;
+    static constexpr std::string_view all_ephemeral = "@ephemeral";
+
+    void insert(std::string_view key);
+    bool covers_ephemeral(std::string_view key) const;
 
     // The machine, or the service if the address names no machine.
     static std::string_view key_of(std::string_view text) {

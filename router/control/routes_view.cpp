@@ -6,6 +6,7 @@
 #include <set>
 
 #include "envelope/address.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "router/control/answers.h"
 #include "router/links/mesh_records.h"
 #include "router/services/words.h"
@@ -53,6 +54,30 @@ Rows service_rows(const envelope::Catalog* catalog) {
                  "onlyPolicy", seen.is_only_policy);
     }
     return rows;
+}
+
+void add_machine_row(Rows& machines, const RouterState& router,
+                     const gossip::Gossip::MachineView& view) {
+    const auto add = [&](const auto&... more) {
+        machines.add("machineId", view.machine, "reachable",
+                     view.machine == router.options.machine || view.selected != nullptr, "services",
+                     service_rows(view.catalog.get()), more...);
+    };
+    const auto& proved = router.records->roles().directory().roles_of(view.machine);
+    Rows roles;
+    for (const std::string& role : proved) {
+        roles.add_value(role);
+    }
+    if (view.catalog != nullptr ? view.catalog->ephemeral
+                                : enrollment::is_ephemeral_name(view.machine)) {
+        add("roles", roles, "ephemeral", true, "pattern",
+            enrollment::ephemeral_pattern(view.machine), "silent",
+            view.selected != nullptr && gossip::is_suspect(view.selected->cost));
+    } else if (!proved.empty()) {
+        add("roles", roles);
+    } else {
+        add();
+    }
 }
 
 void add_way(Rows& ways, std::string_view machine, const Neighbour& next,
@@ -349,8 +374,7 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     Rows ways;
     for (const auto& view : router.gossip.machines()) {
         const bool ours = view.machine == router.options.machine;
-        machines.add("machineId", view.machine, "reachable", ours || view.selected != nullptr,
-                     "services", service_rows(view.catalog.get()));
+        add_machine_row(machines, router, view);
         for (const gossip::LearnedRoute& route : view.routes) {
             const Neighbour* next = router.neighbours.find(route.link);
             if (!ours && next != nullptr && next->shows(route) &&
@@ -389,6 +413,7 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     std::set<std::string> revoked;
     for (const auto& [statement, revocation] : router.revocations.all()) {
         if (router.records->keeps_members() && revocation.machine != router.options.machine &&
+            revocation.machine != envelope::claims_subject &&
             !router.records->roster().has(revocation.machine)) {
             revoked.insert(revocation.machine);
         }

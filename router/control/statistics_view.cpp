@@ -98,7 +98,14 @@ Json catalog_json(const RouterState& router) {
     return row;
 }
 
-// Neighbours that have a link now, then those that the deployment lists.
+Json ephemeral_links_json(const RouterState& router) {
+    std::uint64_t open = 0;
+    router.neighbours.for_each(
+        [&open](const Neighbour& one) { open += one.certificate.claims.is_ephemeral ? 1U : 0U; });
+    return {{"open", open}, {"ended", router.traffic.ended_ephemeral_links()}};
+}
+
+// Permanent neighbours that have a link now, then those that the deployment lists.
 Json links_json(const RouterState& router) {
     Json rows = Json::array();
     std::vector<std::string_view> there;
@@ -116,7 +123,7 @@ Json links_json(const RouterState& router) {
     };
     for (const gossip::Gossip::LinkView& link : router.gossip.links()) {
         const Neighbour* neighbour = router.neighbours.find(link.link);
-        if (neighbour == nullptr) {
+        if (neighbour == nullptr || neighbour->certificate.claims.is_ephemeral) {
             continue;
         }
         const Connection* carrier = router.connections.find(neighbour->terminal);
@@ -329,7 +336,8 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["incarnation"] = router.options.incarnation;
     answer["version"] = JETWAY_VERSION;
     answer["insecure"] = router.options.insecure;
-    answer["revocations"] = router.revocations.all().size();
+    answer["revocations"] = router.revocations.count();
+    answer["revocationHorizonUnixMs"] = 1'000 * router.revocations.expired_until();
     if (const std::string problem = figures.http_rules_problem ? figures.http_rules_problem() : "";
         !problem.empty()) {
         answer["httpRulesProblem"] = problem;
@@ -371,6 +379,8 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["residentBytes"] = figures.resident_bytes;
     const Drains::Drain* drain = router.drains.all();
     answer["drained"] = drain != nullptr && !drain->ending;
+    answer["stopping"] = router.gossip.find(router.options.machine)->catalog->stopping;
+    answer["ephemeralLinks"] = ephemeral_links_json(router);
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
     return packed(answer);
@@ -414,6 +424,8 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["requests"] = requests_json(*router.requests);
     answer["holds"] = holds_json(router.forwarder);
     answer["links"] = links_json(router);
+    answer["ephemeralLinks"] = ephemeral_links_json(router);
+    answer["ephemeral"] = router.records->roles().own_claims().is_ephemeral;
     answer["direct"] = direct_counters_json(router);
     answer["relays"] = router.options.relays;
     answer["routes"] = routes_json(router.gossip);

@@ -59,7 +59,7 @@ bool LastPaths::on_machine_changed(const std::string& machine, base::Instant now
     if (next != nullptr && next->kind == LinkKind::direct) {
         next->has_had_routes = true;
     } else if (next != nullptr && view->catalog != nullptr) {
-        if (!view->catalog->filters) {
+        if (!view->catalog->filters || view->catalog->ephemeral) {
             filtering_.erase(machine);
         } else if (filtering_.size() < filtering_machines_max) {
             filtering_.insert(machine);

@@ -4,30 +4,37 @@
 
 namespace jetway::router {
 
+// Busy routers fill the log within seconds. So a few recent warnings stay, for `doctor`.
 void EventLog::add(const base::Report& report, base::Instant now) {
     entries_.push_back({++newest_, now, report});
     for (auto& [key, value] : entries_.back().report.fields) {
         value.resize(std::min(value.size(), longest_value));
     }
     if (entries_.size() > most) {
-        entries_.pop_front();
+        constexpr std::ptrdiff_t spared_max = 128;
+        constexpr base::Duration spared_time = std::chrono::minutes(5);
+        const auto end = entries_.begin() + spared_max;
+        const auto dropped = std::find_if(entries_.begin(), end, [&](const Entry& entry) {
+            return entry.report.level < base::Report::Level::warning ||
+                   now - entry.at > spared_time;
+        });
+        entries_.erase(dropped != end ? dropped : entries_.begin());
     }
 }
 
 // The index of the first entry with a number above `after`.
 std::size_t EventLog::index_after(std::uint64_t after) const {
-    const std::uint64_t gone = newest_ - entries_.size();
-    return std::min<std::size_t>(entries_.size(), after > gone ? after - gone : 0);
+    return static_cast<std::size_t>(std::ranges::upper_bound(entries_, after, {}, &Entry::number) -
+                                    entries_.begin());
 }
 
 EventLog::Page EventLog::read(std::uint64_t after, base::Report::Level level,
                               std::size_t limit) const {
     Page page;
-    const std::uint64_t gone = newest_ - entries_.size();
-    page.missed = gone > after ? gone - after : 0;
     page.next = std::min(after, newest_);
     for (std::size_t i = index_after(after); i < entries_.size() && page.entries.size() < limit;
          ++i) {
+        page.missed += entries_[i].number - page.next - 1;
         page.next = entries_[i].number;
         if (entries_[i].report.level >= level) {
             page.entries.push_back(&entries_[i]);

@@ -56,6 +56,9 @@ void History::note(std::string_view machine, const std::optional<Way>& way,
         found = states_.try_emplace(std::string(machine)).first;
     }
     State& state = found->second;
+    if (catalog != nullptr && way) {
+        state.is_ephemeral = catalog->ephemeral;
+    }
     // The services of a new machine are recorded before its route. Those of a lost machine are
     // removed after its route. So the history shows which services each change of a route concerns.
     if (!state.way.neighbour) {
@@ -154,14 +157,33 @@ History::StoredWay History::store(const std::optional<Way>& way) {
     return {names_.name(way->neighbour), names_.name(way->terminal), way->cost, way->hops};
 }
 
+// It drops many at once, because it moves all other entries.
+void History::drop_old_ephemeral() {
+    std::erase_if(entries_, [this](const Entry& entry) {
+        const bool is_dropped = entry.is_ephemeral && ephemeral_count_ > ephemeral_max * 3 / 4;
+        if (is_dropped) {
+            --ephemeral_count_;
+            ephemeral_reach_ = entry.at;
+        }
+        return is_dropped;
+    });
+}
+
 History::Entry& History::record(std::string_view machine, const Cause& cause, base::Instant now) {
+    if (ephemeral_count_ >= ephemeral_max) {
+        drop_old_ephemeral();
+    }
     while (entries_.size() >= most_) {
+        ephemeral_count_ -= entries_.front().is_ephemeral ? 1U : 0U;
         reach_ = entries_.front().at;
         entries_.pop_front();
     }
     ++recorded_;
     ++recorded_by_[static_cast<std::size_t>(cause.event)];
     Entry& entry = entries_.emplace_back();
+    entry.number = recorded_;
+    entry.is_ephemeral = states_.find(machine)->second.is_ephemeral;
+    ephemeral_count_ += entry.is_ephemeral ? 1U : 0U;
     entry.at = now;
     entry.machine = names_.name(machine);
     entry.event = cause.event;
@@ -181,8 +203,8 @@ void History::record_service(std::string_view machine, const Name& service,
 
 // --- Reading
 
-Change History::view(const Entry& entry, std::uint64_t number) {
-    return {.number = number,
+Change History::view(const Entry& entry) {
+    return {.number = entry.number,
             .at = entry.at,
             .machine = entry.machine.text(),
             .service = entry.service.text(),
@@ -211,9 +233,7 @@ History::Answer History::changes(const Query& query) const {
     if (!query.of.empty()) {
         listing_it = listing(query.of);
     }
-    std::uint64_t number = recorded_ + 1;
     for (auto entry = entries_.rbegin(); entry != entries_.rend(); ++entry) {
-        --number;
         const std::string_view machine = entry->machine.text();
         const bool its_own = entry->service && entry->service.text() == query.of;
         const bool concerned = query.of.empty() || machine == query.of || its_own ||
@@ -223,14 +243,14 @@ History::Answer History::changes(const Query& query) const {
         } else if (its_own) {
             listing_it.erase(machine);
         }
-        if (!concerned || (query.before != 0 && number >= query.before)) {
+        if (!concerned || (query.before != 0 && entry->number >= query.before)) {
             continue;
         }
         if (answer.changes.size() == query.limit) {
             answer.more = true;
             break;
         }
-        answer.changes.push_back(view(*entry, number));
+        answer.changes.push_back(view(*entry));
     }
     return answer;
 }
@@ -243,21 +263,26 @@ std::vector<History::Machine> History::table_at(base::Instant at) const {
     // The routes and services as they were before the changes since then. The oldest change of each
     // one counts.
     struct Replaced {
+        bool is_ephemeral = false;
         const StoredWay* way = nullptr;
         std::map<std::string_view, std::optional<ServiceState>> services;
     };
     std::map<std::string_view, Replaced> machines;
     for (const auto& [name, state] : states_) {
-        machines.try_emplace(name);
+        machines[name].is_ephemeral = state.is_ephemeral;
     }
     for (auto entry = entries_.rbegin(); entry != entries_.rend() && entry->at > at; ++entry) {
         Replaced& replaced = machines[entry->machine.text()];
+        replaced.is_ephemeral |= entry->is_ephemeral;
         if (entry->service) {
             replaced.services[entry->service.text()] = entry->service_before;
         } else {
             replaced.way = &entry->way_before;
         }
     }
+    std::erase_if(machines, [&](const auto& one) {
+        return one.second.is_ephemeral && at < ephemeral_reach_;
+    });
     const State nothing;
     for (const auto& [name, replaced] : machines) {
         const auto found = states_.find(name);

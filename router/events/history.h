@@ -7,9 +7,12 @@
 // been replaced since that moment. So it is exact as long as no change since then has been dropped.
 //
 // It keeps at most `most` changes (65,536 in a router) and drops the oldest first. A change takes
-// 120 bytes, and each different name is stored once: about 8 MiB in an ordinary mesh, and at most
+// 128 bytes, and each different name is stored once: about 8 MiB in an ordinary mesh, and at most
 // 50 MiB if every change brings three new names of the greatest length. The present state takes
 // about 150 bytes for each machine and 16 for each service. If `most` is 0, nothing is kept.
+//
+// Ephemeral machines have at most `ephemeral_max` of the changes, so they push no others out. A table
+// from before their oldest change lacks these machines.
 //
 // Changes of a service's capabilities, version or weight are not recorded, nor are routes that were
 // not selected.
@@ -85,6 +88,8 @@ struct Change {
 
 class History {
 public:
+    static constexpr std::size_t ephemeral_max = 2'048;
+
     // `now` is the time when the router started. The history begins with an empty table.
     History(std::size_t most, base::Instant now) : most_(most), reach_(now) {}
     History(const History&) = delete;
@@ -145,8 +150,10 @@ private:
         Services services;
         // The catalog that `services` was read from. Of the next one, only the differences are read.
         std::shared_ptr<const envelope::Catalog> catalog{};
+        bool is_ephemeral = false;
     };
     struct Entry {
+        std::uint64_t number;
         base::Instant at;
         Name machine;
         Name service;
@@ -157,10 +164,12 @@ private:
         Name cause_of;
         Name cause_code;
         Event event;
+        bool is_ephemeral;
     };
     using States = std::map<std::string, State, std::less<>>;
 
-    static Change view(const Entry& entry, std::uint64_t number);
+    static Change view(const Entry& entry);
+    void drop_old_ephemeral();
     std::set<std::string_view> listing(std::string_view service) const;
     StoredWay store(const std::optional<Way>& way);
     void set_way(std::string_view machine, State& state, const std::optional<Way>& way,
@@ -180,6 +189,8 @@ private:
     std::uint64_t recorded_ = 0;
     std::array<std::uint64_t, event_count> recorded_by_{};
     base::Instant reach_;
+    std::size_t ephemeral_count_ = 0;  // of `entries_`
+    base::Instant ephemeral_reach_ = base::Instant::min();
 };
 
 }  // namespace jetway::router

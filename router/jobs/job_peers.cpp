@@ -91,6 +91,9 @@ base::Instant JobPeers::lost_at(std::string_view machine, base::Instant heard_at
     if (machines.state_of(machine) == Reachability::State::revoked) {
         return heard_at;
     }
+    if (const base::Instant ended = machines.ended_at(machine); ended != base::never) {
+        return ended + beat_interval;  // its last answers may still be on another path
+    }
     return is_sound(machine)
                ? heard_at + loss_timeout + congestion_timeout
                : std::max(heard_at + loss_timeout, returning_.after_restart(std::string(machine)));

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "protocols/enrollment/ephemeral.h"
+
 namespace jetway::router {
 
 namespace {
@@ -12,6 +14,11 @@ constexpr std::uint32_t returns_max = 16;
 
 std::size_t body_size_of(const OwnedJob& job) {
     return job.body != nullptr ? job.body->size() : 0;
+}
+
+bool is_forgotten(const std::string& machine, const JobPeers& peers) {
+    return peers.returning().machines().state_of(machine) == Reachability::State::unknown &&
+           enrollment::is_ephemeral_name(machine);
 }
 
 std::string losses_of(const OwnedJob& job) {
@@ -297,8 +304,11 @@ bool OwnedJobs::has_caller(const OwnedJob& job, base::Instant now) const {
 
 base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     using enum JobNote::Verb;
-    std::erase_if(attempts_, [now](const auto& one) {
-        return one.second.is_abandoned && now - one.second.heard_at >= JobPeers::absence_max;
+    std::erase_if(attempts_, [&](const auto& one) {
+        const SentAttempt& attempt = one.second;
+        return attempt.is_abandoned &&
+               (now - attempt.heard_at >= JobPeers::absence_max ||
+                (!jobs_.contains(attempt.ticket.job) && is_forgotten(attempt.machine, peers_)));
     });
     base::Instant next = base::never;
     std::vector<JobId> silent;
@@ -373,7 +383,10 @@ OwnedJobs::Changes OwnedJobs::take_changes(base::Instant now) {
 std::vector<base::Report> OwnedJobs::take_reports() {
     std::vector<base::Report> reports;
     for (const auto& [loss, count] : std::exchange(losses_, {})) {
-        reports.push_back({base::Report::Level::warning,
+        const bool is_routine =
+            loss.event == "job rerun" && peers_.returning().machines().is_ephemeral(
+                                             loss.worker.substr(loss.worker.find('@') + 1));
+        reports.push_back({is_routine ? base::Report::Level::info : base::Report::Level::warning,
                            loss.event,
                            {{"service", loss.service},
                             {"worker", loss.worker},

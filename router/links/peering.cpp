@@ -463,10 +463,13 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
         on_streams_ended(*neighbour, connection, now);
     } else if (const Dialled* ours = dial_of(connection);
                ours != nullptr && dials_.dialled(ours->link) == id) {
-        dials_.note_failure(
-            dials_.configured()[ours->link].peer,
-            {terminal.closing_code(), terminal.closing_message(), terminal.closing_cause()}, now);
+        const base::Error why{terminal.closing_code(), terminal.closing_message(),
+                              terminal.closing_cause()};
+        dials_.note_failure(dials_.configured()[ours->link].peer, why, now);
         retry_dial(ours->link, now);
+        if (is_refused_as_revoked(why, of_.options.machine)) {
+            dials_.pause_as_revoked(ours->link, now);
+        }
     }
     dialled_.erase(id);
 }
@@ -498,8 +501,8 @@ void Peering::end_link(Neighbour& neighbour, const std::string& code, const std:
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
     dials_.note_failure(neighbour.machine, {code, why}, now);
     // Discovery replaces links as machines come and go.
-    const bool is_routine =
-        code == "duplicate" || (code == "shutdown" && why == deployment_changed);
+    const bool is_routine = neighbour.certificate.claims.is_ephemeral || code == "duplicate" ||
+                            (code == "shutdown" && why == deployment_changed);
     report(
         is_routine ? Level::info : Level::warning, base::event::link_down,
         {{"peer", neighbour.machine}, {"terminal", neighbour.name}, {"code", code}, {"why", why}});

@@ -3,11 +3,15 @@
 #include <algorithm>
 #include <set>
 
+#include "protocols/enrollment/ephemeral.h"
+
 namespace jetway::router {
 
 namespace {
 
 constexpr auto tombstone_seconds = static_cast<std::uint64_t>(Roster::missing_ttl.count());
+// 100 years: later than any router's start, and yet believed by a router whose clock is at 1970.
+constexpr std::uint64_t farewell_incarnation = std::uint64_t{100} * 365 * 24 * 3'600'000;
 
 }  // namespace
 
@@ -40,23 +44,23 @@ envelope::MemberRecord Roster::Member::record(base::Instant now) const {
 // machine that has joined again under that name.
 bool Roster::has_left(const envelope::MemberRecord& record) const {
     const auto started = static_cast<std::int64_t>(record.incarnation / 1'000);
+    const std::optional<std::int64_t> revoked = revocations_.revoked_until(record.machine);
     return record.missing_seconds >= tombstone_seconds || refutes(record) ||
-           std::ranges::any_of(revocations_.all(), [&](const auto& one) {
-               return one.second.machine == record.machine &&
-                      started <= one.second.issued_until + 1;
-           });
+           (revoked && started - 1 <= *revoked);
 }
 
 bool Roster::refutes(const envelope::MemberRecord& record) const {
+    if (enrollment::is_ephemeral_name(record.machine)) {
+        return record.incarnation < farewell_incarnation;
+    }
     const auto tombstone = tombstones_.find(record.machine);
     return tombstone != tombstones_.end() && record.incarnation <= tombstone->second &&
            record.missing_seconds < tombstone_seconds;
 }
 
 bool Roster::add_tombstone(const envelope::MemberRecord& record) {
-    const bool is_revoked = std::ranges::any_of(
-        revocations_.all(), [&](const auto& one) { return one.second.machine == record.machine; });
-    if (!is_revoked || record.incarnation <= tombstones_[record.machine]) {
+    if (!revocations_.revoked_until(record.machine) ||
+        record.incarnation <= tombstones_[record.machine]) {
         return false;
     }
     tombstones_[record.machine] = record.incarnation;
@@ -97,7 +101,10 @@ bool Roster::has_room(base::Instant now) {
 bool Roster::on_reached(const std::string& machine,
                         const std::shared_ptr<const envelope::Catalog>& catalog,
                         base::Instant now) {
-    if (!has(machine) && !has_room(now)) {
+    if (catalog != nullptr && catalog->ephemeral) {
+        return members_.erase(machine) > 0;
+    }
+    if (!has(machine) && (enrollment::is_ephemeral_name(machine) || !has_room(now))) {
         return false;
     }
     const auto [entry, is_new] = members_.try_emplace(machine);
@@ -125,6 +132,9 @@ bool Roster::on_lost(const std::string& machine, base::Instant now) {
 }
 
 bool Roster::merge(const envelope::MemberRecord& record, base::Instant now) {
+    if (enrollment::is_ephemeral_name(record.machine)) {
+        return false;
+    }
     if (record.missing_seconds >= tombstone_seconds) {
         return add_tombstone(record);
     }
@@ -143,6 +153,8 @@ bool Roster::merge(const envelope::MemberRecord& record, base::Instant now) {
 }
 
 void Roster::prune(base::Instant now) {
+    std::erase_if(tombstones_,
+                  [this](const auto& one) { return !revocations_.revoked_until(one.first); });
     std::erase_if(members_, [&](const auto& one) {
         return one.second.missing_since && has_left(one.second.record(now));
     });
@@ -150,6 +162,9 @@ void Roster::prune(base::Instant now) {
 
 std::optional<envelope::MemberRecord> Roster::find_missing(const std::string& machine,
                                                            base::Instant now) const {
+    if (enrollment::is_ephemeral_name(machine)) {
+        return envelope::MemberRecord{machine, farewell_incarnation, tombstone_seconds - 1, {}};
+    }
     const auto entry = members_.find(machine);
     if (entry == members_.end() || !entry->second.missing_since ||
         now - *entry->second.missing_since >= missing_ttl) {

@@ -4,12 +4,21 @@ namespace jetway::router {
 
 namespace {
 
+constexpr std::string_view ephemeral_row = "ephemeral";
+
+std::string_view name_of(const Neighbour& neighbour) {
+    if (neighbour.kind != LinkKind::ordinary) {
+        return neighbour.kind == LinkKind::direct ? "direct" : "tunnels";
+    }
+    return neighbour.certificate.claims.is_ephemeral ? ephemeral_row : neighbour.name;
+}
+
 std::string_view name_of(const Connection& connection) {
     if (connection.kind != LinkKind::ordinary) {
         return connection.kind == LinkKind::direct ? "direct" : "tunnels";
     }
     if (connection.neighbour != 0) {
-        return connection.terminal.name();
+        return connection.arrival.claims.is_ephemeral ? ephemeral_row : connection.terminal.name();
     }
     if (connection.arrival.in_process) {
         return "in-process";
@@ -29,7 +38,8 @@ void Traffic::add(Rows& rows, const Connection& connection) {
     if (connection.arrival.by != Entry::local_listener) {
         sums.type = "network";
     }
-    if (connection.neighbour != 0 && connection.kind == LinkKind::ordinary) {
+    if (connection.neighbour != 0 && connection.kind == LinkKind::ordinary &&
+        !connection.arrival.claims.is_ephemeral) {
         sums.peer = connection.terminal.peer_machine();
     }
     sums.envelopes_in += connection.forwarding.envelopes_in;
@@ -43,11 +53,11 @@ void Traffic::add(Rows& rows, const Connection& connection) {
 }
 
 void Traffic::add(Rows& rows, const Neighbour& neighbour) {
-    Sums& sums = row(rows, neighbour.kind == LinkKind::direct   ? std::string_view("direct")
-                           : neighbour.kind == LinkKind::tunnel ? std::string_view("tunnels")
-                                                                : neighbour.name);
+    Sums& sums = row(rows, name_of(neighbour));
     sums.type = "network";
-    sums.peer = neighbour.kind != LinkKind::ordinary ? "" : neighbour.machine;
+    sums.peer = neighbour.kind != LinkKind::ordinary || neighbour.certificate.claims.is_ephemeral
+                    ? ""
+                    : neighbour.machine;
     sums.envelopes_out += neighbour.forwarded;
 }
 
@@ -57,9 +67,22 @@ void Traffic::ended(const Connection& connection) {
 
 void Traffic::ended(const Neighbour& neighbour) {
     add(gone_, neighbour);
-    if (neighbour.kind == LinkKind::ordinary) {
+    if (neighbour.kind != LinkKind::ordinary) {
+        return;
+    }
+    if (neighbour.certificate.claims.is_ephemeral) {
+        links_.erase(neighbour.machine);
+        ++ended_ephemeral_links_;
+    } else {
         ++link(neighbour.machine).down;
     }
+}
+
+void Traffic::forget(const std::string& machine) {
+    links_.erase(machine);
+    std::erase_if(gone_, [&machine](const auto& one) {
+        return one.second.peer == machine && one.first != "others";
+    });
 }
 
 Traffic::Rows Traffic::rows(const ConnectionTable& connections,
@@ -73,7 +96,7 @@ Traffic::Rows Traffic::rows(const ConnectionTable& connections,
     });
     neighbours.for_each([&rows](const Neighbour& neighbour) {
         add(rows, neighbour);
-        row(rows, neighbour.name).queued_bytes += neighbour.fair_queue.unsent_bytes();
+        row(rows, name_of(neighbour)).queued_bytes += neighbour.fair_queue.unsent_bytes();
     });
     for (const LinkId tunnel : neighbours.without_routes()) {
         add(rows, *neighbours.find(tunnel));

@@ -5,6 +5,7 @@
 //   a link            to-machine-b, from-machine-c
 //   a local terminal  its name in the deployment; `local` is the default one
 //   tunnels, direct   all tunnels; all direct links
+//   ephemeral         the links of all ephemeral machines
 //   in-process        services inside this program
 //   unadmitted        connections from other machines that never became a link
 //
@@ -57,6 +58,9 @@ public:
     // Call it when a connection or a link has ended. Its counts are kept.
     void ended(const Connection& connection);
     void ended(const Neighbour& neighbour);
+    // Drops the counts of a machine that has left the mesh.
+    void forget(const std::string& machine);
+    std::uint64_t ended_ephemeral_links() const { return ended_ephemeral_links_; }
 
     Link& link(std::string_view machine) { return row(links_, machine); }
     const Link* find_link(std::string_view machine) const {
@@ -85,6 +89,7 @@ private:
     Rows gone_;
     std::map<std::string, Link, std::less<>> links_;
     StreamCounters streams_;
+    std::uint64_t ended_ephemeral_links_ = 0;
 };
 
 }  // namespace jetway::router

@@ -13,6 +13,11 @@ constexpr base::Duration revocation_spread_time = std::chrono::seconds(5);
 constexpr base::Duration absent_prune_interval = std::chrono::minutes(1);
 constexpr std::size_t departures_max = 50'000;
 constexpr std::size_t departed_machines_max = 16;  // for each service
+constexpr base::Duration absent_sweep_interval = std::chrono::seconds(3);
+// Errors and lost jobs name the state of a machine for this long.
+constexpr base::Duration stopped_ephemeral_ttl = std::chrono::seconds(15);
+constexpr base::Duration vanished_ephemeral_ttl = std::chrono::minutes(5);
+constexpr std::size_t orphaned_pools_max = 256;
 
 }  // namespace
 
@@ -22,6 +27,7 @@ void Reachability::prune(base::Instant now) {
         return;
     }
     prune_at_ = now + absent_prune_interval;
+    prune_orphans(now);
     const base::Duration ttl =
         machines_.size() < entries_max / 2 && departure_count_ < departures_max / 2
             ? absent_ttl
@@ -37,6 +43,75 @@ void Reachability::prune(base::Instant now) {
     }
 }
 
+bool Reachability::is_forgettable(const Machine& machine, const LossTimeout& loss_timeout,
+                                  base::Instant now) {
+    const base::Duration absence = now - machine.since;
+    if (machine.state != State::unreachable) {
+        return absence >= stopped_ephemeral_ttl;
+    }
+    return absence >= vanished_ephemeral_ttl &&
+           std::ranges::all_of(machine.departures, [&](const std::string& service) {
+               return absence > loss_timeout(service);
+           });
+}
+
+std::vector<std::string> Reachability::sweep(const LossTimeout& loss_timeout, base::Instant now) {
+    sweep_at_ = base::never;
+    std::vector<std::string> gone;
+    for (auto next = machines_.begin(); next != machines_.end();) {
+        const auto one = next++;
+        Machine& machine = one->second;
+        if (machine.catalog != nullptr || machine.state == State::reachable ||
+            (!machine.is_ephemeral && machine.state != State::revoked)) {
+            continue;
+        }
+        // By then, its connections have closed, and the other routers have lost its route, too.
+        if (machine.lost_at <= now - absent_sweep_interval) {
+            machine.lost_at = base::never;
+            gone.push_back(one->first);
+        }
+        const bool is_pending = machine.lost_at != base::never;
+        if (machine.is_ephemeral && !is_pending && is_forgettable(machine, loss_timeout, now)) {
+            orphan_pools(one->first, machine, now);
+            forget_departures(one->first, machine);
+            machines_.erase(one);
+        } else if (machine.is_ephemeral || is_pending) {
+            sweep_at_ = now + absent_sweep_interval;
+        }
+    }
+    prune_orphans(now);
+    return gone;
+}
+
+// A pool outlasts its last worker, so that jobs wait and an autoscaler sees them.
+void Reachability::orphan_pools(const std::string& machine, const Machine& known,
+                                base::Instant now) {
+    for (const std::string& name : known.departures) {
+        const auto found = departed_.find(name);
+        if (found != departed_.end() && found->second.pool_machine == machine) {
+            found->second.orphaned_at = now;
+            std::erase(orphans_, name);
+            orphans_.push_back(name);
+        }
+    }
+}
+
+void Reachability::prune_orphans(base::Instant now) {
+    for (; !orphans_.empty(); orphans_.pop_front()) {
+        const auto found = departed_.find(orphans_.front());
+        if (found == departed_.end() || found->second.orphaned_at == base::never) {
+            continue;
+        }
+        if (orphans_.size() <= orphaned_pools_max && now - found->second.orphaned_at < absent_ttl) {
+            return;
+        }
+        found->second.pool = nullptr;
+        if (found->second.machines.empty()) {
+            departed_.erase(found);
+        }
+    }
+}
+
 void Reachability::note_departure(const std::string& machine, const std::string& name,
                                   const envelope::CatalogService& entry) {
     const bool is_instance = entry.health != envelope::Health::detached ||
@@ -49,6 +124,9 @@ void Reachability::note_departure(const std::string& machine, const std::string&
     machines_.at(machine).departures.push_back(name);
     Departed& departed = departed_[name];
     departed.service = entry.service.name;
+    if (std::exchange(departed.orphaned_at, base::never) != base::never) {
+        departed.pool = nullptr;
+    }
     if (is_instance && (departed.machines.empty() || departed.machines.back() != machine)) {
         if (departed.machines.size() >= departed_machines_max) {
             departed.machines.erase(departed.machines.begin());
@@ -73,7 +151,7 @@ void Reachability::forget_departures(const std::string& machine, Machine& known)
         }
         Departed& departed = found->second;
         std::erase(departed.machines, machine);
-        if (departed.pool_machine == machine) {
+        if (departed.pool_machine == machine && departed.orphaned_at == base::never) {
             departed.pool = nullptr;
         }
         if (departed.machines.empty() && departed.pool == nullptr) {
@@ -116,12 +194,17 @@ void Reachability::on_changed(const std::string& name,
         machine->catalog = view->catalog;
         if (machine->catalog != nullptr) {
             forget_departures(name, *machine);
+            machine->is_ephemeral = machine->catalog->ephemeral;
         }
         state = gossip::is_suspect(view->selected->cost) ? State::unreachable : State::reachable;
     } else if (const auto catalog = std::exchange(machine->catalog, nullptr)) {
         state = now <= machine->revoked_at + revocation_spread_time ? State::revoked
                 : catalog->stopping                                 ? State::stopped
                                                                     : State::unreachable;
+        machine->lost_at = now;
+        if (machine->is_ephemeral || state == State::revoked) {
+            sweep_at_ = std::min(sweep_at_, now + absent_sweep_interval);
+        }
         for (const envelope::CatalogService& entry : catalog->services) {
             note_departure(name, entry.service.name, entry);
             for (const std::string& capability : entry.service.capabilities) {
@@ -140,6 +223,7 @@ void Reachability::on_revoked(const std::string& name, base::Instant now) {
         machine.revoked_at = now;
         if (machine.state != State::reachable && machine.state != State::unknown) {
             machine.state = State::revoked;
+            sweep_at_ = std::min(sweep_at_, now + absent_sweep_interval);
         }
     }
 }
@@ -147,6 +231,17 @@ void Reachability::on_revoked(const std::string& name, base::Instant now) {
 Reachability::State Reachability::state_of(std::string_view machine) const {
     const auto found = machines_.find(machine);
     return found != machines_.end() ? found->second.state : State::unknown;
+}
+
+bool Reachability::is_ephemeral(std::string_view machine) const {
+    const auto found = machines_.find(machine);
+    return found != machines_.end() && found->second.is_ephemeral;
+}
+
+base::Instant Reachability::ended_at(std::string_view machine) const {
+    return state_of(machine) == State::stopped && is_ephemeral(machine)
+               ? machines_.find(machine)->second.since
+               : base::never;
 }
 
 void Reachability::expect(const std::string& name, base::Instant until, base::Instant now) {
@@ -157,7 +252,8 @@ void Reachability::expect(const std::string& name, base::Instant until, base::In
 
 base::Instant Reachability::expected_until(std::string_view machine) const {
     const auto found = machines_.find(machine);
-    return found != machines_.end() && found->second.state != State::revoked
+    return found != machines_.end() && found->second.state != State::revoked &&
+                   ended_at(machine) == base::never
                ? found->second.expected_until
                : base::Instant::min();
 }

@@ -8,8 +8,12 @@
 //
 // Envelopes, streams and jobs wait for a machine until expected_until(), and their errors give its
 // state. Left to Returning: deciding which losses are worth a wait.
+//
+// The stop of an ephemeral machine is final, and sweep() soon forgets an absent one.
 #pragma once
 
+#include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -32,6 +36,15 @@ public:
                     const std::optional<gossip::Gossip::MachineView>& view, base::Instant now);
     void on_revoked(const std::string& machine, base::Instant now);
     State state_of(std::string_view machine) const;
+    bool is_ephemeral(std::string_view machine) const;
+    // Returns when an ephemeral machine has stopped, and base::never for all other machines.
+    base::Instant ended_at(std::string_view machine) const;
+
+    // Forgets absent ephemeral machines, unless jobs still wait for a service of theirs. Returns
+    // the ephemeral and the revoked machines that have lost their routes, each once.
+    using LossTimeout = std::function<base::Duration(const std::string& service)>;
+    std::vector<std::string> sweep(const LossTimeout& loss_timeout, base::Instant now);
+    base::Instant next_sweep() const { return sweep_at_; }
 
     // The machine will probably be back by that time. An earlier time changes nothing.
     void expect(const std::string& machine, base::Instant until, base::Instant now);
@@ -45,6 +58,7 @@ public:
         std::shared_ptr<const services::Policy>
             pool;  // if `pool_machine` has announced that policy
         std::string pool_machine;
+        base::Instant orphaned_at = base::never;  // when `pool_machine` was forgotten
     };
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
     // Returns when `machine` became unreachable. Without a machine, it returns the latest such time
@@ -67,6 +81,9 @@ private:
         base::Instant revoked_at = base::Instant::min();
         std::shared_ptr<const envelope::Catalog> catalog{};  // while it has a route
         std::vector<std::string> departures{};               // its keys in `departed_`
+        base::Instant lost_at =
+            base::never;  // when it lost its route; never after a sweep has returned it
+        bool is_ephemeral = false;
     };
 
     Machine* find_or_add(const std::string& machine, base::Instant now);
@@ -74,11 +91,17 @@ private:
                         const envelope::CatalogService& entry);
     void forget_departures(const std::string& machine, Machine& known);
     void prune(base::Instant now);
+    static bool is_forgettable(const Machine& machine, const LossTimeout& loss_timeout,
+                               base::Instant now);
+    void orphan_pools(const std::string& machine, const Machine& known, base::Instant now);
+    void prune_orphans(base::Instant now);
 
     std::map<std::string, Machine, std::less<>> machines_;
     std::map<std::string, Departed, std::less<>> departed_;
     std::size_t departure_count_ = 0;  // of all machines
     base::Instant prune_at_ = base::Instant::min();
+    base::Instant sweep_at_ = base::never;
+    std::deque<std::string> orphans_;  // pools of forgotten machines, the oldest first
 };
 
 }  // namespace jetway::router

@@ -26,7 +26,7 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
     bool has_returner = false;
     for (const std::string& name : table.changed()) {
         const MachineEntry* before = table.machine(name);
-        if (before != nullptr && before->self) {
+        if ((before != nullptr && before->self) || machines_.ended_at(name) != base::never) {
             continue;
         }
         const auto after = gossip.find(name, gossip::RouteOrder::selected_first);
@@ -50,7 +50,8 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
                      is_stalled ? std::max(relink_timeout, since + reroute_timeout - now)
                                 : relink_timeout);
             }
-        } else if (after && after->catalog != nullptr && after->catalog->stopping) {
+        } else if (after && after->catalog != nullptr && after->catalog->stopping &&
+                   !after->catalog->ephemeral) {
             if (is_lost || before == nullptr || before->catalog != after->catalog) {
                 note(*after->catalog, now);
             }

@@ -44,6 +44,18 @@ tests:
       - expr: count by (machine) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{machine="bad"}', value: 1}]
+  - interval: 1m  # an ephemeral member leaves
+    input_series:
+      - {series: 'jetway_info{machine="hub"}', values: 1+0x90}
+      - {series: 'jetway_info{machine="good"}', values: 1+0x5 stale}
+      - {series: 'jetway_ephemeral{machine="good"}', values: 1+0x5 stale}
+      - {series: 'up{machine="good"}', values: 1+0x5 0 stale}
+      - {series: 'jetway_info{machine="bad"}', values: 1+0x5 stale}
+      - {series: 'jetway_ephemeral{machine="bad"}', values: 0+0x5 stale}
+    promql_expr_test:
+      - expr: max by (machine) (max_over_time(ALERTS[90m]))
+        eval_time: 90m
+        exp_samples: [{labels: '{machine="bad"}', value: 1}]
   - interval: 5m  # an alert lasts as long as its cause
     input_series:
       - {series: 'jetway_info{machine="hub"}', values: 1+0x40}

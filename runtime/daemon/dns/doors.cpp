@@ -5,6 +5,7 @@
 
 #include "base/address.h"
 #include "envelope/address.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -47,6 +48,7 @@ Doors::~Doors() {
 void Doors::keep_open() {
     constexpr base::Duration check_interval = std::chrono::seconds(2);
     open_timer_.set(carriers_.loop().now() + check_interval);
+    release_departed();
     if (!steering_) {
         open();
     } else if (const base::Result<void> routed = steering_->keep_route(); !routed) {
@@ -55,6 +57,23 @@ void Doors::keep_open() {
     }
     if (steering_ && (!ipv6_steering_ || !ipv6_steering_->keep_route())) {
         open_ipv6();
+    }
+}
+
+void Doors::release_departed() {
+    constexpr base::Duration release_interval = std::chrono::minutes(4);
+    if (carriers_.loop().now() < release_at_) {
+        return;
+    }
+    release_at_ = carriers_.loop().now() + release_interval;
+    const auto has_left = [this](const std::string& name) {
+        const std::string_view machine = envelope::split_address(name).machine;
+        return !carriers_.router().gossip().has_catalog(machine) &&
+               enrollment::is_ephemeral_name(machine);
+    };
+    if (book_.release(has_left)) {
+        saved_ = SIZE_MAX;  // the file has other names, even if it has as many
+        save();
     }
 }
 
@@ -172,6 +191,7 @@ void Doors::save() {
         report_unsaved(loaded.error());
         save_timer_.set(carriers_.loop().now() + save_delay);
     } else if (std::exchange(saved_, book_.size()) != book_.size()) {
+        loaded_ = true;
         state_.save(book_.text());
     }
 }

@@ -5,7 +5,7 @@
 //
 // A door answers at the port of the service's own address, at the usual port of its scheme, and at
 // its `ports`. The rights are those of byte streams. The addresses are kept in a file, so that they stay after a
-// restart.
+// restart. Only an instance on an ephemeral machine loses its address, minutes after it has left.
 #pragma once
 
 #include <memory>
@@ -44,6 +44,7 @@ public:
 
 private:
     void keep_open();
+    void release_departed();
     void open();
     void open_ipv6();
     base::Result<void> load();
@@ -59,6 +60,7 @@ private:
     std::size_t saved_ = 0;  // how many names the file has
     std::string why_not_;    // there are no doors; empty if there are
     base::Instant report_at_{};
+    base::Instant release_at_{};
     std::unique_ptr<io::Listener> listener_;
     std::unique_ptr<io::Steering> steering_;
     std::unique_ptr<io::Listener> ipv6_listener_;

@@ -48,7 +48,11 @@ public:
     void on_router_stream(OnRouterStream callback) { on_router_stream_ = std::move(callback); }
     // For the PROXY protocol: a tunnel with this machine has this version of TLS.
     void set_tls_version(const std::string& machine, const std::string& version) {
-        tls_versions_[machine] = version;
+        if (version == "TLSv1.3") {  // the default of the PROXY header
+            tls_versions_.erase(machine);
+        } else {
+            tls_versions_[machine] = version;
+        }
     }
 
     const ServiceProxy& proxy() const { return proxy_; }

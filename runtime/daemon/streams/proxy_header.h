@@ -13,7 +13,7 @@ struct ProxiedCaller {
     std::string_view destination{};  // the same
     std::string_view machine{};
     bool is_authenticated = false;   // the machine, by its certificate
-    std::string_view tls_version{};  // of its tunnel; empty if it is this machine
+    std::string_view tls_version{};  // of its tunnel; empty stands for TLS 1.3
 };
 
 base::Bytes proxy_header(const ProxiedCaller& caller);

@@ -8,6 +8,18 @@
 namespace jetway::names {
 
 TEST_SUITE("names.address_book") {
+    TEST_CASE("a name loses its address when it is gone twice in a row") {
+        AddressBook book(*base::parse_ipv4_range("127.192.0.0/10"));
+        book.read("127.200.1.2 web\n127.200.1.3 web@gone\n");
+        const auto is_gone = [](const std::string& name) { return name != "web"; };
+        CHECK_FALSE(book.release(is_gone));
+        CHECK_FALSE(book.release([](const std::string&) { return false; }));
+        CHECK_FALSE(book.release(is_gone));
+        CHECK(book.release(is_gone));
+        CHECK_FALSE(book.has("web@gone"));
+        CHECK(book.text() == "127.200.1.2 web\n");
+    }
+
     TEST_CASE("each name gets its own address, and keeps it") {
         AddressBook book(*base::parse_ipv4_range("127.192.0.0/10"));
         std::set<std::uint32_t> all;

@@ -1,0 +1,25 @@
+// The part of `doctor` that knows roles and ephemeral members. Such members come and go all the
+// time, so neither is a finding.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "faces/console/doctor.h"
+
+namespace jetway::console {
+
+// True for an ephemeral member that has only just started, stops, or has left a question open.
+bool is_coming_or_going(const RouterAnswers& router);
+// True if the departure of an ephemeral member explains this warning, or this refusal.
+bool is_event_of_departure(const RouterAnswers& at, const envelope::Json& event);
+bool is_refusal_of_departure(const envelope::Json& refusal);
+// One note for each pool whose jobs have failed, because their ephemeral workers have left.
+void find_jobs_of_departed(const RouterAnswers& router, std::vector<Finding>& found);
+
+// Replaces the ephemeral names that share a pattern by one entry, such as `gpu-* (500)`.
+std::vector<std::string> names_by_pattern(const std::vector<std::string>& machines);
+// One line for each role, with its machines, and one for the ephemeral members.
+std::string fleet_text(const std::vector<RouterAnswers>& routers);
+
+}  // namespace jetway::console
