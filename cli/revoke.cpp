@@ -1,16 +1,15 @@
 // `jetway revoke`: signs a revocation with the CA's key, and gives it to a router of the mesh.
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/spelling.h"
 #include "cli/find_router.h"
 #include "cli/machine_setup.h"
 #include "cli/mesh_facts.h"
+#include "cli/revoking.h"
 #include "cli/verbs.h"
-#include "envelope/digest.h"
-#include "faces/console/fields.h"
 #include "faces/console/text.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/certificates/ca_folder.h"
@@ -24,15 +23,46 @@ struct RevokeOptions {
     std::string file = packaged_deployment;
     std::string certs;
     bool force = false;
+    bool forever = false;
     bool clear_decisions = false;
     RouterOptions router;
 };
 
-base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
-                                                   const std::string& folder_path,
-                                                   bool has_issuer) {
-    const AsOwnerOf owner(folder_path);
+// Completes the order for a name of which the folder has no certificate.
+base::Result<RevocationOrder> order_by_name(RevocationOrder order, const std::string& folder_path,
+                                            bool force) {
     const daemon::CaFolder folder(folder_path);
+    const std::string name = order.revocation.machine;
+    if (enrollment::is_ephemeral_name(name)) {
+        order.covers_ephemeral = true;
+        order.lifetime =
+            std::min<base::Duration>(order.lifetime, enrollment::ephemeral_lifetime_max);
+        return order;
+    }
+    // The issuer removes the certificate of a machine that is revoked already.
+    if (const auto earlier = folder.revocations();
+        earlier && enrollment::after_revocations(*earlier, name, 0) > 0) {
+        return order;
+    }
+    if (!force) {
+        return base::Error{"no-route",
+                           folder_path + " has no certificate of " + name +
+                               ": see `jetway members`, or revoke the name with --force"};
+    }
+    // Routers before 0.3.0 would lock that machine out, and the others wouldn't.
+    for (const auto& [machine, certificate] : folder.certificates()) {
+        if (std::ranges::count(certificate.hosts, base::lower_case(name)) > 0) {
+            return base::Error{"usage", name + " is a host name of the machine " + machine +
+                                            ": expected the name of a machine"};
+        }
+    }
+    order.lifetime = {};
+    return order;
+}
+
+base::Result<RevocationOrder> order_of(const RevokeOptions& options, const CaPlace& place) {
+    const AsOwnerOf owner(place.folder);
+    const daemon::CaFolder folder(place.folder);
     const base::Result<io::Issuer> ca = folder.issuer();
     if (!ca) {
         return base::Error{ca.error().code,
@@ -44,12 +74,14 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
     }
     // All certificates from Jetway begin at least a second before they are made. So one that is made
     // right after this can be valid at once.
-    envelope::Revocation revocation{.machine = options.name,
-                                    .issued_until = daemon::unix_seconds() - 1};
+    RevocationOrder order{
+        .revocation = {.machine = options.name, .issued_until = daemon::unix_seconds() - 1},
+        .lifetime = options.forever || place.issuer.empty() ? base::Duration() : place.lifetime};
+    envelope::Revocation& revocation = order.revocation;
     if (const std::optional<io::Certificate> latest = folder.certificate(options.name)) {
         // A member keeps its key, so the key covers a certificate from a clock that was ahead. With
         // that certificate's begin, the name would be blocked until then.
-        if (!has_issuer ||
+        if (place.issuer.empty() ||
             latest->not_before <= revocation.issued_until + enrollment::clock_skew_max) {
             revocation.issued_until = std::max(revocation.issued_until, latest->not_before);
         } else {
@@ -62,74 +94,10 @@ base::Result<envelope::Revocation> sign_revocation(const RevokeOptions& options,
         if (base::lower_case(latest->subject()) == base::lower_case(options.name)) {
             revocation.machine = latest->subject();
         }
-    } else if (!options.force) {
-        return base::Error{"no-route",
-                           folder_path + " has no certificate of " + options.name +
-                               ": see `jetway members`, or revoke the name with --force"};
-    } else {
-        // Routers before 0.3.0 would lock that machine out, and the others wouldn't.
-        for (const auto& [machine, certificate] : folder.certificates()) {
-            if (std::ranges::count(certificate.hosts, base::lower_case(options.name)) > 0) {
-                return base::Error{"usage", options.name + " is a host name of the machine " +
-                                                machine + ": expected the name of a machine"};
-            }
-        }
+        order.covered = {*latest};
+        return order;
     }
-    revocation.statement = envelope::revocation_statement(revocation);
-    const base::Result<base::Bytes> signature = ca->sign(revocation.statement);
-    if (!signature) {
-        return signature.error();
-    }
-    revocation.signature = *signature;
-    return revocation;
-}
-
-base::Result<void> note_revocation(const std::string& folder_path,
-                                   const envelope::Revocation& revocation) {
-    const AsOwnerOf owner(folder_path);
-    return daemon::CaFolder(folder_path).add_revocation(revocation);
-}
-
-base::Result<void> publish_revocation(client::Client& router,
-                                      const envelope::Revocation& revocation,
-                                      base::Duration timeout) {
-    const auto status = client::control(router, {"status", nullptr, {}}, timeout);
-    if (status &&
-        base::lower_case(console::text_at(console::object_at(*status, "certificate"), "issuer")) ==
-            base::lower_case(revocation.machine)) {
-        return base::Error{"forbidden", revocation.machine +
-                                            " has the CA's key, so revoking can't "
-                                            "lock it out: replace the CA"};
-    }
-    const envelope::Json arguments = {
-        {"revoke", envelope::base64(envelope::pack_revocation(revocation))}};
-    const auto answer = client::control(router, {"certificates", arguments, {}}, timeout);
-    if (!answer) {
-        return answer.error();
-    }
-    if (status && console::number_at(*status, "machines") < 2) {
-        complain(router.machine_id() +
-                 " has no links now: the others learn of it when they connect");
-    }
-    return {};
-}
-
-// False if the router keeps its link to the machine. Links end within a turn of its loop.
-bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
-                         const std::string& machine, base::Duration timeout) {
-    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
-    const auto is_link = [&machine](const envelope::Json& row) {
-        return console::text_at(row, "machineId") == machine &&
-               console::text_at(row, "state") == "up";
-    };
-    for (const base::Instant until = runtime.now() + timeout; runtime.now() < until;) {
-        const auto answer = client::control(router, {"neighbours", nullptr, {}}, timeout);
-        if (!answer || std::ranges::none_of(console::list_at(*answer, "neighbours"), is_link)) {
-            return true;
-        }
-        runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
-    }
-    return false;
+    return order_by_name(std::move(order), place.folder, options.force);
 }
 
 // Lists the policies that the machine had set before it was revoked, and clears them if asked to.
@@ -172,34 +140,36 @@ int revoke_machine(const RevokeOptions& options) {
     if (!ca) {
         return exit_code;
     }
-    const std::string& folder = ca->folder;
-    const base::Result<envelope::Revocation> revocation =
-        sign_revocation(options, folder, !ca->issuer.empty());
-    if (!revocation) {
-        return fail_setup(revocation.error());
+    const base::Result<RevocationOrder> order = order_of(options, *ca);
+    if (!order) {
+        return fail_setup(order.error());
     }
+    const std::string& machine = order->revocation.machine;
     client::Runtime runtime;
     const auto router = reach_router(runtime, options.router, exit_code);
     if (!router) {
         return exit_code;
     }
     const base::Result<MeshFacts> before = read_mesh_facts(*router, options.router.timeout);
-    if (const auto published = publish_revocation(*router, *revocation, options.router.timeout);
-        !published) {
-        return fail_setup(published.error());
+    if (const auto issued = issue_revocation(*router, ca->folder, *order, options.router.timeout);
+        !issued) {
+        return fail_setup(issued.error());
     }
-    const base::Result<void> noted = note_revocation(folder, *revocation);
-    if (!wait_until_unlinked(runtime, *router, revocation->machine, options.router.timeout)) {
-        complain("the certificates of " + revocation->machine + " are revoked, but its link to " +
+    if (!wait_until_unlinked(runtime, *router, machine, options.router.timeout)) {
+        complain("the certificates of " + machine + " are revoked, but its link to " +
                  router->machine_id() +
                  " stays up. If the link has no TLS, write `security: {network: tls}` into every "
                  "file, and restart the routers. Otherwise check the clocks, and revoke again");
         return exit_negative;
     }
-    print(revocation->machine + " is revoked. `jetway members` shows who has heard of it.\n");
+    print(machine + " is revoked. `jetway members` shows who has heard of it.\n");
+    if (order->covers_ephemeral) {
+        print(
+            "With its token, it can join under another name. `jetway tokens` cancels the token.\n");
+    }
     const base::Result<void> settled =
-        before ? settle_decisions(*router, *before, revocation->machine, options) : before.error();
-    return !noted ? fail_setup(noted.error()) : settled ? exit_yes : fail_setup(settled.error());
+        before ? settle_decisions(*router, *before, machine, options) : before.error();
+    return settled ? exit_yes : fail_setup(settled.error());
 }
 
 }  // namespace
@@ -219,6 +189,8 @@ void add_revoke(CLI::App& verb, Context& context) {
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");
     verb.add_flag("--force", options->force, "also if the folder has no certificate of that name");
+    verb.add_flag("--forever", options->forever,
+                  "keep the revocation after the certificates have expired");
     verb.add_flag("--clear-decisions", options->clear_decisions,
                   "also clear the policies that were set at that machine");
     add_router_options(verb, options->router);

@@ -253,6 +253,27 @@ std::vector<envelope::Revocation> salvage_revocations(std::string_view text) {
     return salvage_state(text, revocations_text, parse_revocations);
 }
 
+std::string revocation_ages_text(const std::map<std::uint64_t, std::uint64_t>& ages) {
+    Json rows = Json::array();
+    for (const auto& [digest, seconds] : ages) {
+        rows.push_back({{"digest", digest}, {"seconds", seconds}});
+    }
+    return state_text({{"format", state_format}, {"ages", std::move(rows)}});
+}
+
+std::map<std::uint64_t, std::uint64_t> read_revocation_ages(std::string_view text) {
+    using Ages = std::map<std::uint64_t, std::uint64_t>;
+    const base::Result<Ages> read = parse_state<Ages>(text, [](const Json& state) {
+        Ages ages;
+        for (const Json& row : rows_at(state, "ages")) {
+            ages.emplace(row.at("digest").get_ref<const std::uint64_t&>(),
+                         row.at("seconds").get_ref<const std::uint64_t&>());
+        }
+        return ages;
+    });
+    return read ? *read : Ages();
+}
+
 std::string mesh_document_text(const envelope::MeshDocument& document) {
     const std::string record = envelope::base64(envelope::pack_mesh_document(document));
     return state_text({{"format", state_format},

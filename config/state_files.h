@@ -3,6 +3,7 @@
 // that a damaged file still has.
 #pragma once
 
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,6 +22,10 @@ services::Decisions salvage_decisions(std::string_view text);
 std::string revocations_text(const std::vector<envelope::Revocation>& revocations);
 base::Result<std::vector<envelope::Revocation>> parse_revocations(std::string_view text);
 std::vector<envelope::Revocation> salvage_revocations(std::string_view text);
+
+// See router::ExpiryCountdown::Ages. A damaged file has no ages, which only delays the expiry.
+std::string revocation_ages_text(const std::map<std::uint64_t, std::uint64_t>& ages);
+std::map<std::uint64_t, std::uint64_t> read_revocation_ages(std::string_view text);
 
 std::string mesh_document_text(const envelope::MeshDocument& document);
 base::Result<envelope::MeshDocument> parse_mesh_document(std::string_view text);

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "envelope/mesh_document.h"
+#include "envelope/revocation_expiry.h"
 #include "router/control/answers.h"
 
 namespace jetway::router {
@@ -38,8 +39,14 @@ Answer answer_certificates(const RouterState& router, const ControlRequest& requ
     answer["certificate"] = certificate_json(figures);
     Rows revocations;
     for (const auto& [statement, revocation] : router.revocations.all()) {
+        if (envelope::is_horizon(revocation)) {
+            continue;
+        }
+        const envelope::Expiry expiry =
+            envelope::expiry_of(revocation).value_or(envelope::Expiry());
         revocations.add_by(revocation.machine, "machineId", revocation.machine, "issuedUntilUnixMs",
-                           static_cast<std::uint64_t>(revocation.issued_until) * 1'000);
+                           static_cast<std::uint64_t>(revocation.issued_until) * 1'000,
+                           "expiresUnixMs", static_cast<std::uint64_t>(expiry.at) * 1'000);
     }
     Rows issued;
     if (figures.issued) {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/links/revocations.h"
+
 namespace jetway::discovery {
 
 namespace {
@@ -65,13 +67,35 @@ void Contacts::note_neighbour(const KnownMachine& machine, base::Instant now) {
     }
 }
 
+void Contacts::forget(const std::function<bool(const std::string&)>& has_left) {
+    for (Contact& contact : contacts_) {
+        if (contact.linked_at && has_left(contact.machine.name)) {
+            contact.linked_at.reset();
+        }
+    }
+}
+
+void Contacts::pause_as_revoked(const std::string& address, base::Instant now) {
+    Pause& pause = pauses_[address];
+    pause.length = router::next_revoked_pause(pause.length);
+    pause.until = now + pause.length;
+}
+
+bool Contacts::is_paused(const std::string& address, base::Instant now) const {
+    const auto pause = pauses_.find(address);
+    return pause != pauses_.end() && now < pause->second.until;
+}
+
 std::vector<std::string> Contacts::take_lookups(const MeshView& mesh, base::Instant now) {
     const bool misses_seed = std::any_of(contacts_.begin(), contacts_.end(), [&](const auto& one) {
         return one.is_seed && !mesh.reachable.contains(one.machine.name) && !one.is_own(mesh);
     });
     std::vector<std::string> due;
     for (auto& [name, seed] : seeds_) {
-        const bool is_urgent = misses_seed || seed.addresses.empty() || mesh.neighbours.empty();
+        const bool is_refused = std::ranges::any_of(
+            seed.addresses, [&](const std::string& address) { return is_paused(address, now); });
+        const bool is_urgent =
+            !is_refused && (misses_seed || seed.addresses.empty() || mesh.neighbours.empty());
         const base::Duration interval =
             is_urgent ? interval_by_rank(mesh, name) : probe_interval_max;
         if (!seed.is_resolving && (!seed.looked_up_at || now - *seed.looked_up_at >= interval)) {
@@ -115,6 +139,8 @@ void Contacts::forget_old(const MeshView& mesh, base::Instant now) {
         missing[i]->linked_at.reset();
     }
     std::erase_if(contacts_, [](const Contact& one) { return !one.is_seed && !one.linked_at; });
+    std::erase_if(pauses_,
+                  [now](const auto& one) { return now - one.second.until >= rare_probe_interval; });
 }
 
 bool Contacts::has_rendezvous(const MeshView& mesh) const {
@@ -142,6 +168,7 @@ bool Contacts::is_due(const Contact& contact, const MeshView& mesh, base::Instan
         return true;
     }
     if (mesh.handshaking.contains(contact.machine.address) ||
+        is_paused(contact.machine.address, now) ||
         (contact.met_at && now - *contact.met_at < probe_interval_min)) {
         return false;
     }
@@ -189,7 +216,9 @@ void Contacts::add_listed(std::vector<Probe>& probes, const MeshView& mesh, base
     }
     listed_probed_at_ = now;
     std::vector<KnownMachine> missing = listed_;
-    std::erase_if(missing, [&](const auto& one) { return mesh.reachable.contains(one.name); });
+    std::erase_if(missing, [&](const auto& one) {
+        return mesh.reachable.contains(one.name) || is_paused(one.address, now);
+    });
     const std::size_t first = rank_on_ring(mesh.self, missing, "etcd");
     for (std::size_t i = 0; i < std::min(listed_per_interval, missing.size()); ++i) {
         const KnownMachine& next = missing[(first + listed_probes_++) % missing.size()];

@@ -6,6 +6,7 @@
 // Left to others: the probes, and making a link when one succeeds.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -34,6 +35,12 @@ public:
     void set_listed(std::vector<KnownMachine> machines) { listed_ = std::move(machines); }
     // Call it as long as our link to that machine is up, or it is to be searched like such a one.
     void note_neighbour(const KnownMachine& machine, base::Instant now);
+    // Ends the search for the recent neighbours for which `has_left` is true. Seeds stay.
+    void forget(const std::function<bool(const std::string&)>& has_left);
+    // The router at that address has said that this machine is revoked. It may lie, so only that
+    // address is probed less often.
+    void pause_as_revoked(const std::string& address, base::Instant now);
+    void end_revoked_pauses() { pauses_.clear(); }
 
     // The seeds whose host names are to be looked up now. Answer each with on_resolved().
     std::vector<std::string> take_lookups(const MeshView& mesh, base::Instant now);
@@ -75,7 +82,12 @@ private:
                    mesh.neighbours.size() > mesh.suspects.size();
         }
     };
+    struct Pause {
+        base::Duration length{};
+        base::Instant until{};
+    };
 
+    bool is_paused(const std::string& address, base::Instant now) const;
     void update_seed_contacts();
     void forget_old(const MeshView& mesh, base::Instant now);
     bool is_due(const Contact& contact, const MeshView& mesh, base::Instant now) const;
@@ -85,6 +97,7 @@ private:
 
     std::map<std::string, Seed> seeds_;
     std::vector<Contact> contacts_;
+    std::map<std::string, Pause> pauses_;  // by address
     std::vector<KnownMachine> listed_;
     base::Instant listed_probed_at_{};
     std::size_t listed_probes_ = 0;

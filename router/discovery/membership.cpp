@@ -83,6 +83,10 @@ bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
             std::ranges::all_of(view.routes, gossip::crosses_backup, &gossip::LearnedRoute::cost)) {
             continue;
         }
+        // Nobody dials an ephemeral machine, and its coming and going must change no links.
+        if (view.catalog != nullptr && view.catalog->ephemeral && view.machine != mesh_.self) {
+            continue;
+        }
         const auto [entry, is_new] = machines_.try_emplace(std::string(view.machine));
         if (is_new) {
             growth_.on_joined(now);
@@ -114,6 +118,7 @@ bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
 void Membership::read_mesh(const router::Router& router, base::Instant now) {
     // Suspect links keep their routes for `dead_after`. If all are, the seeds are probed before that.
     bool is_cut_off = router.neighbours().size() > 0;
+    mesh_.self = router.options().machine;
     mesh_.neighbours.clear();
     mesh_.suspects.clear();
     mesh_.busy.clear();
@@ -143,7 +148,6 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     if (read_version && !has_news && gone == 0 && !is_cut_off && !was_cut_off) {
         return;
     }
-    mesh_.self = router.options().machine;
     mesh_.reachable.clear();
     mesh_.members.clear();
     std::vector<KnownMachine> alternatives;
@@ -172,12 +176,14 @@ void Membership::follow_dialable(const router::Router& router,
                                  const std::vector<KnownMachine>& anchors, base::Instant now) {
     const router::MeshRecords& records = router.records();
     const bool has_seed = contacts_.has_rendezvous(mesh_);
-    dialable_.forget_old(
-        mesh_, has_seed,
-        [&records](const std::string& machine) {
-            return records.keeps_members() && !records.roster().has(machine);
-        },
-        now);
+    const auto has_left = [&](const std::string& machine) {
+        // Without a roster, a name that gets a new certificate comes back through a seed.
+        return records.keeps_members()
+                   ? !records.roster().has(machine)
+                   : has_seed && !mesh_.reachable.contains(machine) &&
+                         records.revocations().revoked_until(machine).has_value();
+    };
+    dialable_.forget_old(mesh_, has_seed, has_left, now);
     for (std::size_t i = 0; i < std::min(anchors.size(), LinkChoice::anchors_max); ++i) {
         contacts_.note_neighbour(anchors[i], now);
     }
@@ -186,6 +192,17 @@ void Membership::follow_dialable(const router::Router& router,
             contacts_.note_neighbour(machine, now);
         }
     }
+    contacts_.forget([&](const std::string& machine) {
+        return !mesh_.reachable.contains(machine) && has_left(machine);
+    });
+}
+
+void Membership::follow_certificate(const router::PeerCertificate& own) {
+    if (own != own_certificate_) {
+        own_certificate_ = own;
+        contacts_.end_revoked_pauses();
+    }
+    options_.relays = options_.relays && !own.claims.is_ephemeral;
 }
 
 // While the mesh grows fast, only the seeds hold it together. If they end before the chosen links
@@ -246,6 +263,7 @@ std::string Membership::choose_watched(const router::Router& router, bool needs_
 
 Membership::Effects Membership::update(const router::Router& router, base::Instant now,
                                        std::set<std::string> handshaking) {
+    follow_certificate(router.records().own_certificate());
     read_mesh(router, now);
     mesh_.is_growing = growth_.is_fast(now) && mesh_.neighbours.size() > mesh_.suspects.size();
     follow_postponed(now);

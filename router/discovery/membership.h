@@ -49,6 +49,10 @@ public:
     void on_resolved(const std::string& seed, std::vector<std::string> addresses);
     // Returns true if the probe has found a machine that is to be dialled.
     bool on_probed(const Probe& probe, const std::string& machine, base::Instant now);
+    // Call it, too, if the probe was refused because this machine is revoked.
+    void pause_as_revoked(const Probe& probe, base::Instant now) {
+        contacts_.pause_as_revoked(probe.address, now);
+    }
     bool presume_own_seed(const std::string& address, bool seems_own) {
         return contacts_.presume_own(address, seems_own);
     }
@@ -88,6 +92,7 @@ private:
     void read_mesh(const router::Router& router, base::Instant now);
     void follow_dialable(const router::Router& router, const std::vector<KnownMachine>& anchors,
                          base::Instant now);
+    void follow_certificate(const router::PeerCertificate& own);
     void follow_postponed(base::Instant now);
     bool is_behind_nat() const;
     bool keeps_anchor() const;
@@ -95,7 +100,8 @@ private:
     bool can_dial(const std::string& address) const;
 
     Options options_;
-    std::map<std::string, Machine> machines_;
+    std::map<std::string, Machine> machines_;  // without other machines that are ephemeral
+    router::PeerCertificate own_certificate_;
     MeshView mesh_;
     Growth growth_;
     std::vector<KnownMachine> postponed_;  // chosen neighbours whose dial has waited for `growth_`

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/links/revocations.h"
+
 namespace jetway::router {
 
 namespace {
@@ -51,6 +53,7 @@ void DialSchedule::set_up(const std::string& peer, bool resumed, base::Instant s
         states_[*link].dial_at = second;
         states_[*link].dialled = 0;
         states_[*link].failure = {};
+        states_[*link].revoked_pause = {};
         if (resumed) {
             states_[*link].backoff.reset();
         }
@@ -101,6 +104,21 @@ void DialSchedule::failed(std::size_t link, bool again, base::Duration most, bas
     states_[link].dialled = 0;
     if (again) {
         states_[link].dial_at = now + std::min(most, states_[link].next_pause(now, random));
+    }
+}
+
+void DialSchedule::pause_as_revoked(std::size_t link, base::Instant now) {
+    LinkState& state = states_[link];
+    state.revoked_pause = next_revoked_pause(state.revoked_pause);
+    state.dial_at = std::max(state.dial_at, now + state.revoked_pause);
+}
+
+void DialSchedule::end_revoked_pauses() {
+    for (LinkState& state : states_) {
+        if (state.revoked_pause > base::Duration() && state.dial_at != base::never) {
+            state.dial_at = {};
+        }
+        state.revoked_pause = {};
     }
 }
 

@@ -71,6 +71,9 @@ public:
     // `most` at the latest.
     void failed(std::size_t link, bool again, base::Duration most, base::Instant now,
                 base::Random& random);
+    // Call it after failed() if the peer has said that this machine is revoked.
+    void pause_as_revoked(std::size_t link, base::Instant now);
+    void end_revoked_pauses();
     // The connection that was dialled and has no HELLO from the peer yet, or 0.
     void set_dialled(std::size_t link, TerminalId terminal) {
         states_[link].dialled = terminal;
@@ -106,6 +109,7 @@ private:
         base::Instant dial_at{};  // `never` while the link is being dialled, or is complete
         TerminalId dialled = 0;
         terminal::Backoff backoff;
+        base::Duration revoked_pause{};
         Failure failure;
         base::Instant expected_until{};  // its router has stopped, and may be back until then
 

@@ -6,6 +6,16 @@
 
 namespace jetway::router {
 
+namespace {
+
+base::Cause revoked_cause(const Connection& connection, const envelope::Revocation& revocation) {
+    const std::vector<std::string>& names = connection.arrival.certified;
+    const bool is_of_token = revocation.machine == envelope::claims_subject && !names.empty();
+    return base::Cause::of(base::cause::revoked, is_of_token ? names.front() : revocation.machine);
+}
+
+}  // namespace
+
 void Peering::expel_forbidden(base::Instant now) {
     of_.connections.for_each([&](Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
@@ -26,8 +36,13 @@ void Peering::expel_forbidden(base::Instant now) {
 
 void Peering::expel(Connection& connection, const envelope::Revocation& revocation,
                     base::Instant now) {
-    expel(connection, revoked_text(revocation), now,
-          base::Cause::of(base::cause::revoked, revocation.machine));
+    expel(connection, revoked_text(revocation), now, revoked_cause(connection, revocation));
+}
+
+void Peering::refuse_silently(Connection& connection, const envelope::Revocation& revocation) {
+    connection.refused = true;
+    connection.terminal.set_closing_cause(revoked_cause(connection, revocation));
+    listener_.close(connection, "forbidden", revoked_text(revocation));
 }
 
 void Peering::expel(Connection& connection, const std::string& why, base::Instant now,

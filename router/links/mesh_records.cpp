@@ -1,11 +1,25 @@
 #include "router/links/mesh_records.h"
 
+#include "envelope/revocation_expiry.h"
+
 namespace jetway::router {
 
 namespace {
 
 // Each costs the check of a signature.
 constexpr std::size_t refused_records_per_second = 64;
+constexpr std::size_t revocations_per_batch = 32;
+constexpr base::Duration revocation_batch_interval = std::chrono::milliseconds(5);
+constexpr std::size_t unverified_max = 16'384;  // the ones beyond are verified at once
+constexpr std::int64_t clock_check_seconds = 60;
+constexpr std::size_t refusals_reported_in_full = 8;
+
+base::Report revocation_report(const envelope::Revocation& revocation) {
+    if (revocation.machine == envelope::claims_subject) {
+        return {base::Report::Level::info, "roles or token revoked", {}};
+    }
+    return {base::Report::Level::info, "machine revoked", {{"machine", revocation.machine}}};
+}
 
 }  // namespace
 
@@ -17,14 +31,7 @@ void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::In
         ++connection.terminal.counters().skipped;
         return;
     }
-    for (const envelope::Revocation& revocation : records->revocations) {
-        if (connection.refused_records.is_used_up(refused_records_per_second, now)) {
-            break;
-        }
-        if (const base::Result<void> added = revoke(revocation, now); !added) {
-            refuse(connection, added.error().detail, now);
-        }
-    }
+    take_revocations(connection, records->revocations, now);
     if (!connection.terminal.up()) {
         return;  // it was revoked itself
     }
@@ -70,6 +77,9 @@ void MeshRecords::refuse(Connection& from, const std::string& why, base::Instant
 }
 
 void MeshRecords::set_keys(RecordKeys keys) {
+    if (keys.own != keys_.own) {
+        peering_.on_new_certificate();
+    }
     keys_ = std::move(keys);
     document_.on_keys_changed();
     roles_.on_keys_changed();
@@ -292,35 +302,153 @@ void MeshRecords::restore(const std::vector<envelope::MemberRecord>& members, ba
 
 // --- Revocations
 
+// A new machine gets thousands at once. They are verified in batches, and traffic flows in between.
+void MeshRecords::take_revocations(Connection& from,
+                                   const std::vector<envelope::Revocation>& revocations,
+                                   base::Instant now) {
+    expire_revocations(now);
+    for (const envelope::Revocation& revocation : revocations) {
+        if (revocations_.is_news(revocation) &&
+            !from.refused_records.is_used_up(refused_records_per_second, now)) {
+            unverified_.emplace_back(from.terminal.id(), revocation);
+        }
+    }
+    verify_waiting(now);
+}
+
+void MeshRecords::verify_waiting(base::Instant now) {
+    if (now >= verify_at_) {
+        verify_at_ = now + revocation_batch_interval;
+        verified_in_batch_ = 0;
+    }
+    const std::uint64_t before = revocations_.digest();
+    while (unverified_.size() > (verified_in_batch_ < revocations_per_batch ? 0 : unverified_max)) {
+        const auto [terminal, revocation] = std::move(unverified_.front());
+        unverified_.pop_front();
+        Connection* from = of_.connections.find(terminal);
+        // A neighbour's next connection brings the rest again.
+        if (from == nullptr || from->refused_records.is_used_up(refused_records_per_second, now) ||
+            !revocations_.is_news(revocation)) {
+            continue;
+        }
+        ++verified_in_batch_;
+        if (const base::Result<bool> added = revocations_.add(revocation); added) {
+            enforce(revocation, now);
+        } else {
+            refuse(*from, added.error().detail, now);
+        }
+    }
+    if (revocations_.digest() != before) {
+        roster_.prune(now);
+    }
+}
+
 base::Result<void> MeshRecords::revoke(const envelope::Revocation& revocation, base::Instant now) {
+    expire_revocations(now);
+    if (envelope::has_expired(revocation, revocations_.expired_until())) {
+        return base::Error{"outdated",
+                           "the revocation has expired already: check the signer's clock"};
+    }
     const base::Result<bool> is_new = revocations_.add(revocation);
     if (!is_new) {
         return is_new.error();
     }
     if (*is_new) {
-        of_.reports.push_back(
-            revocation.machine == envelope::claims_subject
-                ? base::Report{base::Report::Level::info, "roles or token revoked", {}}
-                : base::Report{base::Report::Level::info,
-                               "machine revoked",
-                               {{"machine", revocation.machine}}});
-        roles_.on_revocation();
-        exchange_.spread(revocation);
-        bool is_linked = false;
-        peering_.neighbours().for_each([&](const Neighbour& neighbour) {
-            is_linked = is_linked || covers(revocation, neighbour.certificate);
-        });
-        if (roster_.on_revoked(revocation.machine, is_linked, now)) {
-            exchange_.spread_member(revocation.machine);
-            has_new_members_ = true;
-        }
-        peering_.expel_revoked(revocation, now);
-        revoked_.push_back(revocation.machine);
-        review_policies_of(revocation.machine);
+        enforce(revocation, now);
         roster_.prune(now);
-        has_changed_ = true;
     }
     return {};
+}
+
+void MeshRecords::enforce(const envelope::Revocation& revocation, base::Instant now) {
+    exchange_.spread(revocation);
+    has_changed_ = true;
+    if (envelope::is_horizon(revocation)) {
+        return expire_revocations(now);
+    }
+    if (unverified_.size() < revocations_per_batch || repeated_events_.note("many", {}, now)) {
+        of_.reports.push_back(revocation_report(revocation));
+    }
+    refusals_ = 0;
+    roles_.on_revocation();
+    // The revocation of a token names no machine.
+    std::set<std::string> machines;
+    peering_.neighbours().for_each([&](const Neighbour& neighbour) {
+        if (covers(revocation, neighbour.certificate)) {
+            machines.insert(neighbour.machine);
+        }
+    });
+    if (roster_.on_revoked(revocation.machine, !machines.empty(), now)) {
+        exchange_.spread_member(revocation.machine);
+        has_new_members_ = true;
+    }
+    peering_.expel_revoked(revocation, now);
+    machines.insert(revocation.machine);
+    revoked_.insert(revoked_.end(), machines.begin(), machines.end());
+    review_policies_of(revocation.machine == envelope::claims_subject ? std::string_view()
+                                                                      : revocation.machine);
+}
+
+void MeshRecords::expire_revocations(base::Instant now) {
+    if (revocations_.latest_horizon() == 0) {
+        return;
+    }
+    const std::int64_t clock = keys_.unix_seconds();
+    const std::int64_t left = revocations_.latest_horizon() - clock;
+    expire_at_ = now + std::chrono::seconds(left > 0 ? std::min(left, clock_check_seconds)
+                                                     : clock_check_seconds);
+    const std::int64_t horizon_before = revocations_.expired_until();
+    const std::size_t count_before = revocations_.count();
+    if (!revocations_.expire(clock)) {
+        return;
+    }
+    if (revocations_.expired_until() < horizon_before) {
+        return exchange_.compare_all();  // the clock was ahead, so we may lack revocations
+    }
+    if (const std::size_t count = count_before - revocations_.count(); count > 0) {
+        of_.reports.push_back(
+            {base::Report::Level::info, "revocations expired", {{"count", std::to_string(count)}}});
+    }
+    // A link outlives its certificate, and we may have missed that certificate's revocation.
+    of_.connections.for_each([&](Connection& connection) {
+        if (connection.arrival.by != Entry::local_listener && connection.terminal.up() &&
+            revocations_.may_be_forgotten(connection.arrival.certificate(), keys_.own)) {
+            peering_.reauthenticate(connection, "its certificate has expired", now);
+        }
+    });
+    review_policies();
+    roster_.prune(now);
+    has_changed_ = true;
+}
+
+void MeshRecords::on_deadline(base::Instant now) {
+    if (now >= next_deadline()) {
+        expire_revocations(now);
+        verify_waiting(now);
+    }
+}
+
+bool MeshRecords::refuse_if_revoked(Connection& connection, base::Instant now) {
+    if (connection.arrival.by == Entry::local_listener) {
+        return false;
+    }
+    expire_revocations(now);
+    const PeerCertificate certificate = connection.arrival.certificate();
+    if (const envelope::Revocation* revocation = revocations_.find(certificate)) {
+        // A revoked router of an earlier release dials every second, and would fill the event ring.
+        if (++refusals_ <= refusals_reported_in_full ||
+            repeated_events_.note(certificate.key, {}, now)) {
+            peering_.expel(connection, *revocation, now);
+        } else {
+            peering_.refuse_silently(connection, *revocation);
+        }
+        return true;
+    }
+    if (revocations_.may_be_forgotten(certificate, keys_.own)) {
+        peering_.expel(connection, "the certificate has expired by the issuer's clock", now);
+        return true;
+    }
+    return false;
 }
 
 void MeshRecords::set_revocation_check(Revocations::Verify verify) {
@@ -335,6 +463,7 @@ void MeshRecords::restore(const std::vector<envelope::Revocation>& revocations) 
         roles_.on_revocation();
         exchange_.spread(revocation);
     }
+    expire_at_ = revocations_.latest_horizon() > 0 ? base::Instant() : base::never;
 }
 
 }  // namespace jetway::router

@@ -3,9 +3,11 @@
 // before this one, decides which ones count, and expels revoked machines. RecordExchange floods them.
 #pragma once
 
+#include <deque>
 #include <utility>
 #include <vector>
 
+#include "base/failure_log.h"
 #include "gossip/gossip.h"
 #include "router/links/peering.h"
 #include "router/links/policy_authors.h"
@@ -34,6 +36,14 @@ public:
     void restore(const std::vector<envelope::Revocation>& revocations);
     void set_revocation_check(Revocations::Verify verify);
     void set_keys(RecordKeys keys);
+    const PeerCertificate& own_certificate() const { return keys_.own; }
+    // Call it at a HELLO. If the certificate is revoked, it ends the connection and returns true.
+    bool refuse_if_revoked(Connection& connection, base::Instant now);
+    // Verifies the revocations that wait, and drops those that have expired.
+    void on_deadline(base::Instant now);
+    base::Instant next_deadline() const {
+        return std::min(expire_at_, unverified_.empty() ? base::never : verify_at_);
+    }
     // Call it when the options have changed.
     void reconfigure(base::Instant now);
     // Call it when a command may have changed a policy.
@@ -70,6 +80,11 @@ public:
     RecordExchange& exchange() { return exchange_; }
 
 private:
+    void take_revocations(Connection& from, const std::vector<envelope::Revocation>& revocations,
+                          base::Instant now);
+    void verify_waiting(base::Instant now);
+    void enforce(const envelope::Revocation& revocation, base::Instant now);
+    void expire_revocations(base::Instant now);
     void take_document(Connection& from, base::ByteView packed, base::Instant now);
     void take_policy(Connection& from, const envelope::PolicyRecord& record, base::Instant now);
     void take_member(const envelope::MemberRecord& record, base::Instant now);
@@ -88,6 +103,12 @@ private:
     RoleKeeper roles_{of_, peering_, gossip_, keys_, revocations_};
     RecordExchange exchange_;
     std::vector<std::string> revoked_;
+    std::deque<std::pair<TerminalId, envelope::Revocation>> unverified_;
+    base::Instant verify_at_{};  // when the next batch begins
+    std::size_t verified_in_batch_ = 0;
+    base::Instant expire_at_ = base::never;
+    base::FailureLog repeated_events_;
+    std::size_t refusals_ = 0;  // since the last revocation
     base::Bytes upload_;
     std::uint64_t policy_rules_version_ = 0;
     bool has_changed_ = false;

@@ -146,6 +146,10 @@ public:
     void expel(Connection& connection, const std::string& why, base::Instant now,
                const base::Cause& cause = {});
     void expel(Connection& connection, const envelope::Revocation& revocation, base::Instant now);
+    // Refuses the HELLO of a revoked machine, without an event.
+    void refuse_silently(Connection& connection, const envelope::Revocation& revocation);
+    // Call it when this machine has another certificate, which may not be revoked.
+    void on_new_certificate() { dials_.end_revoked_pauses(); }
     // Breaks the connection of a link. The link ends unless a new handshake resumes it soon.
     void reauthenticate(Connection& connection, const std::string& why, base::Instant now);
     // Ends all links and tunnels whose certificate the revocation covers.

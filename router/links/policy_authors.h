@@ -34,7 +34,8 @@ public:
                 ? keys_.author(envelope::policy_statement(record), record.proof)
                 : std::nullopt;
         return author && is_certificate_of(*author, record.set_at) &&
-                       revocations_.find(*author) == nullptr
+                       revocations_.find(*author) == nullptr &&
+                       !revocations_.may_be_forgotten(*author, keys_.own)
                    ? author
                    : std::nullopt;
     }

@@ -81,7 +81,6 @@ void RecordExchange::add_to_all(const Add& add) {
 }
 
 void RecordExchange::spread(const envelope::Revocation& revocation) {
-    digest_.reset();
     add_to_all([&](Outbox& outbox) { outbox.revocations.insert(revocation.statement); });
 }
 
@@ -102,15 +101,12 @@ void RecordExchange::spread_member(const std::string& machine) {
 std::uint64_t RecordExchange::digest() {
     if (!digest_) {
         std::uint64_t sum = 0;
-        for (const auto& [statement, revocation] : revocations_.all()) {
-            sum += envelope::first_of_sha256(statement);
-        }
         for (const auto& [service, record] : policies_.records()) {
             sum += envelope::first_of_sha256(envelope::pack_policy_record(record));
         }
         digest_ = sum;
     }
-    return *digest_;
+    return *digest_ + revocations_.digest();
 }
 
 std::shared_ptr<const base::Bytes> RecordExchange::packed_document() {
@@ -210,7 +206,10 @@ envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame
     };
     take(
         outbox.revocations, records.revocations,
-        [this](const base::Bytes& statement) { return &revocations_.all().at(statement); },
+        [this](const base::Bytes& statement) {
+            const auto found = revocations_.all().find(statement);
+            return found != revocations_.all().end() ? &found->second : nullptr;
+        },
         [](const auto& record) { return envelope::pack_revocation(record).size(); });
     take(
         outbox.policies, records.policies,

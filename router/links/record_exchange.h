@@ -97,7 +97,7 @@ private:
     std::map<LinkId, Outbox> outboxes_;  // only of links with something to send
     std::map<LinkId, base::Bytes> received_parts_;
     std::weak_ptr<const base::Bytes> packed_document_;  // one copy for all outboxes
-    std::optional<std::uint64_t> digest_;
+    std::optional<std::uint64_t> digest_;               // of the policies
 };
 
 }  // namespace jetway::router

@@ -3,8 +3,11 @@
 #include <strings.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/spelling.h"
+#include "envelope/digest.h"
+#include "envelope/revocation_expiry.h"
 
 namespace jetway::router {
 
@@ -28,31 +31,78 @@ std::string revoked_text(const envelope::Revocation& revocation) {
     return "the certificate of " + revocation.machine + " is revoked";
 }
 
+// Routers before 0.3.0 send no cause.
+bool is_refused_as_revoked(const base::Error& why, const std::string& machine) {
+    return (why.cause.code == base::cause::revoked && why.cause.machine == machine) ||
+           why.detail.ends_with("the certificate of " + machine + " is revoked");
+}
+
+bool Revocations::is_news(const envelope::Revocation& revocation) const {
+    return !all_.contains(revocation.statement) &&
+           !envelope::has_expired(revocation, expired_until_);
+}
+
 base::Result<bool> Revocations::add(const envelope::Revocation& revocation) {
-    if (all_.contains(revocation.statement)) {
+    if (!is_news(revocation)) {
         return false;
     }
     if (!verify_ || !verify_(revocation)) {
         return base::Error{"forbidden", "the revocation of " + revocation.machine +
                                             " is not signed by a CA that this router trusts"};
     }
-    if (all_.size() >= size_max) {
-        return base::Error{"overloaded", "this router has " + std::to_string(size_max) +
-                                             " revocations: replace the CA"};
-    }
     restore(revocation);
     return true;
 }
 
 void Revocations::restore(const envelope::Revocation& revocation) {
-    const auto [entry, is_new] = all_.emplace(revocation.statement, revocation);
-    if (!is_new) {
+    if (is_news(revocation)) {
+        index(all_.emplace(revocation.statement, revocation).first->second);
+    }
+}
+
+void Revocations::index(const envelope::Revocation& revocation) {
+    digest_ += envelope::first_of_sha256(revocation.statement);
+    if (envelope::is_horizon(revocation)) {
+        horizons_.insert(revocation.issued_until);
         return;
     }
-    by_machine_.emplace(base::lower_case(revocation.machine), &entry->second);
+    by_machine_.emplace(base::lower_case(revocation.machine), &revocation);
     for (const std::string& key : revocation.keys) {
-        by_key_.emplace(key, &entry->second);
+        by_key_.emplace(key, &revocation);
     }
+}
+
+bool Revocations::expire(std::int64_t unix_seconds) {
+    const auto ahead = horizons_.upper_bound(unix_seconds);
+    const std::int64_t horizon = ahead == horizons_.begin() ? 0 : *std::prev(ahead);
+    if (std::exchange(expired_until_, horizon) == horizon) {
+        return false;
+    }
+    by_machine_.clear();
+    by_key_.clear();
+    horizons_.clear();
+    digest_ = 0;
+    std::erase_if(
+        all_, [horizon](const auto& one) { return envelope::has_expired(one.second, horizon); });
+    for (const auto& [statement, revocation] : all_) {
+        index(revocation);
+    }
+    return true;
+}
+
+bool Revocations::may_be_forgotten(const PeerCertificate& certificate,
+                                   const PeerCertificate& own) const {
+    return certificate.not_after > 0 &&
+           certificate.not_after <
+               std::max(expired_until_, std::min(latest_horizon(), own.not_before));
+}
+
+std::optional<std::int64_t> Revocations::revoked_until(std::string_view machine) const {
+    std::optional<std::int64_t> latest;
+    for (auto [one, end] = by_machine_.equal_range(base::lower_case(machine)); one != end; ++one) {
+        latest = std::max(latest.value_or(0), one->second->issued_until);
+    }
+    return latest;
 }
 
 const envelope::Revocation* Revocations::find(const PeerCertificate& certificate) const {

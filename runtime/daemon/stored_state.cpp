@@ -68,6 +68,12 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         }
         has_new_members_ = true;
     }
+    HorizonSigner::Paths of_issuer;
+    if (machine.security.issuer == machine.name) {
+        of_issuer = {.ca_folder = io::folder_of(certificate_files(machine, folder).ca),
+                     .ages = of_members.path(machine.name + ".revocation-ages.json")};
+    }
+    horizons_.configure(of_issuer);
     const std::string decisions = machine.name + ".decisions.json";
     const std::vector<std::string> earlier = state.existing(decisions);
     decisions_saved_.reset();
@@ -153,6 +159,7 @@ void StoredState::on_change() {
 void StoredState::freeze_decisions() {
     has_new_members_ = true;  // their services may have changed
     save(true);
+    horizons_.save();
     if (open_commits_ > 0) {  // their clients must be answered before the goodbye
         start_commits();
         static_cast<void>(decisions_.flush());
@@ -176,11 +183,12 @@ void StoredState::save_decisions_and_revocations() {
             decisions_saved_ = std::move(decisions);
         }
     }
-    const router::Revocations::All& revocations = carriers_.router().revocations().all();
+    const router::Revocations& revocations = carriers_.router().revocations();
     if (!revocations_.path().empty() &&
-        std::exchange(revocations_saved_, revocations.size()) != revocations.size()) {
+        std::exchange(revocations_saved_, revocations.digest()) != revocations.digest()) {
+        horizons_.on_change();
         std::vector<envelope::Revocation> all;
-        for (const auto& [statement, revocation] : revocations) {
+        for (const auto& [statement, revocation] : revocations.all()) {
             all.push_back(revocation);
         }
         revocations_.save(config::revocations_text(all));

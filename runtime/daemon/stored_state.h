@@ -3,6 +3,7 @@
 //   STATE/MACHINE.decisions.json      only with `state`
 //   STATE/MACHINE.revocations.json    without `state`, it is beside the machine's certificate
 //   STATE/MACHINE.members.json        in the same folder; the roster, and addresses that answered
+//   STATE/MACHINE.revocation-ages.json   in the same folder, at the issuer; see HorizonSigner
 //
 // If that folder can't be written, a spare one takes its place (state_folders.h). Revocations are
 // read from all of these folders, so none is lost when `state` is added.
@@ -17,6 +18,7 @@
 
 #include "config/deployment.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/certificates/horizon_signer.h"
 #include "runtime/daemon/discovery/discovery.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/daemon/stored_file.h"
@@ -66,13 +68,14 @@ private:
     StoredFile decisions_;
     StoredFile revocations_;
     StoredFile members_;
+    HorizonSigner horizons_{carriers_};
     std::optional<services::Decisions> decisions_saved_;
     bool can_save_ = true;
     std::vector<std::pair<StoredFile*, OnCommitted>> new_commits_;  // not saved yet
     std::size_t open_commits_ = 0;
     bool has_new_members_ = false;
     base::Instant members_saved_at_{};
-    std::size_t revocations_saved_ = 0;
+    std::uint64_t revocations_saved_ = 0;  // their digest
     bool has_started_ = false;
     bool is_frozen_ = false;
     base::Instant next_save_{};

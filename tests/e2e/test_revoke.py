@@ -1,4 +1,4 @@
-"""`jetway revoke`: docs/joining.md, "Lock a machine out"."""
+"""`jetway revoke`: docs/revocations.md."""
 
 import json
 import shutil

@@ -2,6 +2,7 @@
 #include "envelope/records.h"
 
 #include "config/state_files.h"
+#include "envelope/revocation_expiry.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -25,6 +26,13 @@ void records(base::ByteView bytes) {
         ensure(config::parse_members(config::members_text({read->members, {}})).has_value(),
                "a member from a neighbour can be stored");
     }
+    const std::string key = std::string(32, '0') + std::string(base::as_text(bytes).substr(0, 32));
+    if (const auto expiry = envelope::expiry_of({.keys = {key}})) {
+        ensure(envelope::expiry_key(*expiry) == key, "an expiry has one spelling");
+    }
+    const auto ages = config::read_revocation_ages(base::as_text(bytes));
+    ensure(config::read_revocation_ages(config::revocation_ages_text(ages)) == ages,
+           "ages come back as they were");
     const auto salvaged = config::salvage_decisions(base::as_text(bytes));
     ensure(config::parse_decisions(config::decisions_text(salvaged)).has_value(),
            "what is salvaged from a file can be stored");

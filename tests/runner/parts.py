@@ -177,6 +177,8 @@ def qemu():
 
 def mixed_mesh():
     files = ("tests/compat", "test_mixed_mesh.py"), ("tests/e2e", "test_operations_released.py")
+    files += (("tests/compat", "test_mixed_revocations.py"),)
+    files += (("tests/compat", "test_released_tokens.py"),)
     return [python_job(folder, file, HOUR, JETWAY_BUILD_RELEASED="1") for folder, file in files]
 
 

@@ -59,7 +59,8 @@ void Discovery::update(const config::MachineConfig& machine) {
     seeds_ = machine.seeds;
     is_issuer_ = machine.security.issuer == machine.name;
     own_address_.set_advertised(machine.advertise, listen_);
-    announced_listeners_ = machine.router.relays ? listen_ : std::vector<config::Address>();
+    announced_listeners_ =
+        carriers_.router().options().relays ? listen_ : std::vector<config::Address>();
     announce();
     timer_.set(now);
 }
@@ -164,6 +165,8 @@ std::set<std::string> Discovery::handshaking() const {
 void Discovery::offer_direct_addresses() {
     router::OwnAddresses own = router::own_addresses(
         listen_, own_address_.hosts(), own_address_.outside_host(), own_address_.advertised());
+    // An agent has no open port, and a simultaneous open needs none.
+    own.listens = own.listens || carriers_.router().records().roles().own_claims().is_ephemeral;
     std::string obstacle;
     for (const KnownMachine& anchor : membership_.anchors()) {
         const base::Result<base::Address> address = base::parse_address(anchor.address);
@@ -286,6 +289,9 @@ void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introdu
     const bool is_seed = probe.expected.empty();
     if (!met) {
         membership_.on_probed(probe, {}, now);
+        if (router::is_refused_as_revoked(met.error(), carriers_.router().options().machine)) {
+            membership_.pause_as_revoked(probe, now);
+        }
         const std::string& code = met.error().code;
         const bool is_unanswered =
             !has_connected &&
