@@ -95,6 +95,16 @@ interface WorkerReport {
   oldestJobMs: number;
 }
 
+interface Finding {
+  severity: string;
+  machineId: string;
+  what: string;
+  look: string;
+  // Only for ephemeral members.
+  pattern?: string;
+  kind?: string;
+}
+
 interface Answers {
   pools: { pools: PoolReport[]; workers: WorkerReport[] };
   statistics: Statistics;
@@ -102,10 +112,10 @@ interface Answers {
   services: { services: Instance[] };
   events: { events: RouterEvent[]; next: number };
   policy: { services: { policy: string }[] };
-  doctor: { machines: unknown[]; findings: { severity: string; machineId: string; what: string; look: string }[] };
+  doctor: { machines: unknown[]; findings: Finding[] };
   graph: {
     machineId: string;
-    machines: { machineId: string; reachable: boolean }[];
+    machines: { machineId: string; reachable: boolean; roles?: string[]; pattern?: string; silent?: boolean }[];
     cutOff: { machines: string[] }[];
     missing: { machineId: string; services: string[] }[];
     revoked: string[];

@@ -5,6 +5,7 @@ import { byId, h, render } from "./dom.js";
 import { EventLog } from "./event_log.js";
 import * as format from "./format.js";
 import { Graph } from "./graph.js";
+import { groupedLinks, groupedMarks, groupedMesh } from "./groups.js";
 import { doctorView, eventsView } from "./health_views.js";
 import { Mesh } from "./mesh.js";
 import { overview } from "./overview.js";
@@ -63,6 +64,7 @@ function show() {
   const began = performance.now();
   const place = currentPlace();
   const links = mesh.links();
+  const grouped = groupedMesh(mesh);
   const known = VIEWS.get(place.view);
   if (place.view !== "events") events.follow("", "");
   pools.follow(place.view === "services" ? "" : place.view === "service" ? place.names[0] : undefined);
@@ -70,7 +72,7 @@ function show() {
   const view =
     mesh.home === ""
       ? { title: "Connecting", content: note("Waiting for the router.") }
-      : (known?.show({ mesh, links, place, live, events, pools }) ?? unknown("such view"));
+      : (known?.show({ mesh, grouped, links, place, live, events, pools }) ?? unknown("such view"));
   document.title = `${view.title} · Jetway`;
   document.body.classList.toggle("disconnected", mesh.problem !== "");
   panel.classList.toggle("wide", view.isWide === true);
@@ -80,7 +82,7 @@ function show() {
   render(byId("connection"), connection());
   render(byId("legend"), legend(view.marks ?? {}));
   render(panel, h("div", { "data-key": [place.view, ...place.names].join("/") }, view.content));
-  graph.show(mesh, links, view.marks ?? {});
+  graph.show(grouped, groupedLinks(grouped, links), groupedMarks(mesh, view.marks ?? {}));
   showDelayMs = Math.min(1000, 150 + 10 * (performance.now() - began));
 }
 

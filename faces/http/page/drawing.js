@@ -35,6 +35,7 @@ export function linkText({ state, bytesPerSecond, roundTrip, heardAt }) {
 /** Empty if all is well. @param {Mesh} mesh @param {Machine} machine */
 export function machineText(mesh, machine) {
   const state = mesh.stateOf(machine);
+  if (machine.members.length > 0) return `${machine.members.length} ephemeral`;
   if (state === "up") return machine.statistics?.state === "running" ? "" : "draining";
   const age = machine.heardAt === 0 ? "" : `${format.age(Date.now() - machine.heardAt)} ago`;
   if (state === "down") return age === "" ? "unreachable" : `unreachable, seen ${age}`;

@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { groupedRows } from "./groups.js";
 import * as ui from "./widgets.js";
 
 /** @import { Context, View } from "./widgets.js" */
@@ -26,10 +27,10 @@ export function doctorView({ mesh, live }) {
         ui.note(`${format.plural(machines.length, "machine")} asked, ${format.age(Date.now() - answer.at)} ago.`),
         ui.table(
           ["Severity", "Machine", "Finding"],
-          findings,
-          ({ severity, machineId, what, look }) => [
+          groupedRows(mesh, findings, ({ severity, kind }) => `${severity} ${kind}`),
+          ({ severity, what, look, ...row }) => [
             ui.badge(severity),
-            ui.machineLink(machineId),
+            ui.groupLink(row),
             [h("div", { class: "prose" }, what), h("div", { class: "reason" }, h("code", {}, look))],
           ],
           "Nothing is wrong.",

@@ -4,6 +4,12 @@ const RATE_WINDOW_MS = 5000;
 
 export class Machine {
   isReachable = false;
+  /** @type {string[]} */
+  roles = [];
+  /** The pattern of its name, if it is ephemeral. */
+  pattern = "";
+  /** @type {Machine[]} The ephemeral machines that it stands for, if it is a group. */
+  members = [];
   /** When the home router last listed it. */
   listedAt = 0;
   /** When its router last answered; 0 if it never has. */

@@ -4,7 +4,7 @@ import { byName } from "./format.js";
 import { Machine } from "./machine.js";
 
 const FORGET_MS = 600_000; // a machine that nobody lists any more
-const STATISTICS_PER_SECOND = 30; // from all machines together
+const STATISTICS_PER_SECOND = 30; // from all permanent machines together, and as many from the ephemeral ones
 const LOST_INSTANCE = {
   instance: 0,
   health: "down",
@@ -34,9 +34,12 @@ export class Mesh {
   /** @type {Instance[]} Those that routers announce, and those that went with a missing member. */
   instances = [];
 
-  /** The time between two questions to one router. */
-  get intervalMs() {
-    return Math.max(700, (1000 * this.machines.size) / STATISTICS_PER_SECOND);
+  #ephemeralCount = 0;
+
+  /** The time between two questions to its router. @param {Machine} machine */
+  intervalMsOf(machine) {
+    const count = machine.pattern === "" ? this.machines.size - this.#ephemeralCount : this.#ephemeralCount;
+    return Math.max(700, (1000 * count) / STATISTICS_PER_SECOND);
   }
 
   /** @param {string} name */
@@ -52,7 +55,7 @@ export class Mesh {
 
   /** @param {Answers["graph"]} graph @param {number} now */
   setGraph(graph, now) {
-    const reachable = new Set(graph.machines.filter((row) => row.reachable).map((row) => row.machineId));
+    const reachable = new Set(graph.machines.filter((row) => row.reachable && !row.silent).map((row) => row.machineId));
     for (const name of [
       ...graph.machines.map((row) => row.machineId),
       ...graph.cutOff.flatMap((row) => row.machines),
@@ -60,11 +63,16 @@ export class Mesh {
     ]) {
       this.machine(name).listedAt = now;
     }
+    for (const { machineId, roles = [], pattern = "" } of graph.machines) {
+      Object.assign(this.machine(machineId), { roles, pattern });
+    }
     for (const machine of this.machines.values()) {
       machine.isReachable = reachable.has(machine.name);
-      if (now - machine.listedAt > FORGET_MS) this.machines.delete(machine.name);
+      const hasLeft = machine.pattern !== "" && !machine.isReachable;
+      if (hasLeft || now - machine.listedAt > FORGET_MS) this.machines.delete(machine.name);
     }
     for (const name of graph.revoked) this.machines.delete(name);
+    this.#ephemeralCount = [...this.machines.values()].filter(({ pattern }) => pattern !== "").length;
     this.#missing = graph.missing;
     this.setInstances(this.#announced);
   }
@@ -83,7 +91,7 @@ export class Mesh {
   stateOf(machine) {
     if (this.problem !== "") return "stale";
     if (!machine.isReachable) return "down";
-    return Date.now() - machine.heardAt < 1.5 * this.intervalMs + 2500 ? "up" : "stale";
+    return Date.now() - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? "up" : "stale";
   }
 
   /** Machines whose statistics are fresh. */
@@ -112,7 +120,9 @@ export class Mesh {
   link(one, other) {
     const [a, b] = byName(one.name, other.name) <= 0 ? [one, other] : [other, one];
     if (a.linkTo(b.name) === undefined && b.linkTo(a.name) === undefined) return undefined;
-    const fresh = [a, b].filter((end) => this.stateOf(end) === "up").sort((x, y) => y.heardAt - x.heardAt);
+    const ephemeral = [a, b].filter(({ pattern }) => pattern !== ""); // only this end lists the link
+    const ends = ephemeral.length > 0 ? ephemeral : [a, b];
+    const fresh = ends.filter((end) => this.stateOf(end) === "up").sort((x, y) => y.heardAt - x.heardAt);
     const heardAt = Math.max(a.heardAt, b.heardAt);
     if (fresh.length === 0) return { a, b, state: "stale", heardAt, bytesPerSecond: 0 };
     const peerOf = (/** @type {Machine} */ end) => (end === a ? b : a).name;

@@ -3,9 +3,11 @@
 import { h } from "./dom.js";
 import { machineText } from "./drawing.js";
 import * as format from "./format.js";
+import { groupedLinks } from "./groups.js";
 import { loadsOf, openBreakers } from "./service_load.js";
 import { badge, form, linkLink, machineLink, note, section, serviceLink, table, textField, tiles } from "./widgets.js";
 
+/** @import { Machine } from "./machine.js" */
 /** @import { Context, View } from "./widgets.js" */
 
 const PROBLEMS_MAX = 12;
@@ -32,18 +34,44 @@ function problemsOf({ mesh, links }) {
   ];
 }
 
+/** @param {Machine[]} machines @param {string} filter a part of a name, or `role:NAME` */
+export function matching(machines, filter) {
+  const has = (/** @type {string} */ text) => text.toLowerCase().includes(filter.toLowerCase());
+  return machines.filter(({ name, roles }) => has(name) || roles.some((role) => `role:${role}` === filter));
+}
+
+/** @param {import("./mesh.js").Mesh} mesh @param {Machine[]} machines @param {string} filter */
+export function machinesSection(mesh, machines, filter) {
+  /** @param {Machine} machine @returns {number} */
+  const messages = (machine) =>
+    machine.rate(({ envelopes }) => envelopes.received) + machine.members.reduce((sum, one) => sum + messages(one), 0);
+  const rolesOf = (/** @type {Machine} */ { roles }) =>
+    roles.length > 0 && h("div", { class: "reason" }, roles.map((role) => `role:${role}`).join(", "));
+  return section(
+    "Machines",
+    form(textField("Filter", "q", filter, { type: "search" })),
+    table(["Machine", "State", "#Links", "#Messages/s"], machines, (machine) => [
+      [machineLink(machine.name), rolesOf(machine)],
+      badge(mesh.stateOf(machine), machineText(mesh, machine) || "up"),
+      machine.statistics?.links.filter(({ state }) => state !== "down").length ?? "–",
+      mesh.stateOf(machine) === "up" ? format.count(messages(machine)) : "–",
+    ]),
+  );
+}
+
 /** @param {Context} context @returns {View} */
 export function overview(context) {
-  const { mesh, links, place } = context;
+  const { mesh, grouped, place } = context;
+  const links = groupedLinks(grouped, context.links);
   const machines = mesh.sortedMachines;
   const share = (/** @type {string} */ name, /** @type {number} */ good, /** @type {number} */ all) =>
     /** @type {[string, string, boolean]} */ ([name, `${good} / ${all}`, good < all]);
   const services = (/** @type {Instance[]} */ instances) => new Set(instances.map(({ name }) => name)).size;
   const loads = [...loadsOf(mesh).values()];
   const sum = (/** @type {"calls" | "errors" | "bytes"} */ key) => loads.reduce((all, load) => all + load[key], 0);
-  const problems = problemsOf(context);
+  const problems = problemsOf({ ...context, links });
   const filter = place.query.get("q") ?? "";
-  const found = machines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
+  const found = filter === "" ? grouped.sortedMachines : matching(machines, filter);
   return {
     title: "Mesh",
     marks: { selected: filter === "" ? [] : found.map(({ name }) => name) },
@@ -72,16 +100,7 @@ export function overview(context) {
             ),
         problems.length > PROBLEMS_MAX && note(`And ${problems.length - PROBLEMS_MAX} more.`),
       ),
-      section(
-        "Machines",
-        form(textField("Filter", "q", filter, { type: "search" })),
-        table(["Machine", "State", "#Links", "#Messages/s"], found, (machine) => [
-          machineLink(machine.name),
-          badge(mesh.stateOf(machine), machineText(mesh, machine) || "up"),
-          machine.statistics?.links.filter(({ state }) => state !== "down").length ?? "–",
-          mesh.stateOf(machine) === "up" ? format.count(machine.rate(({ envelopes }) => envelopes.received)) : "–",
-        ]),
-      ),
+      machinesSection(mesh, found, filter),
     ],
   };
 }

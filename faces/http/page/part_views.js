@@ -4,6 +4,8 @@ import { h } from "./dom.js";
 import { linkText, machineText } from "./drawing.js";
 import { neighboursOf, partsAfter } from "./failure.js";
 import * as format from "./format.js";
+import { groupedLinks, groupedRows } from "./groups.js";
+import { machinesSection, matching } from "./overview.js";
 import { href } from "./place.js";
 import { Load } from "./service_load.js";
 import * as ui from "./widgets.js";
@@ -17,6 +19,12 @@ function whatIf({ mesh, links }, failed) {
   const parts = partsAfter(neighboursOf(working), mesh.instances, failed, leaves);
   const cutOff = parts.slice(1).flatMap(({ machines }) => machines);
   const silent = [...mesh.machines.values()].filter((machine) => mesh.stateOf(machine) === "stale").length;
+  // Each ephemeral member that is cut off is a part of its own.
+  const shown = groupedRows(
+    mesh,
+    parts.map((part) => ({ ...part, machineId: part.machines.length === 1 ? part.machines[0] : "" })),
+    ({ lostServices }) => lostServices.join(" "),
+  ).map((part) => (part.alike.length > 1 ? { ...part, machines: [part.machineId] } : part));
   const describe = (/** @type {import("./failure.js").Part} */ { machines, lostServices }, /** @type {number} */ i) =>
     h(
       "li",
@@ -37,21 +45,37 @@ function whatIf({ mesh, links }, failed) {
         ? "No other machine would be cut off."
         : `${format.plural(cutOff.length, "machine")} would be cut off.`,
     ),
-    h("ul", { class: "parts" }, parts.map(describe)),
+    h("ul", { class: "parts" }, shown.map(describe)),
     silent > 0 && ui.note(`${format.plural(silent, "router")} didn't answer, so some links may be missing.`),
   );
   return { cutOff, content };
+}
+
+/** The members of the group that the URL names. @param {Context} context @returns {View | undefined} */
+function groupView({ mesh, grouped, place }) {
+  const group = place.names.map((name) => grouped.machines.get(name)).find((one) => one?.members.length);
+  if (group === undefined) return undefined;
+  const filter = place.query.get("q") ?? "";
+  return {
+    title: group.name,
+    marks: { selected: [group.name] },
+    content: [
+      h("h1", {}, group.name, ui.badge(mesh.stateOf(group), machineText(mesh, group))),
+      machinesSection(mesh, matching(group.members, filter), filter),
+    ],
+  };
 }
 
 /** @param {Context} context @returns {View} */
 export function machineView(context) {
   const { mesh, links, place } = context;
   const machine = mesh.machines.get(place.names[0]);
-  if (machine === undefined) return ui.unknown(`machine ${place.names[0] ?? ""}`);
+  if (machine === undefined) return groupView(context) ?? ui.unknown(`machine ${place.names[0] ?? ""}`);
   const { name, statistics } = machine;
   const state = mesh.stateOf(machine);
   const failure = state === "up" ? whatIf(context, [name]) : undefined;
-  const own = links.filter(({ a, b }) => a === machine || b === machine);
+  const listed = machine.pattern === "" ? groupedLinks(context.grouped, links) : links;
+  const own = listed.filter(({ a, b }) => a === machine || b === machine);
   const instances = mesh.instances.filter(({ machineId }) => machineId === name);
   return {
     title: name,
@@ -76,6 +100,8 @@ export function machineView(context) {
           ]),
         statistics && ui.note(`Version ${statistics.version}, running for ${format.age(statistics.uptimeMs)}.`),
       ),
+      machine.roles.length > 0 && ui.note(`Roles: ${machine.roles.join(", ")}.`),
+      machine.pattern !== "" && ui.note("It is an ephemeral member of ", ui.machineLink(machine.pattern), "."),
       failure?.content,
       ui.section(
         "Links",
@@ -111,7 +137,7 @@ export function linkView(context) {
   const { mesh, place } = context;
   const [one, other] = place.names.map((name) => mesh.machines.get(name));
   const link = one && other && mesh.link(one, other);
-  if (link === undefined) return ui.unknown(`link ${place.names.join(" – ")}`);
+  if (link === undefined) return groupView(context) ?? ui.unknown(`link ${place.names.join(" – ")}`);
   const { a, b, state, roundTrip } = link;
   const failure = state === "up" || state === "suspect" ? whatIf(context, [a.name, b.name]) : undefined;
   const report = a.linkTo(b.name) ?? b.linkTo(a.name);

@@ -117,20 +117,21 @@ export class Poller {
     const plan = this.#planOf(machine);
     const began = Date.now();
     // The first interval is random, so that the questions to many machines don't come in bursts.
-    plan.due = began + this.mesh.intervalMs * (machine.heardAt === 0 ? Math.random() : 1);
+    plan.due = began + this.mesh.intervalMsOf(machine) * (machine.heardAt === 0 ? Math.random() : 1);
     plan.isBusy = true;
     this.#busy++;
     try {
       const statistics = await ask("statistics", { at: machine.name }, plan.timeoutMs);
       const tookMs = Date.now() - began;
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, Math.max(TIMEOUT_MS.least, 4 * tookMs));
-      plan.due = Math.max(plan.due, began + Math.min(this.mesh.intervalMs + 2000, 3 * tookMs)); // spares a slow link
+      // This spares a slow link.
+      plan.due = Math.max(plan.due, began + Math.min(this.mesh.intervalMsOf(machine) + 2000, 3 * tookMs));
       this.#add(machine, statistics);
       await this.events.read(machine, false);
       await this.pools.read(machine, this.mesh.home, plan.timeoutMs);
     } catch {
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, 2 * plan.timeoutMs);
-      plan.due = Date.now() + this.mesh.intervalMs;
+      plan.due = Date.now() + this.mesh.intervalMsOf(machine);
     }
     plan.isBusy = false;
     this.#busy--;

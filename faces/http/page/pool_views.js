@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { groupedRows } from "./groups.js";
 import * as ui from "./widgets.js";
 
 /** @import { Pool } from "./pools.js" */
@@ -15,10 +16,13 @@ const oldestWaiting = ({ waiting, oldestWaitingMs }) => (waiting > 0 ? format.ag
 /** @param {Context} context */
 function missingNotes({ mesh, pools }) {
   const { tooOld, silent } = pools.missing(mesh);
+  const rows = silent.map((machineId) => ({ machineId }));
+  const groups = new Map(groupedRows(mesh, rows, () => "").map((row) => [row.machineId, ui.groupLink(row)]));
+  const silentLinks = ui.list([...groups.keys()], (name) => groups.get(name));
   return h(
     "div",
     {},
-    silent.length > 0 && ui.note("Not counted, since no answer has come yet: ", ui.list(silent, ui.machineLink), "."),
+    silent.length > 0 && ui.note("Not counted, since no answer has come yet: ", silentLinks, "."),
     tooOld.length > 0 && ui.note("Not counted, since the router is too old: ", ui.list(tooOld, ui.machineLink), "."),
   );
 }
@@ -46,6 +50,13 @@ export function poolsSection(context, filter) {
 
 /** The queue and the workers of one pool. @param {Context} context @param {Pool} pool */
 export function poolSections(context, pool) {
+  const workers = groupedRows(context.mesh, pool.workers, ({ state, version }) => `${state} ${version}`).map((row) => ({
+    ...row,
+    terminal: row.alike.length > 1 ? "" : row.terminal,
+    slots: row.alike.reduce((sum, { slots }) => sum + slots, 0),
+    busy: row.alike.reduce((sum, { busy }) => sum + busy, 0),
+    oldestJobMs: Math.max(...row.alike.map(({ oldestJobMs }) => oldestJobMs)),
+  }));
   return [
     ui.section(
       "Queue",
@@ -65,9 +76,9 @@ export function poolSections(context, pool) {
     ),
     ui.section(
       "Workers",
-      ui.table(["Worker", "State", "#Busy slots", "#Oldest job"], pool.workers, (worker) => [
+      ui.table(["Worker", "State", "#Busy slots", "#Oldest job"], workers, (worker) => [
         [
-          ui.machineLink(worker.machineId),
+          ui.groupLink(worker),
           h("div", { class: "reason" }, [worker.terminal, worker.version].filter(Boolean).join(", ")),
         ],
         ui.badge(worker.state),

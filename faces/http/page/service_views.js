@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { groupedRows } from "./groups.js";
 import { href } from "./place.js";
 import { poolSections, poolsSection } from "./pool_views.js";
 import { Load, loadsOf, openBreakers } from "./service_load.js";
@@ -65,6 +66,10 @@ export function serviceView(context) {
   const policy = live.get(`policy ${name}`, 5000, () => ask("policy", { service: name })).value?.services[0]?.policy;
   const breakers = openBreakers(mesh).filter(({ service }) => service === name);
   const machines = mesh.answering.filter((machine) => new Load().add(machine, name).calls > 0);
+  const rows = groupedRows(mesh, instances, ({ machineId, health, reason, version, address }) =>
+    [health, reason, version, address, breakers.some((open) => open.machineId === machineId) && machineId].join(" "),
+  );
+  const loaded = machines.map((machine) => ({ machine, machineId: machine.name }));
   return {
     title: name,
     isWide: true,
@@ -85,12 +90,12 @@ export function serviceView(context) {
       h("div", {}, pool && poolSections(context, pool)),
       ui.section(
         "Instances",
-        ui.table(["Machine", "Health", "Version", "Address", "Breaker"], instances, (instance) => {
+        ui.table(["Machine", "Health", "Version", "Address", "Breaker"], rows, (instance) => {
           const callers = breakers
             .filter((open) => open.machineId === instance.machineId && open.instance === instance.instance)
             .map(({ caller }) => caller);
           return [
-            ui.machineLink(instance.machineId),
+            ui.groupLink(instance),
             ui.healthCell(instance),
             instance.version,
             instance.address,
@@ -102,8 +107,11 @@ export function serviceView(context) {
         "Load by machine",
         ui.table(
           ["Delivered or refused at", ...ui.LOAD_COLUMNS],
-          machines,
-          (machine) => [ui.machineLink(machine.name), ...ui.loadCells(new Load().add(machine, name))],
+          groupedRows(mesh, loaded, () => ""),
+          (row) => [
+            ui.groupLink(row),
+            ...ui.loadCells(row.alike.reduce((sum, { machine }) => sum.add(machine, name), new Load())),
+          ],
           "No calls in the last seconds.",
         ),
       ),

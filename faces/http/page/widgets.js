@@ -9,7 +9,7 @@ import { href } from "./place.js";
 /** @import { Load } from "./service_load.js" */
 /**
  * @typedef {{mesh: Mesh, links: Link[], place: import("./place.js").Place, live: import("./api.js").LiveAnswers,
- *   events: import("./event_log.js").EventLog, pools: import("./pools.js").Pools}} Context
+ *   events: import("./event_log.js").EventLog, pools: import("./pools.js").Pools, grouped: Mesh}} Context
  * @typedef {{title: string, content: Content, marks?: import("./drawing.js").Marks, isWide?: boolean}} View
  */
 
@@ -26,6 +26,8 @@ export const badge = (word, text = word) => h("span", { class: `badge ${TONES.ge
 export const note = (...content) => h("p", { class: "note" }, content);
 /** @param {string} name */
 export const machineLink = (name) => h("a", { href: href(["machine", name]), title: name }, format.short(name));
+/** @param {{machineId: string, alike: unknown[]}} row of groupedRows() */
+export const groupLink = ({ machineId, alike }) => [machineLink(machineId), alike.length > 1 && ` (${alike.length})`];
 /** @param {string} name */
 export const serviceLink = (name) => h("a", { href: href(["service", name]), title: name }, format.short(name));
 /** @param {string} a @param {string} b @param {string} text */
