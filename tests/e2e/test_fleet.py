@@ -1,0 +1,75 @@
+"""Ephemeral members come and go, and leave nothing behind. tests/bench/churn is the long form."""
+
+import json
+import signal
+import sys
+import unittest
+
+from fleet_mesh import PATIENCE, FleetMesh
+from harness import ROOT, SANITIZED, ask_json, time_limit, until
+
+sys.path.append(str(ROOT / "tests/programs"))
+
+import browser  # noqa: E402
+
+
+class Fleet(FleetMesh):
+    @time_limit(300)
+    def test_churn_fails_no_call_and_leaves_nothing(self):
+        self.churn(*((20, 5) if SANITIZED else (100, 50)))
+        self.has_forgotten_all()
+        self.assertIn('jetway_pool_waiting_jobs{service="render"} 0', self.get("/metrics"))
+        self.stop("hub", "app")
+        for machine in ("hub", "app"):
+            for file in self.certs(machine).parent.rglob("*"):
+                self.assertNotRegex(file.name.encode() + (file.read_bytes() if file.is_file() else b""), rb"gpu-\w")
+
+    def test_members_and_doctor_show_groups_and_roles(self):
+        agents = [self.add_agent() for _ in range(3)]
+        names = {agent.name for agent in agents}
+        self.assertRegex(self.succeeds(self.at("app", "members")), r"(?m)^gpu-\* \(3\) +up .* ephemeral +gpu$")
+        self.assertLess(names, set(self.succeeds(self.at("app", "members", "--each")).split()))
+        rows = ask_json("members", socket=self.app.socket)["members"]
+        self.assertEqual({row["machineId"]: row["roles"] for row in rows if row.get("ephemeral")},
+                         {name: ["gpu"] for name in names})
+        self.assertIn("role gpu: gpu-* (3)\n", self.succeeds(self.at("app", "doctor")))
+        targets = [target["labels"] for target in json.loads(self.get("/sd/prometheus"))]
+        self.assertEqual({labels["machine"] for labels in targets if "ephemeral" in labels}, names)
+        self.assertIn("\njetway_ephemeral 1\n", self.get(f"/metrics?at={min(names)}"))
+        self.assertNotIn("gpu-", self.get("/metrics"))
+
+        agents[0].end(signal.SIGKILL)
+        agents[1].popen.terminate()
+        self.succeeds(self.at("app", "doctor"))
+        self.succeeds(self.at("app", "members"))
+
+    def test_doctor_notes_the_only_relay(self):
+        for _ in range(2):
+            self.add_agent()
+        self.stop("app", "store")
+        until(lambda: "(gpu-* (2)). Add a second member that all of them can dial, because no other machine relays"
+              in self.at("hub", "doctor").stdout, PATIENCE, "the note", every=0.3)
+
+    @unittest.skipIf(browser.WHY_NOT, browser.WHY_NOT)
+    @time_limit(180)
+    def test_the_web_page_shows_a_group_as_one_machine(self):
+        agents = [self.add_agent() for _ in range(2)]
+        page = browser.Browser()
+        self.addCleanup(page.close)
+
+        def shows(view, *texts):
+            page.open(f"http://{self.admin}/ui#/{view}")
+            until(lambda: all(text in page.text() for text in texts), PATIENCE, texts, every=0.2)
+
+        def draws(*names):
+            until(lambda: set(page.all("[data-machine]", "data-machine")) == {*self.routers, *names}, PATIENCE, names)
+
+        shows("", "2 ephemeral", "role:gpu")
+        draws("gpu-*")
+        shows("machine/gpu-*", *(agent.name for agent in agents))
+        shows("service/render", "gpu-* (2)")
+        for agent in agents:
+            self.assertEqual(agent.end(), 0)
+        draws()
+        shows("", "No link is down")
+        self.assertEqual(page.errors, [])
