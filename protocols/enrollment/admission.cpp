@@ -41,11 +41,12 @@ Member next_certificate(Member member, const Facts& facts) {
     const Validity usual = new_validity(
         facts.now, member.claims.is_ephemeral ? std::min(facts.lifetime, ephemeral_lifetime_max)
                                               : facts.lifetime);
+    const std::int64_t outdated = facts.key_revoked_before(envelope::renewal_key(member.name));
     member.claims.roles = remaining_roles(member, facts);
     member.validity = {
         .from = std::max({usual.from, member.validity.from <= facts.now ? member.validity.from : 0,
                           facts.name_revoked_before(member.name),
-                          facts.key_revoked_before(envelope::renewal_key(member.name))}),
+                          outdated <= facts.now + clock_skew_max + 1 ? outdated : 0}),
         .until = usual.until};
     return member;
 }

@@ -86,10 +86,11 @@ class Joining(JoinedMesh):
         self.fails(self.join("one", good[:-4]), 2, "cut short", "one")
         self.fails(self.join("one", "hello"), 2, "not a token", "one")
         self.fails(self.join("one", expired), 6, "has expired", "one")
-        for _ in range(9):
+        for _ in range(10):
             self.fails(self.join("one", unknown), 6, "doesn't know this token", "one")
-        self.fails(self.join("one", good), 1, "too many attempts", "one")
-        self.assertEqual(hub.ask("status")["limitsReached"]["joins"], 11)
+        self.fails(self.join("one", unknown), 1, "too many attempts", "one")
+        self.assertEqual(hub.ask("status")["limitsReached"]["joins"], 12)
+        self.succeeds(self.join("one", good))
 
     def test_the_secret_goes_only_to_the_issuer(self):
         self.init()

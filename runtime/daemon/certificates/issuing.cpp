@@ -13,6 +13,19 @@ namespace {
 constexpr base::Duration undecided_retry_delay = std::chrono::milliseconds(500);
 constexpr base::Duration undecided_timeout = std::chrono::seconds(10);  // less than the client's
 
+// Returns the certificate's machine, unless a revocation covers it.
+base::Result<std::string> check_certificate(const std::string& pem,
+                                            const router::Revocations& revocations) {
+    const base::Result<io::Certificate> certificate = io::parse_certificate(pem);
+    if (!certificate) {
+        return base::Error{"bad-frame", "`check` needs a certificate"};
+    }
+    if (const auto why = revocations.why_revoked(peer_certificate(*certificate))) {
+        return base::Error{"forbidden", *why, base::Cause::of(base::cause::revoked)};
+    }
+    return certificate->subject();
+}
+
 }  // namespace
 
 Issuing::Issuing(Carriers& carriers)
@@ -66,7 +79,7 @@ void Issuing::refuse(Session& session, const base::Error& why) {
                                   carriers_.loop().now());
     const bool is_errno = why.code.starts_with('E');  // only its files fail in that way
     session.channel->refuse(
-        {why.code, why.detail, base::Cause::of(is_errno ? base::cause::storage : "")});
+        {why.code, why.detail, is_errno ? base::Cause::of(base::cause::storage) : why.cause});
 }
 
 bool Issuing::on_message(Session& session, const enrollment::Message& message) {
@@ -81,6 +94,14 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
             return true;
         }
         why = ca.error();
+    } else if (message.request == "check") {
+        const auto machine =
+            check_certificate(message.certificate, carriers_.router().revocations());
+        if (machine) {
+            session.channel->finish({.machine = *machine});
+            return false;
+        }
+        why = machine.error();
     } else if (message.request == (is_member ? "renew" : "join") && !session.request) {
         session.request = message;
         session.asked_at = session.due_at = carriers_.loop().now();

@@ -142,9 +142,8 @@ enrollment::Facts MemberIndex::facts() {
     };
     facts.members_with = [this](const std::string& term) { return find(keys_and_hosts_, term); };
     facts.name_revoked_before = [this](const std::string& name) {
-        return first_uncovered([&](std::int64_t from) {
-            return revocations_.find({.names = {name}, .not_before = from}) != nullptr;
-        });
+        const std::optional<std::int64_t> until = revocations_.revoked_until(name);
+        return until ? *until + 1 : 0;
     };
     facts.key_revoked_before = [this](const std::string& key) {
         return first_uncovered(

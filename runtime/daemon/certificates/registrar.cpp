@@ -104,8 +104,9 @@ void Registrar::sweep() {
         folder.remove_invitations_expired_before(confirmed_time_ - enrollment::kept_after_expiry);
     }
     is_indexed_ = is_indexed_ || unswept_.empty();
-    sweep_timer_.set(loop.fresh_now() +
-                     (unswept_.empty() ? folder_sweep_interval : folder_sweep_slice));
+    // A revoked certificate must go before its revocation, which lasts for at least a lifetime.
+    const base::Duration interval = std::min(folder_sweep_interval, lifetime_ / 3);
+    sweep_timer_.set(loop.fresh_now() + (unswept_.empty() ? interval : folder_sweep_slice));
 }
 
 enrollment::Presence Registrar::presence_of(const std::string& name) const {
