@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "cli/agent_member.h"
 #include "cli/agent_supervisor.h"
@@ -33,6 +34,17 @@ struct AgentOptions {
     daemon::RunOptions router;
 };
 
+// Turns the words of `jetway register --check` into the form of the deployment file.
+envelope::Json check_setting(const std::string& text) {
+    envelope::Json values = envelope::Json::object();
+    std::istringstream words(text);
+    for (std::string word; words >> word;) {
+        const std::size_t at = word.find('=');
+        values[word.substr(0, at)] = at == std::string::npos ? "" : word.substr(at + 1);
+    }
+    return values.contains("off") ? envelope::Json(false) : values;
+}
+
 std::string agent_deployment(const AgentOptions& options, const enrollment::Token& token,
                              const std::string& machine) {
     std::map<std::string, std::vector<std::string>> servers;
@@ -58,7 +70,9 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
     std::string text = joined.text();
     text += "    services: " + envelope::write_json(services) + "\n";
     text += "    forwards: " + envelope::write_json(forwards) + "\n";
-    text += options.check.empty() ? "" : "check: " + envelope::write_json(options.check) + "\n";
+    text += options.check.empty()
+                ? ""
+                : "check: " + envelope::write_json(check_setting(options.check)) + "\n";
     return text + "admin: {listen: []}\n";
 }
 

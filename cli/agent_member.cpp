@@ -13,6 +13,7 @@
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/listeners.h"
 #include "runtime/io/files/file.h"
+#include "runtime/io/lookup/lookup.h"
 #include "runtime/io/sockets/listener.h"
 #include "terminal/backoff.h"
 
@@ -92,6 +93,37 @@ private:
     base::Duration check_delay_{};
 };
 
+// A host name can have addresses that this machine lacks.
+base::Result<std::unique_ptr<io::Listener>> open_trial_listener(io::Loop& loop,
+                                                                const io::Endpoint& at) {
+    const auto endpoints = io::look_up_now(at, std::chrono::seconds(5));
+    if (!endpoints) {
+        return endpoints.error();
+    }
+    for (const io::Endpoint& one : *endpoints) {
+        auto listener = io::Listener::open(loop, one, [](std::unique_ptr<io::Stream>) {});
+        if (listener || listener.error().code == "EADDRINUSE" || &one == &endpoints->back()) {
+            return listener;
+        }
+    }
+    return base::Error{"ENOENT", at.text() + " has no address"};
+}
+
+// The log shares standard error with the command. A program at a forward sees only a reset, so its
+// user needs the reason. A link that ends in an orderly way is no news.
+base::Report::Level level_for_agent(const base::Report& report) {
+    using Level = base::Report::Level;
+    const auto has = [&report](const std::string& key, const std::string& value) {
+        return std::ranges::count(report.fields, std::pair(key, value)) > 0;
+    };
+    if (report.event == base::event::link_down && has("code", "shutdown")) {
+        return Level::info;
+    }
+    const bool is_refusal = (report.event == "stream refused" && !has("to", "router")) ||
+                            (report.event == "refused" && has("terminal", "forwards"));
+    return is_refusal ? Level::warning : report.level;
+}
+
 // Finds what would keep the router from starting, before the token is used.
 base::Result<void> check_agent_router(const AgentMember& member) {
     const config::Checked checked = config::parse_deployment(member.deployment("agent"));
@@ -108,8 +140,7 @@ base::Result<void> check_agent_router(const AgentMember& member) {
     io::Loop loop;
     std::vector<std::unique_ptr<io::Listener>> listeners;
     for (const auto& wanted : daemon::wanted_listeners(machine, member.router.socket, false)) {
-        auto listener =
-            io::Listener::open(loop, wanted.target.endpoint, [](std::unique_ptr<io::Stream>) {});
+        auto listener = open_trial_listener(loop, wanted.target.endpoint);
         if (!listener) {
             const base::Error& why = listener.error();
             return base::Error{why.code,
@@ -127,6 +158,12 @@ base::Result<JoinOutcome> join_as_agent(const AgentMember& member, JoinRequest::
                       .relays = false,
                       .listens = false,
                       .rejoin = rejoin});
+    if (!joined && joined.error().code == "EEXIST") {
+        return base::Error{
+            "EEXIST",
+            member.folder.path() +
+                " belongs to another mesh, or is damaged: remove it, or choose another --state"};
+    }
     if (joined && joined->journal) {
         if (envelope::read_claims(joined->certificate.uris).is_ephemeral) {
             static_cast<void>(
@@ -188,6 +225,7 @@ int AgentMember::run_router(bool is_restart) const {
     daemon::RunOptions options = router;
     options.file = agent_router_file;
     options.watch = AgentWatch(*this, *certificate);
+    options.level_of = level_for_agent;
     return daemon::run(options);
 }
 

@@ -205,8 +205,9 @@ public:
         if (!standing && standing.error().code == "bad-frame" &&
             request_.rejoin == JoinRequest::Rejoin::always) {
             base::Result<JoinOutcome> joined = enroll();
-            return !joined && is_join_refused(joined.error()) ? stay(standing.error())
-                                                              : std::move(joined);
+            return !joined && is_join_refused(joined.error())
+                       ? stay(base::Error{"version", "it is older than 0.3.0"})
+                       : std::move(joined);
         }
         return stay(standing ? std::nullopt : std::optional(standing.error()));
     }

@@ -268,7 +268,13 @@ int run(const RunOptions& options) {
     wanted.folder = std::filesystem::path(options.file).parent_path().string();
     wanted.insecure = options.insecure;
     wanted.admin = true;
-    wanted.on_report = [&](const base::Report& report) { log.write(report, loop.now()); };
+    wanted.on_report = [&](const base::Report& report) {
+        if (options.level_of) {
+            log.write({options.level_of(report), report.event, report.fields}, loop.now());
+        } else {
+            log.write(report, loop.now());
+        }
+    };
     wanted.log_lines_dropped = [&log] { return log.dropped(); };
     std::unique_ptr<Server> server;
     std::unique_ptr<PendingReload> reload;

@@ -6,6 +6,7 @@
 #include <functional>
 #include <string>
 
+#include "base/report.h"
 #include "base/time.h"
 
 namespace jetway::router {
@@ -27,6 +28,8 @@ struct RunOptions {
     pid_t parent = 0;  // if it isn't 0, the router ends with this process, which has started it
     // It is called when the router has started, and again after each delay that it returns.
     std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
+    // It may give an event another level in the log.
+    std::function<base::Report::Level(const base::Report&)> level_of{};
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the
