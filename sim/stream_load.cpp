@@ -197,8 +197,10 @@ bool StreamLoad::are_over() const {
 
 void StreamLoad::review() {
     constexpr base::Duration end_timeout = std::chrono::seconds(300);
-    const base::Instant deadline = world_.now() + end_timeout;
+    const base::Instant since = world_.now();
+    base::Instant deadline = since + end_timeout;
     while (!are_over() && world_.now() < deadline) {
+        deadline = stage_.has_backlog(since) ? world_.now() + end_timeout : deadline;
         stage_.pass(std::chrono::milliseconds(500));
     }
     if (!are_over()) {

@@ -71,11 +71,14 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
 
 bool Stage::has_backlog(base::Instant since) const {
     const auto is_backed_up = [this](HostId from, HostId to, std::uint64_t bytes_per_second) {
-        const router::Router* router = world.host(from).router.get();
+        router::Router* router = world.host(from).router.get();
         const auto* link = router != nullptr ? router->neighbours().to(name(to)) : nullptr;
         const auto* second =
             link != nullptr ? router->connections().find(link->stream_terminal) : nullptr;
-        return second != nullptr && second->terminal.output().size() > bytes_per_second;
+        return second != nullptr &&
+               second->terminal.output().size() +
+                       router->streams().queues().bytes(link->stream_terminal) >
+                   bytes_per_second;
     };
     return world.now() - since < std::chrono::minutes(10) &&
            std::ranges::any_of(plan.topology.links, [&](const Link& link) {

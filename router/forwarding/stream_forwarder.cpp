@@ -130,6 +130,12 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
                                   .flags = frame.flags,
                                   .hops = static_cast<std::uint8_t>(frame.hops - 1),
                                   .pin = frame.machine};
+    if (carrier != nullptr && carrier->terminal.for_streams() &&
+        queues_.is_slow(carrier->terminal, now)) {
+        return queues_.push(carrier->terminal, header, frame.head, frame.data, most)
+                   ? std::nullopt
+                   : std::optional(Refusal::overloaded);
+    }
     if (carrier == nullptr ||
         !carrier->terminal.send_stream(header, frame.head, frame.data, frame.owner, most, now)) {
         return Refusal::overloaded;

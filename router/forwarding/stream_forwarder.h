@@ -25,6 +25,7 @@
 #include "router/connections/counters.h"
 #include "router/connections/options.h"
 #include "router/forwarding/paths.h"
+#include "router/forwarding/stream_queues.h"
 #include "router/links/traffic.h"
 
 namespace jetway::router {
@@ -42,6 +43,9 @@ public:
 
     // Without this, a relay makes no spans. `tracer` is borrowed.
     void set_tracer(Tracer& tracer) { tracer_ = &tracer; }
+
+    StreamQueues& queues() { return queues_; }
+    const StreamQueues& queues() const { return queues_; }
 
     using Sent = envelope::StreamSent;
     // Sends a frame to another machine. Its body is `head`, which is copied, and then `data`, which
@@ -108,6 +112,7 @@ private:
     const Paths& paths_;
     const gossip::Gossip& gossip_;
     Traffic& traffic_;
+    StreamQueues queues_{connections_};
     Tracer* tracer_ = nullptr;
     bool follows_ways_ = false;
     std::map<std::string, Way, std::less<>> ways_;  // to all machines with a route

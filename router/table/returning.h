@@ -34,7 +34,7 @@ public:
     Reachability& machines() { return machines_; }
     const Reachability& machines() const { return machines_; }
 
-    // Another router has said that it stops. `round_trip` is that of this router's slowest link.
+    // Another router has said that it stops. `round_trip` is the longest that matters for it.
     void on_stop_heard(base::Instant now, base::Duration round_trip = {});
     // True for a while after that.
     bool watches(base::Instant now) const { return now < watches_until_; }

@@ -34,12 +34,13 @@ struct Socket final : streams::Handler {
 };
 
 struct Sites : Scenario {
-    explicit Sites(const std::vector<Place>& places) : Scenario(sites_of(places)) {
+    explicit Sites(const std::vector<Place>& places) : Sites(sites_of(places), seconds(30)) {}
+    Sites(const Network& network, base::Duration start_time) : Scenario(network) {
         world.serve("db", [this](HostId host, const router::StreamEnds::Incoming& incoming) {
             accepted.emplace_back().end = incoming.end;
             at(host).stream_ends(world.now()).accept(*incoming.end, accepted.back());
         });
-        pass(seconds(30));
+        pass(start_time);
     }
 
     bool answers(HostId from, const std::string& to, base::Duration timeout = seconds(2)) {
@@ -106,6 +107,32 @@ const std::vector<Place> tutorial = {{.site = 1}, {.site = 2, .servers = {"db"}}
 }  // namespace
 
 TEST_SUITE("sim.outages") {
+    TEST_CASE("a keystroke doesn't wait behind other machines' copies on a thin link") {
+        constexpr HostId typist = 22;
+        std::vector<std::pair<MachineId, MachineId>> star;
+        for (MachineId id = 1; id <= typist; ++id) {
+            star.emplace_back(id, hub);
+        }
+        Network network;
+        network.topology = Scenario::linked(typist + 1, star);
+        network.topology.links.front().bandwidth = 30'000;
+        network.topology.machines[1].servers = {"db"};
+        Sites mesh(network, seconds(5));
+        const Socket& session = mesh.connect(typist, "db");
+        mesh.pass(seconds(1));
+        for (HostId copier = 2; copier < typist; ++copier) {
+            mesh.send(copier, mesh.connect(copier, "db"), 400'000);
+        }
+        mesh.pass(seconds(60));
+        for (std::size_t typed = 1; typed <= 10; ++typed) {
+            mesh.send(typist, session, 1);
+            mesh.pass(seconds(3));
+            CHECK(mesh.accepted.front().received == typed);
+        }
+        mesh.pass(seconds(230));
+        CHECK(std::ranges::count(mesh.accepted, 400'000, &Socket::received) == 20);
+    }
+
     TEST_CASE("a call waits for a router that restarts behind a slow link") {
         Sites mesh({{.site = 1}, {.site = 2}});
         mesh.world.degrade(mesh.path(hub, app), milliseconds(300), 0);

@@ -43,13 +43,13 @@ struct ClockedMesh {
         return world.host(from).router->gossip().selected(world.host(to).name) != nullptr;
     }
 
-    void certify(HostId id, std::int64_t seconds, bool is_ephemeral = false) {
+    void certify(HostId id, std::int64_t duration_s, bool is_ephemeral = false) {
         Host& host = world.host(id);
         host.certificate = {
             .names = {host.name},
             .key = envelope::sha256_hex(base::as_bytes(host.name + std::to_string(time()))),
             .not_before = time(),
-            .not_after = time() + seconds,
+            .not_after = time() + duration_s,
             .claims = {.is_ephemeral = is_ephemeral, .token = envelope::sha256_hex({})}};
         const auto keys = HostRecords::keys_of(host.certificate, [this, id] { return clock(id); });
         host.records.set_keys(keys);
@@ -91,8 +91,8 @@ struct ClockedMesh {
         }
         publish(revocation);
     }
-    void pass(std::int64_t seconds) {
-        for (; seconds > 0; --seconds) {
+    void pass(std::int64_t duration_s) {
+        for (; duration_s > 0; --duration_s) {
             world.run_until(world.now() + std::chrono::seconds(1));
             if (const auto horizon = countdown.review(list(0), clock(0), world.now())) {
                 publish(envelope::make_horizon(*horizon));
