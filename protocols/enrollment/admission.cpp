@@ -89,7 +89,11 @@ bool is_taken_in_mesh(const std::string& name, const std::optional<Member>& stor
         return presence != Presence::unknown && !stored && facts.name_revoked_before(name) == 0;
     }
     const bool has_expired = stored && !is_revoked(*stored, facts);
-    return presence == Presence::reachable || (presence == Presence::missing && !has_expired);
+    // An issuer that was running at the expiry would have seen a renewal.
+    const bool has_seen_expiry =
+        has_expired && stored->validity.until >= facts.now - facts.settled_seconds;
+    return presence == Presence::reachable ? !has_seen_expiry
+                                           : presence == Presence::missing && !has_expired;
 }
 
 // A join whose answer was lost comes again with the same key, and takes no further use.

@@ -43,6 +43,7 @@ struct Facts {
     base::Duration lifetime = std::chrono::hours(365 * 24);
     bool is_indexed = true;    // members_with() is complete
     bool is_settling = false;  // the issuer has just started, so presence() may lack members
+    std::int64_t settled_seconds = 0;  // how long it has run since then, by a monotonic clock
     bool is_mesh_file_large = false;
     bool is_mesh_file_damaged = false;
 

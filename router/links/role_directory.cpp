@@ -8,6 +8,10 @@
 
 namespace jetway::router {
 
+namespace {
+constexpr std::int64_t role_clock_skew_seconds = 60;
+}  // namespace
+
 base::Bytes role_statement(std::string_view machine) {
     base::Bytes statement;
     envelope::Packer(statement).array(2).text("jetway.roles/1").text(machine);
@@ -39,13 +43,15 @@ bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
     if (certificate.names.empty()) {
         return false;
     }
+    // A begin in the future comes from a wrong clock, and must not hide later certificates.
+    const auto replaces = [&](const PeerCertificate& other) {
+        return revocations_.find(certificate) == nullptr &&
+               (certificate.not_before >= other.not_before || revocations_.find(other) != nullptr ||
+                other.not_before > keys_.unix_seconds() + role_clock_skew_seconds);
+    };
     const auto known = machines_.find(certificate.names.front());
     if (known == machines_.end() ? certificate.claims.roles.empty()
-                                 : certificate.not_before < known->second.certificate.not_before &&
-                                       revocations_.find(known->second.certificate) == nullptr) {
-        return false;
-    }
-    if (known != machines_.end() && revocations_.find(certificate) != nullptr) {
+                                 : !replaces(known->second.certificate)) {
         return false;
     }
     Machine& machine = machines_[certificate.names.front()];
@@ -103,6 +109,12 @@ void RoleDirectory::prune(const std::function<bool(const std::string& machine)>&
 
 void RoleDirectory::relearn(const std::function<void()>& learn) {
     const auto before = std::exchange(machines_, {});
+    // The older certificate of an open connection must not bring roles back.
+    for (const auto& [name, machine] : before) {
+        if (machine.roles.empty()) {
+            (machines_[name].certificate = machine.certificate).claims = {};
+        }
+    }
     learn();
     has_changed_ =
         has_changed_ || !std::ranges::equal(before, machines_, [](const auto& a, const auto& b) {

@@ -153,6 +153,7 @@ enrollment::Facts Registrar::facts() {
     known.lifetime = lifetime_;
     known.is_indexed = is_indexed_;
     known.is_settling = carriers_.loop().now() < settled_at_;
+    known.settled_seconds = (carriers_.loop().now() - settled_at_) / std::chrono::seconds(1);
     known.is_mesh_file_large =
         mesh.held() && mesh.held()->text.size() > envelope::MeshDocument::legacy_text_bytes_max;
     known.is_mesh_file_damaged = mesh.is_in_doubt();

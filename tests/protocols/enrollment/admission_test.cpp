@@ -226,6 +226,9 @@ TEST_SUITE("enrollment.admission") {
         presence = Presence::reachable;
         CHECK(decide_join(request("for m", "k2", ""), facts()));
         invitations.erase("for m");
+        Facts witness = facts();
+        witness.settled_seconds = 100 * day;
+        CHECK(decide_join(request("any", "k2", "m"), witness));
         CHECK_FALSE(join("any", "k2", "m"));
         presence = Presence::missing;
         CHECK(join("any", "k2", "m"));
