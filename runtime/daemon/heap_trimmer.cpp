@@ -33,7 +33,12 @@ void HeapTrimmer::look() {
     terminal::release_runs();
     const std::size_t resident = resident_bytes();
     bool useless = false;
-    if (resident > at_start_ + worthwhile) {
+    if (resident <= at_start_ + 2 * worthwhile) {
+        // A small heap is trimmed quickly. Otherwise, links that come and go touch all its gaps.
+        if (resident > at_start_ + worthwhile / 4) {
+            malloc_trim(0);
+        }
+    } else {
         const struct mallinfo2 heap = mallinfo2();
         if (resident > heap.uordblks + heap.hblkhd + at_start_ + worthwhile) {
             malloc_trim(0);

@@ -1,8 +1,8 @@
 // HeapTrimmer: gives memory back to the system after much of it was freed, for example when a
 // neighbour with many services has gone. The C library would keep it.
 //
-// Trimming stops the loop for some milliseconds. So it happens only when more than `worthwhile`
-// bytes are unused, and less and less often while it doesn't help.
+// Trimming a large heap stops the loop for some milliseconds. So it happens only when more than
+// `worthwhile` bytes are unused, and less and less often while it doesn't help.
 #pragma once
 
 #include <cstddef>
