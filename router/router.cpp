@@ -558,6 +558,9 @@ void Router::forget_machines() {
     };
     for (const std::string& machine : machines.sweep(loss_timeout, now_)) {
         traffic_.forget(machine);
+        if (machines.ended_at(machine) != base::never) {
+            stream_transport_.cut_off(machine, {"no-route", machine + " has left the mesh"});
+        }
         if (machines.is_ephemeral(machine) && !records_.roles().own_claims().is_ephemeral) {
             records_.exchange().spread_member(machine);  // for older routers: see Roster
         }

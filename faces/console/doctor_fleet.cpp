@@ -5,6 +5,7 @@
 
 #include "base/report.h"
 #include "envelope/address.h"
+#include "faces/console/causes.h"
 #include "faces/console/doctor_mesh.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
@@ -36,7 +37,8 @@ bool is_event_of_departure(const RouterAnswers& at, const envelope::Json& event)
     const std::string name = text_at(event, "event");
     const envelope::Json& fields = object_at(event, "fields");
     const std::string code = text_at(fields, "code");
-    const bool is_hang_up = code == "EOF" || code == "ECONNRESET" || code == "EPIPE";
+    const bool is_hang_up =
+        cause_at(fields).code == "hang-up" || code == "ECONNRESET" || code == "EPIPE";
     if (name == base::event::handshake_refused) {  // it hasn't said who it is
         const envelope::Json& links = object_at(at.status, "ephemeralLinks");
         return is_hang_up && number_at(links, "open") + number_at(links, "ended") > 0;

@@ -46,6 +46,12 @@ StreamEnds::Opened StreamEnds::connect(const StreamTarget& target, const StreamC
     end->record.is_logged = true;
     if (const base::Result<void> chosen = choose(*end, {target, caller}); !chosen) {
         log_.meter_refused(target.to);
+        // No missing member tells `doctor` of a service that has left with an ephemeral one.
+        if (chosen.error().code == "no-route" && of_.options.keeps_members &&
+            of_.forwarder.table().has_forgotten(target.to)) {
+            of_.forwarder.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
+                                             chosen.error().detail, of_.now);
+        }
         return log_.note_refused(target.to, caller.owner, chosen.error());
     }
     return end;

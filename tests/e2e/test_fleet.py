@@ -2,11 +2,12 @@
 
 import json
 import signal
+import socket
 import sys
 import unittest
 
 from fleet_mesh import PATIENCE, FleetMesh
-from harness import ROOT, SANITIZED, ask_json, time_limit, until
+from harness import BINARY, ROOT, SANITIZED, ask_json, time_limit, until
 
 sys.path.append(str(ROOT / "tests/programs"))
 
@@ -42,6 +43,27 @@ class Fleet(FleetMesh):
         agents[1].popen.terminate()
         self.succeeds(self.at("app", "doctor"))
         self.succeeds(self.at("app", "members"))
+
+    def test_a_server_that_has_left_is_a_finding_only_for_its_callers(self):
+        server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        agent = self.world.process("agent", BINARY, "agent", "--state", self.world.folder / "agent", "--register",
+                                   f"web=tcp://127.0.0.1:{server.getsockname()[1]}",
+                                   env={"JETWAY_JOIN_TOKEN": self.token})
+        until(lambda: self.app.ask("lookup", service="web")["instances"], PATIENCE, "the server")
+        caller = self.world.process("caller", BINARY, "connect", "web", "--socket", self.app.socket)
+        until(lambda: self.app.ask("statistics")["streamEnds"]["events"].get("opened"), what="the stream")
+        self.assertIsNone(agent.end())
+        caller.wanted, caller.expected = True, (caller.wait(PATIENCE),)
+        self.assertNotIn("no way for streams", caller.text())
+        self.has_forgotten_all()
+        self.assertNotEqual(self.at("app", "connect", "web").returncode, 0)
+        self.assertRegex(self.at("hub", "doctor").stdout, "warning  app: 1 connection for web refused")
+
+    def test_a_revoked_machine_leaves_the_metrics(self):
+        self.add("laptop")
+        self.assertIn("laptop", self.get("/metrics"))
+        self.succeeds(self.at("hub", "revoke", "laptop", "--file", self.file("hub")))
+        until(lambda: "laptop" not in self.get("/metrics"), 40, "metrics without laptop", every=0.2)
 
     def test_doctor_notes_the_only_relay(self):
         for _ in range(2):

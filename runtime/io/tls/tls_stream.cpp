@@ -402,7 +402,8 @@ void TlsStream::end_with(base::Bytes last_words, base::Duration at_most) {
 void TlsStream::on_closed(const base::Error& why) {
     if (on_handshake_) {
         refuse(why.code == "EOF"
-                   ? base::Error{"tls", "it closed the connection in the middle of the handshake"}
+                   ? base::Error{"tls", "it closed the connection in the middle of the handshake",
+                                 base::Cause::of("hang-up")}
                    : why);
         return;
     }

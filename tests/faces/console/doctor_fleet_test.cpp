@@ -1,0 +1,60 @@
+#include "faces/console/doctor_fleet.h"
+
+#include <doctest/doctest.h>
+
+#include "base/report.h"
+#include "protocols/enrollment/ephemeral.h"
+
+namespace jetway::console::fleet {
+
+namespace {
+
+std::string worker(int number) {
+    enrollment::Invitation invitation;
+    invitation.name = "gpu-*";
+    return enrollment::ephemeral_name(invitation, std::to_string(number));
+}
+
+}  // namespace
+
+TEST_SUITE("console.doctor_fleet") {
+    TEST_CASE("the same finding of 500 workers takes one entry") {
+        std::vector<RouterAnswers> routers;
+        routers.reserve(500);
+        for (int i = 0; i < 500; ++i) {
+            routers.push_back({.machine = worker(i),
+                               .status = {{"insecure", true}},
+                               .pattern = "gpu-*",
+                               .roles = envelope::Json::array({"gpu"})});
+        }
+        CHECK(fleet_text(routers) == "ephemeral: gpu-* (500)\nrole gpu: gpu-* (500)\n");
+        CHECK(findings_text(examine(routers), 500, false).starts_with("note  gpu-* (500): "));
+    }
+
+    TEST_CASE("a late answer to a worker is no finding, but a call of its service is") {
+        const auto findings = [](const std::string& destination) {
+            RouterAnswers app{.machine = "app"};
+            app.refusals["refusals"][0] = {{"code", "no-route"}, {"destination", destination}};
+            return examine({app}).size();
+        };
+        CHECK(findings("client-7@" + worker(1)) == 0);
+        CHECK(findings("client-7@laptop") == 1);
+        CHECK(findings("render") == 1);
+    }
+
+    TEST_CASE("a broken-off handshake is no finding where ephemeral members link") {
+        const auto findings = [](unsigned links, const char* cause) {
+            RouterAnswers hub{.machine = "hub"};
+            hub.status["ephemeralLinks"]["ended"] = links;
+            hub.events["events"][0] = {{"level", "warning"},
+                                       {"event", base::event::handshake_refused},
+                                       {"fields", {{"code", "tls"}, {"causeCode", cause}}}};
+            return examine({hub}).size();
+        };
+        CHECK(findings(1, "hang-up") == 0);
+        CHECK(findings(0, "hang-up") == 1);
+        CHECK(findings(1, "") == 1);
+    }
+}
+
+}  // namespace jetway::console::fleet
