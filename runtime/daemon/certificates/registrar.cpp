@@ -68,7 +68,7 @@ void Registrar::configure(base::Duration lifetime) {
     }
     ca_made_unix_ms_ = ca_made_unix_ms(issuer->certificate(), members_.folder().path("ca.key"));
     if (unswept_.size() == 1 && io::wall_clock_ms() < ca_made_unix_ms_ + new_mesh_ms) {
-        settled_at_ = {};
+        settled_at_ = std::min(settled_at_, carriers_.loop().now());
     }
 }
 
