@@ -646,7 +646,8 @@ void Router::on_deadline(base::Instant now) {
 // their silence doesn't count.
 void Router::excuse_silence() {
     connections_.for_each([&](Connection& connection) {
-        if (connection.terminal.is_router() && connection.terminal.up()) {
+        if (connection.terminal.is_router() && connection.terminal.up() &&
+            connection.excuses.take(connection.terminal.liveness().last_heard(), now_)) {
             connection.terminal.forgive_silence(now_);
             connections_.list_for_write(connection);
         }

@@ -25,6 +25,9 @@ void Operations::await(const std::function<bool()>& is_done, const std::string& 
     }
     if (is_done()) {
         then();
+    } else if (now >= deadline && stage_.plan.has_low_hop_limit()) {
+        stage_.judge.fail_unless(Exemption::hop_limit, what + " doesn't end");
+        then();
     } else if (now >= deadline) {
         stage_.judge.fail_unless_disturbed(since, what + " doesn't end");
         then();

@@ -21,6 +21,7 @@
 #include "router/connections/open_requests.h"
 #include "router/connections/permissions.h"
 #include "router/connections/protected_callers.h"
+#include "router/connections/silence_excuses.h"
 #include "router/connections/slots.h"
 #include "terminal/terminal.h"
 
@@ -111,6 +112,7 @@ struct Connection {
     std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
     std::uint64_t round_trips_seen = 0;
     bool is_unproxied = false;  // both ends see the same port, so TCP's round trip is the link's
+    SilenceExcuses excuses{};
     std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence
 
     // Only for services and clients.

@@ -202,6 +202,12 @@ void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) 
     count_use(answer);
     answer.send_at =
         now + JobPeers::transfer_timeout(bytes_by_owner_.at(answer.tag.owner), answer.tries++);
+    // A router that has crashed no longer knows which outcomes it has passed on.
+    const std::uint64_t before = std::exchange(answer.sent_to, machine.incarnation());
+    if (answer.may_have_arrived && before != 0 && before != answer.sent_to && !machine.self &&
+        (machine.catalog == nullptr || machine.catalog->continues != before)) {
+        transit.flags = answer.flags |= envelope::flag::possible_duplicate;
+    }
     answer.may_have_arrived = true;
     answer.span = {};
     if (machine.self) {

@@ -41,6 +41,7 @@ struct KeptAnswer {
     bool is_released = false;
     bool is_counted = false;  // Counters has it as done
     std::uint32_t tries = 0;
+    std::uint64_t sent_to = 0;  // the incarnation of the receiver's router, at the last try
     base::Instant kept_at{};
     base::Instant send_at{};
     base::Instant release_deadline = base::never;

@@ -19,6 +19,7 @@
 #include "gossip/routes.h"
 #include "router/connections/arrival.h"
 #include "router/connections/link_kind.h"
+#include "router/connections/silence_excuses.h"
 #include "router/connections/slots.h"
 #include "router/links/fair_queue.h"
 #include "router/links/link_quality.h"
@@ -46,6 +47,7 @@ struct Neighbour {
     terminal::LinkSession session{{}};
     base::Instant since{};             // when its present connection began
     base::Instant dies = base::never;  // when a suspended link is given up
+    SilenceExcuses excuses{};
     std::string why_distrusted;        // while it is suspended until it shows another certificate
     std::uint64_t forwarded = 0;       // envelopes sent in this session
     std::uint64_t resumed = 0;         // how often it was resumed

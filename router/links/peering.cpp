@@ -532,7 +532,9 @@ void Peering::end_suspended(base::Instant now) {
 
 void Peering::forgive_silence(base::Instant now) {
     for (const LinkId id : suspended_) {
-        neighbours_.find(id)->dies = now + of_.options.terminal.dead_after;
+        if (Neighbour& link = *neighbours_.find(id); link.excuses.take(link.since, now)) {
+            link.dies = now + of_.options.terminal.dead_after;
+        }
     }
 }
 

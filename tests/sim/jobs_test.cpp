@@ -55,6 +55,7 @@ struct Farm : Scenario {
     Program::Events events() {
         return {.on_job =
                     [this](const Program::Job& job) {
+                        marked += job.is_duplicate ? 1 : 0;
                         job.is_answer ? outcomes[job.number].push_back(job.error.code)
                                       : void(++runs);
                         return job.is_answer ? base::Duration{} : lengths.at(job.number);
@@ -87,6 +88,7 @@ struct Farm : Scenario {
     std::map<std::uint64_t, base::Duration> lengths;
     std::map<std::uint64_t, std::vector<std::string>> outcomes;
     std::size_t runs = 0;
+    std::size_t marked = 0;
     Program caller{world, app, 1, events()};
     Program worker{world, gpu, 2, events()};
     Program collector{world, store, 3, events()};
@@ -152,6 +154,18 @@ TEST_SUITE("sim.jobs") {
             CHECK(farm.count("") == 2);
             CHECK(farm.count("link-lost") == 2);
         }
+    }
+
+    TEST_CASE("an answer that is repeated after a crash of its receiver's router is marked") {
+        Farm farm(6);
+        farm.submit(seconds(1));
+        REQUIRE(farm.reaches([&] { return farm.outcomes.contains(2); }, seconds(5)));
+        farm.world.crash(store, false);
+        farm.world.start(store, 2'000);
+        farm.pass(seconds(60));
+        REQUIRE(farm.outcomes[2].size() == 2);
+        CHECK(farm.marked == 1);
+        CHECK(farm.at(gpu).calls().jobs().answers().all().empty());
     }
 
     TEST_CASE("jobs outlast a crash of their worker's router, also if they end meanwhile") {

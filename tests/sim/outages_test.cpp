@@ -107,6 +107,20 @@ const std::vector<Place> tutorial = {{.site = 1}, {.site = 2, .servers = {"db"}}
 }  // namespace
 
 TEST_SUITE("sim.outages") {
+    TEST_CASE("a hub that stalls again and again still gives a dead machine up") {
+        for (const bool is_silent : {false, true}) {
+            Sites mesh(tutorial);
+            mesh.world.crash(store, is_silent);
+            for (int stall = 0; stall < 30; ++stall) {
+                REQUIRE(mesh.answers(app, "echo@m0", seconds(5)));
+                mesh.world.pause(hub, seconds(4));
+                mesh.pass(seconds(5));
+            }
+            CHECK(mesh.at(hub).neighbours().to("m2") == nullptr);
+            CHECK(mesh.at(hub).neighbours().to("m1") != nullptr);
+        }
+    }
+
     TEST_CASE("a keystroke doesn't wait behind other machines' copies on a thin link") {
         constexpr HostId typist = 22;
         std::vector<std::pair<MachineId, MachineId>> star;
