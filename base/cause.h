@@ -13,6 +13,7 @@ namespace jetway::base {
 
 namespace cause {
 inline constexpr const char* access_rule = "access-rule";
+inline constexpr const char* hang_up = "hang-up";
 inline constexpr const char* own_certificate_refused = "own-certificate-refused";
 inline constexpr const char* revoked = "revoked";
 inline constexpr const char* storage = "storage";

@@ -38,6 +38,11 @@ public:
             if (member_.router.log_level != "error") {
                 complain("connected as " + name_ + ", with JETWAY_SOCKET=" + member_.router.socket);
             }
+            for (const router::ConfiguredService& service : router.options().services) {
+                if (const auto why = router.options().access.why_not_offer(service.name, name_)) {
+                    complain("warning: the server of --register gets no calls, because " + *why);
+                }
+            }
             notify_supervisor(member_.supervisor, AgentNotice::ready);
         }
         if (now == started_at_ || (!router.gossip().links().empty() && !has_expired())) {
@@ -91,6 +96,36 @@ private:
     base::Instant heard_at_ = base::never;
     base::Instant check_at_ = base::never;
     base::Duration check_delay_{};
+};
+
+// After the command's end, the router is still the owner of the jobs that the command has sent, and
+// may keep answers through an outage.
+class UnfinishedJobs {
+public:
+    bool operator()(const router::Router& router, base::Instant now) {
+        since_ = std::min(since_, now);
+        const router::JobKeeper& keeper = router.calls().jobs();
+        const auto is_awaited = [](const auto& job) {
+            return !job.second.is_cancelled && job.second.request.is_hairpin();
+        };
+        const bool has_jobs =
+            router.calls().pools().waiting() > 0 ||
+            std::ranges::any_of(keeper.owned().jobs(), is_awaited) ||
+            (keeper.answers().has_one_under_way() && now < since_ + answer_timeout);
+        if (has_jobs && now >= since_ + notice_delay && !std::exchange(has_said_, true)) {
+            complain(
+                "the command has ended, and the agent waits for the outcomes of its jobs. "
+                "SIGTERM or Ctrl-C gives them up");
+        }
+        return has_jobs;
+    }
+
+private:
+    static constexpr base::Duration notice_delay = std::chrono::seconds(2);
+    static constexpr base::Duration answer_timeout = std::chrono::minutes(1);
+
+    base::Instant since_ = base::never;
+    bool has_said_ = false;
 };
 
 // A host name can have addresses that this machine lacks.
@@ -225,6 +260,7 @@ int AgentMember::run_router(bool is_restart) const {
     daemon::RunOptions options = router;
     options.file = agent_router_file;
     options.watch = AgentWatch(*this, *certificate);
+    options.is_needed = UnfinishedJobs();
     options.level_of = level_for_agent;
     return daemon::run(options);
 }

@@ -142,6 +142,8 @@ private:
 
     void on_signal(const siginfo_t& signal) {
         const int number = signal.si_signo;
+        const bool is_stop =
+            number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
         if (number == SIGCHLD) {
             reap();
         } else if (number >= SIGRTMIN) {
@@ -149,8 +151,11 @@ private:
                 on_notice(number);
             }
         } else if (command_ != 0) {
+            is_stop_wanted_ = is_stop_wanted_ || (is_stop && number != SIGHUP);
             pass_on(signal);
-        } else if (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT) {
+        } else if (is_stop && is_finishing_) {
+            stop_next();
+        } else if (is_stop) {
             end({plan_.command.empty() ? exit_yes : exit_by_signal + number});
         }
     }
@@ -172,8 +177,10 @@ private:
                 WIFEXITED(status) ? WEXITSTATUS(status) : exit_by_signal + WTERMSIG(status);
             if (child == command_) {
                 command_ = 0;
+                is_finishing_ = !end_ && !is_stop_wanted_;
                 end_ = end_.value_or(AgentEnd{code});
-                stop_next();
+                send(check_, SIGKILL);
+                is_finishing_ ? send(router_, SIGUSR1) : stop_next();
             } else if (child == router_ || child == check_) {
                 const bool is_router = child == router_;
                 (is_router ? router_ : check_) = 0;
@@ -218,6 +225,7 @@ private:
 
     // The command ends first, so that the router can deliver its last messages.
     void stop_next() {
+        is_finishing_ = false;
         send(check_, SIGKILL);
         send(command_ != 0 ? command_ : router_, SIGTERM);
         deadline_ = Clock::now() + stop_timeout;
@@ -242,6 +250,8 @@ private:
     pid_t check_ = 0;
     pid_t command_ = 0;
     bool is_ready_ = false;
+    bool is_stop_wanted_ = false;
+    bool is_finishing_ = false;  // the command has ended, and the router follows its jobs
     std::optional<AgentEnd> end_;
     std::optional<Clock::time_point> deadline_;
     std::vector<Clock::time_point> restarts_;

@@ -199,7 +199,12 @@ int run_roles(const RolesOptions& options) {
     if (!is_done) {
         return fail_setup(is_done.error());
     }
-    if (!*is_done) {
+    if (!*is_done && member->claims.is_ephemeral) {
+        complain(member->name +
+                 " is unreachable, so its roles are unknown. Check the spelling: only these have "
+                 "ended: " +
+                 name_list(options.removed));
+    } else if (!*is_done) {
         complain(member->name +
                  " is unreachable: removed roles have ended, and it gets its new certificate when "
                  "it is back");

@@ -38,7 +38,7 @@ bool is_event_of_departure(const RouterAnswers& at, const envelope::Json& event)
     const envelope::Json& fields = object_at(event, "fields");
     const std::string code = text_at(fields, "code");
     const bool is_hang_up =
-        cause_at(fields).code == "hang-up" || code == "ECONNRESET" || code == "EPIPE";
+        cause_at(fields).code == base::cause::hang_up || code == "ECONNRESET" || code == "EPIPE";
     if (name == base::event::handshake_refused) {  // it hasn't said who it is
         const envelope::Json& links = object_at(at.status, "ephemeralLinks");
         return is_hang_up && number_at(links, "open") + number_at(links, "ended") > 0;

@@ -31,6 +31,14 @@ std::string losses_of(const OwnedJob& job) {
            " (" + names + ")";
 }
 
+// The answer of such a machine would be refused. Its roles are known only with its catalog.
+bool is_excluded(const JobPeers& peers, const SentAttempt& attempt) {
+    return peers.is_sound(attempt.machine) &&
+           peers.table().machine(attempt.machine)->catalog != nullptr &&
+           attempt.machine != peers.options().machine &&
+           !peers.options().access.may_offer(attempt.request.service, attempt.machine);
+}
+
 }  // namespace
 
 bool OwnedJobs::has_room() const {
@@ -312,6 +320,7 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     });
     base::Instant next = base::never;
     std::vector<JobId> silent;
+    std::vector<JobId> excluded;
     for (auto& [id, attempt] : attempts_) {
         if (attempt.is_abandoned) {
             if (is_beat && peers_.is_reachable(attempt.machine)) {
@@ -338,9 +347,14 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
                      peers_.lost_at(attempt.machine, attempt.heard_at, job.loss_timeout));
         if (now >= lost_at) {
             silent.push_back(attempt.ticket.job);
+        } else if (is_beat && is_excluded(peers_, attempt)) {
+            excluded.push_back(attempt.ticket.job);
         } else {
             next = std::min(next, lost_at);
         }
+    }
+    for (const JobId id : excluded) {
+        lose(id, "its worker's machine may no longer offer the service", false, now);
     }
     for (const JobId id : silent) {
         const std::string& machine = attempts_.at(jobs_.at(id).attempt).machine;

@@ -30,6 +30,8 @@ struct RunOptions {
     std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
     // It may give an event another level in the log.
     std::function<base::Report::Level(const base::Report&)> level_of{};
+    // With this function, SIGUSR1 stops the router as soon as the function returns false.
+    std::function<bool(const router::Router&, base::Instant now)> is_needed{};
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the

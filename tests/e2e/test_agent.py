@@ -72,6 +72,45 @@ class AgentMesh(AppliedMesh):
         self.assertEqual(list(self.place.iterdir()), [])
 
 
+class Jobs(AgentMesh):
+    def setUp(self) -> None:
+        super().setUp()
+        self.init()
+        self.succeeds(self.apply("services: [{name: work, policy: pool, wait: 10m, reruns: 1}]\n"
+                                 "access: {work: {offer: [role:gpu]}}\n"))
+        self.results: list[object] = []
+        self.world.serve(self.routers["hub"], "collect", handler=lambda answer: self.results.append(answer.data))
+
+    def sender(self) -> Process:
+        agent = self.agent(self.ephemeral(), "--", BINARY, "send", "work", "job", "--reply-to", "collect")
+        until(lambda: "waits for the outcomes" in agent.text(), 30, "the agent's wait")
+        return agent
+
+    def test_the_agent_follows_a_job_of_its_command_past_a_worker_that_loses_its_role(self) -> None:
+        sender = self.sender()
+        token = self.ephemeral("--role", "gpu", "--uses", 2)
+        began = self.world.folder / "began"
+        stuck = self.agent(token, "--", BINARY, "serve", "work", "--exec", f"touch {began}; tail -f /dev/null")
+        until(began.exists, 30, "the first attempt")
+        self.succeeds(self.at("hub", "roles", self.name_of(stuck), "--remove", "gpu", "--file", self.file("hub")))
+        self.agent(token, *ECHO)
+        self.ends_with(sender, 0)
+        self.assertEqual(until(lambda: self.results), ["job"])
+
+    def test_a_signal_ends_the_wait_for_a_job(self) -> None:
+        sender = self.sender()
+        sender.signal(signal.SIGTERM)
+        self.ends_with(sender, 0)
+
+    def test_a_request_that_nobody_awaits_does_not_delay_the_end(self) -> None:
+        request = [BINARY, "request", "work", "job", "--timeout", "10m"]
+        self.ends_with(self.agent(self.ephemeral(), "--", "timeout", "--foreground", "-s", "KILL", 1, *request), 137)
+
+    def test_a_forbidden_server_is_reported(self) -> None:
+        done = self.run_agent(self.ephemeral(), "--register", f"work=tcp://{self.free_address()}", "--", "true")
+        self.assertIn("gets no calls, because", done.stderr)
+
+
 class Command(AgentMesh):
     def test_the_command_knows_the_mesh_and_its_last_message_arrives(self) -> None:
         self.mesh_with_db()

@@ -403,7 +403,7 @@ void TlsStream::on_closed(const base::Error& why) {
     if (on_handshake_) {
         refuse(why.code == "EOF"
                    ? base::Error{"tls", "it closed the connection in the middle of the handshake",
-                                 base::Cause::of("hang-up")}
+                                 base::Cause::of(base::cause::hang_up)}
                    : why);
         return;
     }
