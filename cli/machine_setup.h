@@ -59,7 +59,7 @@ std::string ca_folder_of(const config::MachineConfig& machine, const std::string
 
 struct CaPlace {
     std::string folder;
-    std::string issuer;  // `security.issuer`; may be empty
+    std::string issuer;         // `security.issuer`; may be empty
     base::Duration lifetime{};  // `security.lifetime`
 };
 // The folder `certs`, or else that of the deployment file. On failure it prints why, and sets

@@ -52,8 +52,9 @@ base::Result<RevocationOrder> order_by_name(RevocationOrder order, const std::st
     // Routers before 0.3.0 would lock that machine out, and the others wouldn't.
     for (const auto& [machine, certificate] : folder.certificates()) {
         if (std::ranges::count(certificate.hosts, base::lower_case(name)) > 0) {
-            return base::Error{"usage", name + " is a host name of the machine " + machine +
-                                            ": expected the name of a machine"};
+            return base::Error{"usage", (name + " is a host name of the machine ")
+                                            .append(machine)
+                                            .append(": expected the name of a machine")};
         }
     }
     order.lifetime = {};

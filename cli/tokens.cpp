@@ -265,18 +265,20 @@ void add_tokens(CLI::App& verb, Context& context) {
         "  sudo jetway tokens --cancel 3f9a61c07b2e\n"
         "  sudo jetway tokens --cancel 3f9a61c07b2e --lock-out");
     const auto options = std::make_shared<TokensOptions>();
-    CLI::Option* cancel =
-        verb.add_option_function<std::string>(
-                "--cancel", [options](const std::string& given) { options->cancelled = given; },
-                "admit no more machines with this token")
-            ->type_name("ID");
+    CLI::Option* cancel = verb.add_option("--cancel", options->cancelled.emplace(),
+                                          "admit no more machines with this token")
+                              ->type_name("ID");
     verb.add_flag("--lock-out", options->lock_out, "also revoke all machines that joined with it")
         ->needs(cancel);
     verb.add_flag("--json", options->json, "print the list as JSON")->excludes(cancel);
     add_file_option(verb, options->file);
     add_router_options(verb, options->router);
-    verb.callback(
-        [options, &context] { context.exit_code = run_tokens(*options, context.colour); });
+    verb.callback([options, cancel, &context] {
+        if (cancel->count() == 0) {
+            options->cancelled.reset();
+        }
+        context.exit_code = run_tokens(*options, context.colour);
+    });
 }
 
 }  // namespace jetway::cli

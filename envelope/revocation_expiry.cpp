@@ -19,8 +19,8 @@ std::string expiry_field(std::int64_t seconds) {
 // Returns 0 if the field isn't a decimal number.
 std::int64_t read_expiry_field(std::string_view field) {
     std::int64_t seconds = 0;
-    const char* end = field.data() + field.size();
-    return std::from_chars(field.data(), end, seconds).ptr == end ? seconds : 0;
+    const auto read = std::from_chars(field.data(), field.data() + field.size(), seconds);
+    return read.ptr == field.data() + field.size() ? seconds : 0;
 }
 
 }  // namespace

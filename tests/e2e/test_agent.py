@@ -78,8 +78,7 @@ class Jobs(AgentMesh):
         self.init()
         self.succeeds(self.apply("services: [{name: work, policy: pool, wait: 10m, reruns: 1}]\n"
                                  "access: {work: {offer: [role:gpu]}}\n"))
-        self.results: list[object] = []
-        self.world.serve(self.routers["hub"], "collect", handler=lambda answer: self.results.append(answer.data))
+        self.collector = self.routers["hub"].client("collect")
 
     def sender(self) -> Process:
         agent = self.agent(self.ephemeral(), "--", BINARY, "send", "work", "job", "--reply-to", "collect")
@@ -90,12 +89,14 @@ class Jobs(AgentMesh):
         sender = self.sender()
         token = self.ephemeral("--role", "gpu", "--uses", 2)
         began = self.world.folder / "began"
-        stuck = self.agent(token, "--", BINARY, "serve", "work", "--exec", f"touch {began}; tail -f /dev/null")
+        stuck = self.agent(token, "--", BINARY, "serve", "work", "--shutdown-timeout", "100ms",
+                           "--exec", f"touch {began}; tail -f /dev/null")
+        stuck.expected = (0, 1)  # it may give its job up at the end
         until(began.exists, 30, "the first attempt")
         self.succeeds(self.at("hub", "roles", self.name_of(stuck), "--remove", "gpu", "--file", self.file("hub")))
         self.agent(token, *ECHO)
         self.ends_with(sender, 0)
-        self.assertEqual(until(lambda: self.results), ["job"])
+        self.assertEqual(self.collector.receive().data, "job")
 
     def test_a_signal_ends_the_wait_for_a_job(self) -> None:
         sender = self.sender()
