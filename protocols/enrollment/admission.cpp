@@ -354,8 +354,10 @@ base::Result<RoleChange> change_roles(const Member& member, const std::vector<st
 
 bool can_forget(const Member& member, std::int64_t confirmed_time, const Facts& facts) {
     // Routers before 0.3.0 ignore the revocation of a token, so the member needs one of its own.
+    // A certificate of those releases names no token, and an upgrade leaves it in place.
     const bool has_ended =
-        member.validity.from < facts.name_revoked_before(member.name) ||
+        (!member.claims.token.empty() &&
+         member.validity.from < facts.name_revoked_before(member.name)) ||
         member.validity.until < std::min(confirmed_time, facts.now) - kept_after_expiry;
     return has_ended && facts.presence(member.name) == Presence::unknown;
 }

@@ -169,8 +169,12 @@ machines:
     def test_init_can_start_again_as_its_errors_say(self):
         init = f"jetway init --address {ADDRESS}:9001"
         self.shell(init)
-        for words, remedy in (("Move it away", f"mv {FILE} /root/"),
-                              ("Move it away", "mv /var/lib/jetway/certs /root/mesh"),
+        pid = "systemctl show --value --property MainPID jetway"
+        before = self.shell(pid)
+        self.assertIn("Nothing has changed.", self.shell(init))
+        self.assertEqual(self.shell(pid), before)
+        self.shell(f"mv {FILE} /root/")
+        for words, remedy in (("Move it away", "mv /var/lib/jetway/certs /root/mesh"),
                               ("systemctl stop jetway.socket jetway", "systemctl stop jetway.socket jetway")):
             self.assertIn(words, self.shell(f"! {init} 2>&1"))
             self.shell(remedy)
