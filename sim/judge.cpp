@@ -49,8 +49,8 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
     const auto has_left = [&](const Instance& instance) {
         return std::ranges::any_of(incidents, [&](const Incident* one) {
             // A pool keeps its jobs for the successor of a worker.
-            return one->effect == Effect::instance_left && one->host == instance.host &&
-                   failure.sent <= one->end &&
+            return (one->effect == Effect::instance_left || one->fault == Fault::drain) &&
+                   one->host == instance.host && failure.sent <= one->end &&
                    (one->worker == 0 || (one->worker == instance.worker && !failure.is_job));
         });
     };
