@@ -328,6 +328,7 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now, bool o
         idle_budgets_.take(machine, now);
         return;
     }
+    peer->second.no_way = false;  // the new way may be full for a while, as when a tunnel opens
     peer->second.budget = {};
     peer->second.measure = {};
     for (const StreamId id : peer->second.streams) {
