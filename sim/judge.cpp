@@ -46,12 +46,15 @@ bool has_effect_at_an_end(const std::vector<const Incident*>& incidents, Effect 
 }
 
 bool has_no_instance_left(const Failure& failure, const std::vector<const Incident*>& incidents) {
+    // A simulated router takes no connection while it waits for the CPU, so a successor can be late.
+    const bool awaits_successor =
+        failure.is_job && std::ranges::count(incidents, Fault::overload, &Incident::fault) == 0;
     const auto has_left = [&](const Instance& instance) {
         return std::ranges::any_of(incidents, [&](const Incident* one) {
             // A pool keeps its jobs for the successor of a worker.
             return (one->effect == Effect::instance_left || one->fault == Fault::drain) &&
                    one->host == instance.host && failure.sent <= one->end &&
-                   (one->worker == 0 || (one->worker == instance.worker && !failure.is_job));
+                   (one->worker == 0 || (one->worker == instance.worker && !awaits_successor));
         });
     };
     // The answers to a hairpin, and to a client without a session, go to a service.

@@ -10,6 +10,7 @@ namespace {
 
 constexpr base::Duration slow_queue_delay = std::chrono::milliseconds(500);
 constexpr base::Duration fast_batch_time = std::chrono::milliseconds(20);
+constexpr std::size_t first_frame_factor = 9;  // so the limit is above that of relayed frames
 constexpr std::size_t batch_bytes_max = std::size_t{1} << 20U;
 
 bool takes_batch(const Connection* connection) {
@@ -37,15 +38,21 @@ bool StreamQueues::measure(const terminal::Terminal& to, base::Instant now) {
 
 bool StreamQueues::push(const terminal::Terminal& to, const envelope::Header& header,
                         base::ByteView head, base::ByteView data, std::size_t most) {
-    if (to.output().size() + bytes(to.id()) + head.size() + data.size() > most) {
-        return false;
-    }
     Frame frame{
         {"", std::string(header.pin)}, header.flags, header.hops, {head.begin(), head.end()}};
     base::append(frame.body, data);
     if (const std::optional<streams::Message> message =
             streams::read_message(frame.body, nullptr)) {
         frame.pair.first = message->machine;
+    }
+    // Only this router's own frames have a head. One of each pair gets more room, so that relayed
+    // frames can't starve them.
+    const auto found = queues_.find(to.id());
+    const bool is_first = !head.empty() && (found == queues_.end() ||
+                                            !found->second.last_finish.contains(frame.pair));
+    if (to.output().size() + bytes(to.id()) + frame.body.size() >
+        (is_first ? first_frame_factor * most : most)) {
+        return false;
     }
     Queue& queue = queues_[to.id()];
     std::uint64_t& finish = queue.last_finish[frame.pair];
