@@ -51,10 +51,13 @@ void Streams::settle_pending_reset(Stream& stream) {
         reader_sends ? blocked_writer_timeout : slow_reader_timeout;
     // On a congested path, the stream's turn may come only after a round trip for each other stream.
     const base::Duration round_trip = stream.peer->budget.round_trip();
+    // Two ends that both reset make no progress, so the long timeout of tunnels doesn't apply.
+    const base::Duration path_timeout = stream.has_outage_timeout()
+                                            ? timeout_for(stream)
+                                            : std::min(timeout_for(stream), 4 * options_.patience);
     const auto turns = static_cast<int>(stream.peer->streams.size());
-    const base::Duration timeout = waits_for_reader
-                                       ? reader_timeout + 2 * round_trip
-                                       : timeout_for(stream) + (2 + turns) * round_trip;
+    const base::Duration timeout = waits_for_reader ? reader_timeout + 2 * round_trip
+                                                    : path_timeout + (2 + turns) * round_trip;
     if (left > 0 && reset.checked_at - reset.progress_at < timeout) {
         const base::Instant next = reset.checked_at + progress_check_interval;
         deadlines_.set(stream.end.number(), stream.deadline, std::min(stream.deadline, next));
