@@ -29,7 +29,7 @@ struct Member {
 
 enum class Presence : std::uint8_t { unknown, missing, reachable };
 
-// What the issuer knows. The defaults describe an empty mesh. Look-ups ignore letter case.
+// The issuer decides by these facts. The defaults describe an empty mesh. Look-ups ignore case.
 struct Facts {
     template <typename T>
     using Lookup = std::function<T(const std::string&)>;

@@ -83,7 +83,7 @@ bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
             std::ranges::all_of(view.routes, gossip::crosses_backup, &gossip::LearnedRoute::cost)) {
             continue;
         }
-        // Nobody dials an ephemeral machine, and its coming and going must change no links.
+        // Discovery skips ephemeral machines, so their starts and stops change no other links.
         if (view.catalog != nullptr && view.catalog->ephemeral && view.machine != mesh_.self) {
             continue;
         }

@@ -26,7 +26,8 @@ public:
     bool is_slow(const terminal::Terminal& to, base::Instant now) {
         return (!queues_.empty() || to.output().size() > batch_bytes_min) && measure(to, now);
     }
-    // Returns false if more than `most` bytes would wait.
+    // Returns false if more than `most` bytes would wait. This router's own frames may exceed that
+    // limit by one frame for each machine.
     bool push(const terminal::Terminal& to, const envelope::Header& header, base::ByteView head,
               base::ByteView data, std::size_t most);
 

@@ -17,7 +17,7 @@
 
 namespace jetway::router {
 
-// What the issuer knows of the certificates that a revocation covers. Times are in seconds.
+// The issuer describes the certificates that a revocation covers here. Times are in seconds.
 struct Coverage {
     std::vector<PeerCertificate> known{};
     std::int64_t lifetime = 0;    // of those that a restored issuer doesn't know; 0 if unknown

@@ -1,4 +1,4 @@
-// Nothing in a router grows with the number of ephemeral members that have left.
+// These tests check that a router forgets the ephemeral members that have left.
 #include <doctest/doctest.h>
 
 #include "protocols/enrollment/ephemeral.h"
