@@ -74,7 +74,8 @@ def main():
     if options.all:
         os.environ["JETWAY_LONG"] = "1"
     default, extra = ([parts[name] for name in parts if name in options.parts] for parts in (DEFAULT, EXTRA))
-    if not options.no_build and (code := subprocess.call([ROOT / "scripts/setup", *([] if extra else ["--test"])])):
+    installs = not options.no_build and "JETWAY_IN_BUILD_ENV" not in os.environ  # scripts/build-env has installed
+    if installs and (code := subprocess.call([ROOT / "scripts/setup", *([] if extra else ["--test"])])):
         return code
     run = Run(options.no_build)
     if options.prepare:

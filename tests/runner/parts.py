@@ -237,6 +237,7 @@ EXTRA = {
     "released-tests": Part(released_tests, ("release", "released-tests"), mostly_waits=True),
     "benchmarks": Part(lambda: [Job("costs", ["tests/bench/costs"], counts.python)], ("benchmarks",)),
     "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
+    "build-env": Part(lambda: [python_job("tests/packages", "from_empty_clone.py", 3 * HOUR)], ()),
     "soak": Part(soak, ("benchmarks",)),
 }
 QUICK = [DEFAULT["units"], Part(lambda: [simulation(150, "--first", "1")])]
