@@ -489,8 +489,13 @@ std::string web_text(const Address& address) {
 
 std::vector<Address> insecure_listeners(const MachineConfig& machine) {
     std::vector<Address> found;
-    const auto look_at = [&found](const Address& address) {
-        if (!address.is_unix_socket() && !address.is_encrypted() &&
+    std::set<const Address*> guarded;
+    if (!machine.trusted_networks.empty()) {
+        for_each_guarded_listener(machine,
+                                  [&guarded](const Address& one) { guarded.insert(&one); });
+    }
+    const auto look_at = [&](const Address& address) {
+        if (!guarded.contains(&address) && !address.is_unix_socket() && !address.is_encrypted() &&
             !is_loopback_host(address.host)) {
             found.push_back(address);
         }
@@ -505,9 +510,16 @@ std::optional<std::string> insecure_problem(const MachineConfig& machine) {
     if (open.empty() || machine.insecure) {
         return std::nullopt;
     }
+    std::string alternative;
+    for_each_guarded_listener(machine, [&](const Address& address) {
+        if (address == open.front()) {
+            alternative = ". To admit only containers, name their bridge in `trusted_networks`";
+        }
+    });
     return machine.name + " would listen on " + open.front().text() +
            " without encryption, and other machines can reach that address. If you trust the "
-           "network, write `insecure: true` in the file or use --insecure";
+           "network, write `insecure: true` in the file or use --insecure" +
+           alternative;
 }
 
 namespace {

@@ -154,6 +154,7 @@ struct NamesConfig {
     bool endpoints = false;  // answers have the addresses of instances, and not those of doors
     base::Duration ttl = std::chrono::seconds(5);
     std::string doors = "127.192.0.0/10";  // the range for the addresses of services
+    std::vector<Address> proxy{};          // where SOCKS5 and HTTP proxy requests are served
 
     friend bool operator==(const NamesConfig&, const NamesConfig&) = default;
 };
@@ -213,6 +214,7 @@ struct MachineConfig {
     // Each `domain` of the file with its service, of all machines. May be null.
     std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
     std::set<std::string, std::less<>> written{};  // the paths of the settings that the file has
+    std::vector<std::string> trusted_networks{};   // see config/trusted_networks.h
 };
 
 struct Deployment {
@@ -239,7 +241,7 @@ Checked parse_deployment(std::string_view text);
 router::Options router_options(const MachineConfig& machine);
 
 // The addresses beyond loopback where this machine would listen without TLS. The router starts with
-// them only if it has `insecure: true` or --insecure.
+// them only if it has `insecure: true` or --insecure. Those that `trusted_networks` guards don't count.
 std::vector<Address> insecure_listeners(const MachineConfig& machine);
 
 // Says why the router doesn't start with them. Nothing if there are none, or if the file allows

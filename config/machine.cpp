@@ -28,6 +28,10 @@ public:
         config().place = name.place;
         config().router.machine = name.text;
         read_settings(section_, config());
+        for (const Address& proxy : config().names.proxy) {
+            const YamlNode* names = section_.find("names");
+            listeners_.add(proxy.place(), (names != nullptr ? *names : name).place, "the address");
+        }
         if (const YamlNode* services = section_.find("services")) {
             config().router.services = read_services(*services, config().router.check, problems_);
         }
@@ -82,13 +86,7 @@ private:
             problems_.add(item.place, "expected `listen`, an address here, and `to`, a service");
             return;
         }
-        auto address = read_forward_address(*listen);
-        if (address && (address->is_encrypted() || address->is_websocket())) {
-            problems_.add(listen->place,
-                          "programs connect here without a layer of Jetway: expected "
-                          "`host:port` or `unix:///path`");
-            return;
-        }
+        auto address = read_program_address(*listen, problems_);
         auto to = section.read_text("to", "`service` or `service@machine`", envelope::max_address);
         if (to && (!envelope::valid_address(envelope::split_port(*to).address) ||
                    envelope::split_address(envelope::split_port(*to).address).everywhere())) {
@@ -100,14 +98,6 @@ private:
         if (address && to && listeners_.add(address->place(), listen->place, "the address")) {
             config().forwards.push_back({std::move(*address), std::move(*to)});
         }
-    }
-
-    // A port alone is one of loopback, as for `jetway forward`.
-    std::optional<Address> read_forward_address(YamlNode node) {
-        if (base::parse_count(node.text)) {
-            node.text.insert(0, "127.0.0.1:");
-        }
-        return listen_address_of(std::move(node), problems_);
     }
 
     Address::Scheme network_scheme() {
@@ -365,6 +355,20 @@ private:
 };
 
 }  // namespace
+
+std::optional<Address> read_program_address(YamlNode node, Problems& problems) {
+    if (base::parse_count(node.text)) {
+        node.text.insert(0, "127.0.0.1:");
+    }
+    std::optional<Address> address = listen_address_of(node, problems);
+    if (address && (address->is_encrypted() || address->is_websocket())) {
+        problems.add(node.place,
+                     "programs connect here without a layer of Jetway: expected "
+                     "`host:port` or `unix:///path`");
+        return std::nullopt;
+    }
+    return address;
+}
 
 MachineDraft read_machine(const YamlNode& name, const YamlNode& body, const MachineConfig& defaults,
                           Problems& problems) {

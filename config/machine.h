@@ -50,6 +50,22 @@ LocalRules read_local_rules(const Section& terminal, bool unix_socket);
 // `announce` of a network terminal.
 gossip::AnnounceRules read_announce_rules(const YamlNode& node, Problems& problems);
 
+// Where unchanged programs connect: `host:port`, `unix:///path`, or a port of loopback.
+std::optional<Address> read_program_address(YamlNode node, Problems& problems);
+
+// Visits the listeners that `trusted_networks` guards.
+template <typename Machine, typename Visit>
+void for_each_guarded_listener(Machine& machine, const Visit& visit) {
+    for (auto& forward : machine.forwards) {
+        visit(forward.listen);
+    }
+    for (auto* addresses : {&machine.names.listen, &machine.names.proxy}) {
+        for (auto& address : *addresses) {
+            visit(address);
+        }
+    }
+}
+
 // Visits every address in the file where this machine listens, except those for neighbours.
 template <typename Machine, typename Visit>
 void for_each_listener(Machine& machine, const Visit& visit) {
@@ -61,12 +77,7 @@ void for_each_listener(Machine& machine, const Visit& visit) {
             visit(terminal.address);
         }
     }
-    for (auto& forward : machine.forwards) {
-        visit(forward.listen);
-    }
-    for (auto& names : machine.names.listen) {
-        visit(names);
-    }
+    for_each_guarded_listener(machine, visit);
     for (auto& ninep : machine.ninep) {
         visit(ninep.address);
     }

@@ -16,6 +16,7 @@
 #include "base/units.h"
 #include "config/machine.h"
 #include "config/settings.h"
+#include "config/trusted_networks.h"
 #include "envelope/address.h"
 #include "protocols/http/proxy.h"
 
@@ -150,6 +151,34 @@ struct Addresses {
             }
         }
         return addresses;
+    }
+};
+
+struct ProgramAddresses {
+    static std::string values() { return "list of ports, `host:port` or `unix:///path`"; }
+    static std::string text(const std::vector<Address>& value) { return Addresses::text(value); }
+    static std::optional<std::vector<Address>> read(const Section& section, std::string_view name) {
+        const YamlNode* list = section.find(name);
+        if (list == nullptr) {
+            return std::nullopt;
+        }
+        std::vector<Address> addresses;
+        for (const YamlNode& item : one_or_list_of(*list, "a " + values(), section.problems())) {
+            if (auto address = read_program_address(item, section.problems())) {
+                addresses.push_back(std::move(*address));
+            }
+        }
+        return addresses;
+    }
+};
+
+struct Networks {
+    static std::string values() { return "list of interfaces, IP addresses and ranges"; }
+    static std::string text(const std::vector<std::string>& value) { return joined(value); }
+    static auto read(const Section& section, std::string_view name) {
+        return section.read_list(
+            name, {"an interface such as `docker0`, or a range such as `172.17.0.0/16`",
+                   is_network_entry});
     }
 };
 

@@ -64,6 +64,9 @@ std::vector<Setting> make_settings() {
         setting("insecure", Boolean{}, FIELD(insecure),
                 "The router may listen beyond loopback without encryption and authentication. "
                 "Otherwise it does not start there. `run --insecure` does the same."),
+        setting("trusted_networks", Networks{}, FIELD(trusted_networks),
+                "DNS, virtual IPs, forwards and `names.proxy` serve only this machine and "
+                "[these networks](names.md#containers), and need no `insecure`."),
         setting(
             "security.certificates", Text{"the path of a folder"}, FIELD(security.certificates),
             "The folder with `ca.pem`, `MACHINE.pem` and `MACHINE.key`, as `jetway certs` makes "
@@ -113,6 +116,8 @@ std::vector<Setting> make_settings() {
                 "Where the router serves the [`/svc` tree](svc.md), besides its own Unix socket."),
         setting("names.listen", Addresses{.listens = true}, FIELD(names.listen),
                 "Where this machine answers [DNS queries](names.md) about services."),
+        setting("names.proxy", ProgramAddresses{}, FIELD(names.proxy),
+                "Where a [SOCKS5 and HTTP proxy](names.md#without-root) leads to services."),
         setting("names.domain", Domain{}, FIELD(names.domain),
                 "The domain of the services: `db` is `db.mesh.internal`."),
         setting("names.domains", Names{}, FIELD(names.domains),
@@ -365,11 +370,14 @@ void check_together(const Section& section, const MachineConfig& machine) {
         }
     }
     const base::Result<base::Ipv4Range> doors = base::parse_ipv4_range(machine.names.doors);
-    if (section.find("names") != nullptr && doors && doors->first >> 24U != 127 &&
-        !machine.insecure) {
-        problems.add(section.find("names")->place,
+    const YamlNode* exposing =
+        section.find(section.find("names") != nullptr ? "names" : "trusted_networks");
+    if (exposing != nullptr && doors && doors->first >> 24U != 127 && !machine.insecure &&
+        machine.trusted_networks.empty()) {
+        problems.add(exposing->place,
                      "`doors` has addresses that other machines can reach, without encryption: if "
-                     "you trust the network, write `insecure: true` into the file");
+                     "you trust the network, write `insecure: true` into the file. To admit only "
+                     "containers, name their bridge in `trusted_networks`");
     }
     if (const YamlNode* node = section.find("ingress")) {
         const IngressConfig& ingress = machine.ingress;

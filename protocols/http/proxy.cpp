@@ -104,18 +104,30 @@ bool bypasses_proxy(std::string_view patterns, const std::string& host, std::uin
     return base::is_loopback_host(host);
 }
 
-bool is_bypass_pattern(std::string_view pattern) {
-    const std::size_t slash = std::min(pattern.find('/'), pattern.size());
-    const std::size_t bits = address_bits(std::string(pattern.substr(0, slash))).size();
-    if (slash < pattern.size()) {
-        std::size_t length = SIZE_MAX;
-        const char* end = pattern.data() + pattern.size();
-        return std::from_chars(pattern.data() + slash + 1, end, length).ptr == end && bits > 0 &&
-               length <= bits;
+bool is_address_range(std::string_view text) {
+    const std::size_t slash = text.find('/');
+    const std::size_t bits = address_bits(std::string(text.substr(0, slash))).size();
+    if (bits == 0 || slash == std::string_view::npos) {
+        return bits > 0;
     }
-    const std::string host(pattern.substr(std::min(pattern.find_first_not_of("*."), slash)));
-    return pattern == "*" || bits > 0 || base::parse_address(host) ||
-           base::parse_address(host + ":1");
+    std::size_t length = SIZE_MAX;
+    const char* end = text.data() + text.size();
+    return std::from_chars(text.data() + slash + 1, end, length).ptr == end && length <= bits;
+}
+
+bool range_contains(std::string_view range, const std::string& host) {
+    const std::string bits = address_bits(host);
+    return !bits.empty() && is_in_range(range, bits);
+}
+
+bool is_bypass_pattern(std::string_view pattern) {
+    if (pattern == "*" || is_address_range(pattern)) {
+        return true;
+    }
+    const std::string host(
+        pattern.substr(std::min(pattern.find_first_not_of("*."), pattern.size())));
+    return host.find('/') == std::string::npos &&
+           (base::parse_address(host) || base::parse_address(host + ":1"));
 }
 
 std::string connect_request(const Proxy& proxy, const std::string& target) {

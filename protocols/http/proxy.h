@@ -27,6 +27,10 @@ bool bypasses_proxy(std::string_view patterns, const std::string& host, std::uin
 // True for one entry of such a list that can match a host.
 bool is_bypass_pattern(std::string_view pattern);
 
+// A range is an IPv4 or IPv6 address, perhaps with `/length`.
+bool is_address_range(std::string_view text);
+bool range_contains(std::string_view range, const std::string& host);
+
 // `target` is `host:port`.
 std::string connect_request(const Proxy& proxy, const std::string& target);
 

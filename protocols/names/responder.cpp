@@ -74,6 +74,21 @@ std::string Responder::service_at(std::string_view name) const {
     return subject ? subject->service : std::string();
 }
 
+std::string Responder::destination_at(std::string_view name) const {
+    const std::optional<Subject> subject = subject_of(name);
+    if (!subject || subject->only_srv) {
+        return {};
+    }
+    return subject->service + (subject->machine.empty() ? "" : "@" + subject->machine);
+}
+
+std::string Responder::qualified(std::string_view host) const {
+    host.remove_suffix(host.ends_with('.') ? 1 : 0);
+    const std::string name = lower_case(host);
+    const bool is_short = name.find_first_of(".:") == std::string::npos && name != "localhost";
+    return is_short ? in_domain(name) : name;
+}
+
 std::optional<Responder::Subject> Responder::subject_for(const std::string& service,
                                                          const std::string& machine) const {
     auto instances = directory_->find(service);

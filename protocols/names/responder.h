@@ -48,6 +48,11 @@ public:
     Answer ask(const Query& query);
     // The service that the name leads to; empty if there is none.
     std::string service_at(std::string_view name) const;
+    // The same as `service` or `service@machine`, if the name can have an address.
+    std::string destination_at(std::string_view name) const;
+    // The DNS name for a host that a client of the proxy has named. Only a single label gets the
+    // mesh's domain. Otherwise a member could take `example.com` by calling a service so.
+    std::string qualified(std::string_view host) const;
 
 private:
     // The service that a name belongs to, or its instance at one machine.
