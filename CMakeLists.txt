@@ -93,6 +93,7 @@ jetway_room(runtime/haproxy cold jetway_ingress jetway_io)
 jetway_room(runtime/client cold jetway_transport jetway::client)
 jetway_room(runtime/daemon cold jetway_config jetway_discovery jetway_enrollment jetway_svc jetway_console jetway_faces_http jetway_names
   jetway_streams jetway_transport jetway_haproxy library::spdlog FOLDERS ${daemon_folders})
+set_source_files_properties(runtime/daemon/log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # jetway_static replaces it
 jetway_room(runtime/ingress cold jetway_ingress jetway_client jetway_daemon)
 include(scripts/cmake/embedding.cmake)
 add_subdirectory(cli)

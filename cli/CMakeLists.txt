@@ -1,7 +1,7 @@
 # The subcommands are a library, so that the tests can use them. It is one unit, and the only one with CLI11.
 file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
 set(measured bench/load.cpp bench/requests.cpp bench/socket.cpp bench/throughput.cpp)
-list(REMOVE_ITEM cli_sources main.cpp ${measured})
+list(REMOVE_ITEM cli_sources main.cpp static_main.cpp ${measured})
 
 add_library(jetway_load STATIC ${measured})  # of `jetway bench`
 target_link_libraries(jetway_load PUBLIC jetway_envelope jetway_io)
@@ -10,6 +10,9 @@ jetway_use_profile(jetway_load hot)
 add_library(jetway_cli STATIC ${cli_sources})
 target_link_libraries(jetway_cli PUBLIC jetway_runtime_ingress jetway_load jetway_sim CLI11::CLI11 library::libedit)
 jetway_use_profile(jetway_cli cold)
+include(${PROJECT_SOURCE_DIR}/deploy/install/embed.cmake)
+jetway_embed_installed_files(${CMAKE_CURRENT_BINARY_DIR}/generated/jetway_installed_files.h)
+target_include_directories(jetway_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
 
 # Only main.cpp knows the commit, so a new one costs no more than linking.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/generated/jetway_commit.h)
@@ -21,3 +24,19 @@ add_executable(jetway main.cpp)
 add_dependencies(jetway jetway_commit)
 target_include_directories(jetway PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_link_libraries(jetway PRIVATE jetway_cli)
+
+# The static file is a second link of the same objects. Debian has no archives of spdlog and fmt, so their only user is
+# compiled again, with their headers alone. scripts/static-licences reads the linker's list of inputs.
+add_executable(jetway_static EXCLUDE_FROM_ALL static_main.cpp ${PROJECT_SOURCE_DIR}/runtime/daemon/log.cpp)
+set_target_properties(jetway_static PROPERTIES OUTPUT_NAME jetway-static JETWAY_STATIC ON UNITY_BUILD OFF
+  SKIP_BUILD_RPATH ON)
+add_dependencies(jetway_static jetway_commit)
+target_include_directories(jetway_static PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
+target_compile_definitions(jetway_static PRIVATE SPDLOG_FMT_EXTERNAL FMT_HEADER_ONLY)
+target_compile_options(jetway_static PRIVATE $<$<CONFIG:Release>:-Os>)
+target_link_libraries(jetway_static PRIVATE jetway_cli)
+target_link_options(jetway_static PRIVATE -static-pie LINKER:-Map=${CMAKE_CURRENT_BINARY_DIR}/jetway-static.map
+  LINKER:--wrap=getpwnam_r,--wrap=getgrnam_r,--wrap=dlopen,--wrap=__libc_dlopen_mode)
+if(CMAKE_SYSROOT)  # the cross compiler's own C library gets no security updates
+  target_link_options(jetway_static PRIVATE -B${CMAKE_SYSROOT}/usr/lib/${CMAKE_LIBRARY_ARCHITECTURE})
+endif()

@@ -30,8 +30,6 @@ namespace jetway::cli {
 
 namespace {
 
-constexpr const char* packaged_state = "/var/lib/jetway";
-
 // The SHA-256 of each deploy/install/deployment.yml that was ever packaged.
 constexpr std::array packaged_deployment_hashes = {
     "952910b6fe439d6d19093e304c7e69b553ca2432bfcb959ac1707c3384d0611a",

@@ -15,6 +15,7 @@
 namespace jetway::cli {
 
 inline constexpr const char* packaged_deployment = "/etc/jetway/deployment.yml";
+inline constexpr const char* packaged_state = "/var/lib/jetway";
 
 bool is_packaged(const std::string& file);
 // True if systemd runs the router of this file.

@@ -1,13 +1,13 @@
 // `jetway 9p`: reads and writes files of a router's /svc, or of any 9P server, without a mount.
-#include <fmt/chrono.h>
-#include <fmt/core.h>
-
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <ctime>
+#include <iomanip>
 #include <iterator>
 #include <memory>
+#include <sstream>
 
 #include "cli/ninep_client.h"
 #include "cli/options.h"
@@ -87,7 +87,11 @@ std::string mode_text(std::uint32_t mode) {
 
 std::string time_text(const ninep::Time& time) {
     const auto seconds = static_cast<std::time_t>(std::min<std::uint64_t>(time.seconds, 1U << 31U));
-    return fmt::format("{:%Y-%m-%d %H:%M:%S}", fmt::localtime(seconds));
+    std::tm local{};
+    ::localtime_r(&seconds, &local);
+    std::ostringstream text;
+    text << std::put_time(&local, "%Y-%m-%d %H:%M:%S");
+    return text.str();
 }
 
 // Opens a connection, walks to the path, and calls `use` with its fid.
@@ -117,12 +121,18 @@ int run_stat(const NinepVerb& verb) {
         }
         const char* dialect =
             client.client().dialect() == ninep::Dialect::linux ? "9P2000.L" : "9P2000";
-        print(fmt::format(
-            "path      {}\nmode      {}\nlength    {}\nuid       {}\ngid       {}\nmodified  {}\n"
-            "qid       {:02x} {} {:016x}\ndialect   {}\n",
-            console::printable(verb.path), mode_text(info->mode), info->size,
-            console::printable(info->owner), console::printable(info->group),
-            time_text(info->mtime), info->qid.type, info->qid.version, info->qid.path, dialect));
+        std::ostringstream text;
+        text << "path      " << console::printable(verb.path) << "\n"
+             << "mode      " << mode_text(info->mode) << "\n"
+             << "length    " << info->size << "\n"
+             << "uid       " << console::printable(info->owner) << "\n"
+             << "gid       " << console::printable(info->group) << "\n"
+             << "modified  " << time_text(info->mtime) << "\n"
+             << "qid       " << std::hex << std::setfill('0') << std::setw(2) << +info->qid.type
+             << " " << std::to_string(info->qid.version) << " " << std::setw(16) << info->qid.path
+             << "\n"
+             << "dialect   " << dialect << "\n";
+        print(text.str());
         return exit_yes;
     });
 }

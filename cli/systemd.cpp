@@ -25,24 +25,37 @@ std::string first_variable_of(std::initializer_list<const char*> names) {
 
 }  // namespace
 
-bool run_systemctl(std::vector<std::string> arguments) {
+base::Result<std::string> run_system_program(const std::vector<std::string>& command) {
     constexpr base::Duration timeout = std::chrono::minutes(12);  // more than any `shutdown_grace`
-    if (io::is_missing("/run/systemd/system")) {
-        return false;
-    }
+    constexpr std::size_t output_bytes_max = 4'096;
+    std::string output;
     client::Runtime runtime;
     io::SpawnOptions spawn;
-    spawn.args = std::move(arguments);
-    spawn.args.insert(spawn.args.begin(), "systemctl");
+    spawn.args = command;
     spawn.stdio = io::SpawnOptions::Stdio::lines;
-    spawn.on_line = [](std::string_view, auto) {};
+    spawn.on_line = [&output](std::string_view line, auto) {
+        if (output.size() < output_bytes_max) {
+            output.append(output.empty() ? "" : " ").append(line);
+        }
+    };
     std::optional<bool> succeeded;
     const auto process =
         io::Process::spawn(runtime.loop(), std::move(spawn),
                            [&](int status, int signal) { succeeded = status == 0 && signal == 0; });
-    return process &&
-           runtime.wait_until([&] { return succeeded.has_value(); }, runtime.now() + timeout) &&
-           succeeded.value_or(false);
+    if (!process) {
+        return process.error();
+    }
+    runtime.wait_until([&] { return succeeded.has_value(); }, runtime.now() + timeout);
+    if (!succeeded.value_or(false)) {
+        return base::Error{"failed",
+                           command.front() + " failed: " + (succeeded ? output : "it didn't end")};
+    }
+    return output;
+}
+
+bool run_systemctl(std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), "systemctl");
+    return !io::is_missing("/run/systemd/system") && run_system_program(arguments);
 }
 
 transport::ProxySettings proxy_of_environment() {

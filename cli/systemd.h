@@ -9,6 +9,8 @@
 
 namespace jetway::cli {
 
+// Runs a command, and returns its output as one line. If it fails, the error has that output.
+base::Result<std::string> run_system_program(const std::vector<std::string>& command);
 // True if systemd runs, and the command has succeeded.
 bool run_systemctl(std::vector<std::string> arguments);
 

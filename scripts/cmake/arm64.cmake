@@ -1,4 +1,4 @@
-# Cross-builds for arm64 on Debian. scripts/test-arm64 unpacks the libraries into the sysroot.
+# Cross-builds for arm64 on Debian. scripts/build-arm64 unpacks the libraries into the sysroot.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(CMAKE_C_COMPILER aarch64-linux-gnu-gcc)

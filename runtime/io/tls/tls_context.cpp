@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 
 #include "base/ensure.h"
@@ -47,6 +48,26 @@ bool lacks_root(const std::vector<OwnedX509>& all) {
                    return X509_check_issued(issuer.get(), one.get()) == X509_V_OK;
                });
     });
+}
+
+// An OpenSSL that is linked in knows only the paths of the system that built it. If this system
+// doesn't have them, the first of the usual bundles takes their place.
+void load_bundle_of_other_systems(SSL_CTX* context) {
+    if (!is_missing(X509_get_default_cert_file()) || !is_missing(X509_get_default_cert_dir())) {
+        return;
+    }
+    for (const char* bundle : {
+             "/etc/ssl/certs/ca-certificates.crt",                 // Debian, Alpine, Arch
+             "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora, RHEL
+             "/etc/pki/tls/certs/ca-bundle.crt",                   // older ones of these
+             "/etc/ssl/ca-bundle.pem",                             // SUSE
+             "/etc/ssl/cert.pem",
+         }) {
+        if (!is_missing(bundle)) {
+            SSL_CTX_load_verify_file(context, bundle);
+            return;
+        }
+    }
 }
 
 }  // namespace
@@ -106,6 +127,7 @@ std::shared_ptr<const TlsContext> TlsContext::trusting_system_folder() {
             X509_STORE_load_file(SSL_CTX_get_cert_store(made->native_), entry->path().c_str());
         }
     }
+    load_bundle_of_other_systems(made->native_);
     ERR_clear_error();
     return made;
 }
@@ -147,6 +169,10 @@ bool TlsContext::is_from_newest_ca() const {
 base::Result<void> TlsContext::trust(const std::string& path) {
     if (path.empty()) {
         SSL_CTX_set_default_verify_paths(native_);
+        if (std::getenv(X509_get_default_cert_file_env()) == nullptr &&
+            std::getenv(X509_get_default_cert_dir_env()) == nullptr) {
+            load_bundle_of_other_systems(native_);
+        }
         return {};
     }
     const base::Result<std::string> text = read(path, "CA's certificate");
