@@ -12,8 +12,8 @@ namespace jetway::daemon {
 namespace {
 
 const char* name_of(Serves serves) {
-    constexpr std::array<const char*, 6> names = {"services", "neighbours", "9P",
-                                                  "debug",    "HTTP",       "programs"};
+    constexpr std::array<const char*, 7> names = {"services", "neighbours", "9P",   "debug",
+                                                  "HTTP",     "programs",   "proxy"};
     return names[static_cast<std::size_t>(serves)];
 }
 
@@ -94,6 +94,9 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
     for (const config::Forward& forward : machine.forwards) {
         wanted.push_back(
             {.serves = Serves::forwards, .target = forward.listen, .service = forward.to});
+    }
+    for (const config::Address& address : machine.names.proxy) {
+        wanted.push_back({.serves = Serves::proxy, .target = address});
     }
     beside(Serves::ninep, config::ninep_socket(socket));
     beside(Serves::debug, config::debug_socket(socket));

@@ -26,7 +26,7 @@
 namespace jetway::daemon {
 
 // The kinds of clients that listeners are for.
-enum class Serves { services, neighbours, ninep, debug, admin, forwards };
+enum class Serves { services, neighbours, ninep, debug, admin, forwards, proxy };
 
 // The last file descriptors of the process. Only listeners for neighbours use them.
 inline constexpr std::size_t kept_for_neighbours = 8;

@@ -46,6 +46,9 @@ std::vector<std::string> shared_paths(const config::MachineConfig& machine) {
     for (const config::Forward& forward : machine.forwards) {
         add(forward.listen);
     }
+    for (const base::Address& address : machine.names.proxy) {
+        add(address);
+    }
     for (const services::ConfiguredService& service : machine.router.services) {
         for (const envelope::InstanceAddress& address : service.addresses) {
             paths.push_back(address.socket);

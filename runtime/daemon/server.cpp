@@ -122,6 +122,7 @@ Server::Server(io::Loop& loop, Options options)
       streams_(carriers_, config::proxy_folder(options_.socket)),
       ninep_(carriers_),
       names_(carriers_, streams_),
+      local_proxy_(carriers_, streams_, names_),
       http_services_(carriers_, streams_),
       debug_(carriers_, options_.machine.debug_sessions),
       admin_(carriers_),
@@ -171,6 +172,7 @@ Server::Server(io::Loop& loop, Options options)
     carriers_.on_effects([this](const router::Router::Effects& effects) { carry_out(effects); });
     carriers_.router().set_job_secret(std::string(base::as_text(io::random_secret(16))));
     set_targets(options_.machine);
+    streams_.set_trusted_networks(options_.machine.trusted_networks);
     spans_.set_endpoint(options_.machine.router.tracing.endpoint);
 }
 
@@ -326,6 +328,9 @@ router::ProcessFigures Server::figures() {
     figures.handshakes = {handshakes.accepted, admission_.unfinished(), handshakes.refused};
     figures.clients = {
         {"9p", ninep_.clients()}, {"debug", debug_.clients()}, {"http", admin_.clients()}};
+    if (!options_.machine.names.proxy.empty()) {
+        figures.clients["proxy"] = local_proxy_.clients();
+    }
     figures.streams = router_.stream_ends().figures();
     figures.http_rules_problem = [this] { return streams_.proxy().problem(); };
     figures.listening = listeners_.list();
@@ -357,8 +362,16 @@ void Server::report(const base::Report& what) {
     options_.on_report(what);
 }
 
+std::vector<WantedListener> Server::listeners_of(const config::MachineConfig& machine) const {
+    std::vector<WantedListener> all = wanted_listeners(machine, options_.socket, options_.admin);
+    if (options_.monitor) {
+        all.push_back(*options_.monitor);
+    }
+    return all;
+}
+
 base::Result<void> Server::listen_as(const config::MachineConfig& machine, ListenPhase phase) {
-    return listeners_.update(wanted_listeners(machine, options_.socket, options_.admin), phase);
+    return listeners_.update(listeners_of(machine), phase);
 }
 
 // Older routers have no TLS inside a WebSocket. `insecure` lets them in.
@@ -371,7 +384,7 @@ transport::InnerTls Server::inner_tls() const {
 
 // Open connections keep no right that their listener has lost.
 void Server::apply_listener_rules() {
-    const auto listeners = wanted_listeners(options_.machine, options_.socket, options_.admin);
+    const auto listeners = listeners_of(options_.machine);
     carriers_.set_link_rules(plain_link_listeners(listeners, inner_tls()));
     admin_.apply_listener_rules(listeners);
     ninep_.apply_listener_rules(listeners);
@@ -403,6 +416,9 @@ void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream
             break;
         case Serves::forwards:
             streams_.forward(std::move(stream), at.service);
+            break;
+        case Serves::proxy:
+            local_proxy_.accept(std::move(stream), options_.machine.handshakes);
             break;
         case Serves::admin:
             admin_.accept(std::move(stream), at.write, at.entrance, at.key());
@@ -504,6 +520,7 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
     admission_.set_limits(limits_of(fresh.handshakes));
     debug_.set_client_limit(fresh.debug_sessions);
     set_targets(fresh);
+    streams_.set_trusted_networks(fresh.trusted_networks);
     containers_.follow(fresh.containers);
     if (fresh.listen.empty() && !options_.machine.listen.empty() && !fresh.seeds.empty()) {
         report(
@@ -536,6 +553,14 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
         report({base::Report::Level::info, "reloaded", {{"change", "none"}}});
     }
     return {};
+}
+
+void Server::drain() {
+    if (!shutdown_) {
+        state_.freeze_decisions();
+        router_.drain_all({}, true, loop_.now());
+        carriers_.turn();
+    }
 }
 
 void Server::shut_down(std::function<void()> done) {

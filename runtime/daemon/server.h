@@ -33,6 +33,7 @@
 #include "runtime/daemon/stored_state.h"
 #include "runtime/daemon/streams/byte_streams.h"
 #include "runtime/daemon/streams/http_services.h"
+#include "runtime/daemon/streams/local_proxy.h"
 #include "runtime/io/files/state_file.h"
 #include "runtime/io/loop/loop.h"
 
@@ -48,6 +49,7 @@ public:
         bool admin = false;     // serves HTTP at the default address
         std::function<void(const base::Report&)> on_report;
         std::function<std::uint64_t()> log_lines_dropped{};  // for the metrics; may be empty
+        std::optional<WantedListener> monitor{};             // besides the machine's listeners
     };
 
     // Opens all listeners or none, but those whose address is not there yet follow later.
@@ -73,6 +75,9 @@ public:
         return listeners_.new_names(wanted_listeners(fresh, options_.socket, options_.admin));
     }
 
+    // Prepares for shut_down(): other routers choose other instances, but all listeners and
+    // connections go on. Unlike `jetway drain`, this doesn't outlast a restart.
+    void drain();
     // Drains all services, retracts all routes, empties the queues, sends GOODBYE, and then calls
     // `done` once. All of this takes about `shutdown_grace` at most, and draining at most half of
     // it.
@@ -92,6 +97,7 @@ public:
 
 private:
     Server(io::Loop& loop, Options options);
+    std::vector<WantedListener> listeners_of(const config::MachineConfig& machine) const;
     base::Result<void> listen_as(const config::MachineConfig& machine, ListenPhase phase);
     base::Result<void> check_listeners(const config::MachineConfig& machine) const;
     transport::InnerTls inner_tls() const;
@@ -123,6 +129,7 @@ private:
     ByteStreams streams_;
     NinepServer ninep_;
     NameServer names_;
+    LocalProxy local_proxy_;
     HttpServices http_services_;
     DebugServer debug_;
     AdminServer admin_;

@@ -32,7 +32,8 @@ DomainKeeper::DomainKeeper(Carriers& carriers, names::ProtectedNames& names)
       timer_(carriers.loop(), [this] { follow_table(); }) {}
 
 void DomainKeeper::configure(const config::MachineConfig& machine, const StateFolders& state) {
-    is_on_ = !machine.names.listen.empty() && !machine.router.access.rules.empty();
+    is_on_ = (!machine.names.listen.empty() || !machine.names.proxy.empty()) &&
+             !machine.router.access.rules.empty();
     names::ProtectedNames::Settings settings{.access = machine.router.access,
                                              .domain = names::lower_case(machine.names.domain)};
     if (is_on_) {

@@ -153,11 +153,16 @@ std::optional<std::uint32_t> Doors::address_of(const std::string& destination) {
     return address;
 }
 
+const std::string* Doors::destination_at(const std::string& host) const {
+    const std::optional<std::uint32_t> address = io::Steering::ipv4_of(host);
+    const std::optional<io::Ipv6> ipv6 = io::parse_ipv6(host);
+    return address && (!ipv6 || ipv6 == io::Steering::ipv6_of(*address)) ? book_.name_at(*address)
+                                                                         : nullptr;
+}
+
 void Doors::accept(std::unique_ptr<io::Stream> program) {
     const base::Result<base::Address> at = base::parse_address(program->local_name());
-    const std::optional<std::uint32_t> address =
-        at ? io::Steering::ipv4_of(at->host) : std::nullopt;
-    const std::string* to = address ? book_.name_at(*address) : nullptr;
+    const std::string* to = at ? destination_at(at->host) : nullptr;
     const router::ServiceEntry* service =
         to == nullptr ? nullptr
                       : carriers_.router().table().service(envelope::split_address(*to).service);

@@ -41,6 +41,8 @@ public:
     bool has_address(const std::string& destination) const { return book_.has(destination); }
     // Nothing without IPv6, too.
     std::optional<io::Ipv6> ipv6_address_of(const std::string& destination);
+    // Where a virtual IP of either family leads; null for any other host.
+    const std::string* destination_at(const std::string& host) const;
 
 private:
     void keep_open();

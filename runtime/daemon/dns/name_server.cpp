@@ -231,6 +231,10 @@ base::Result<NameServer::Sockets> NameServer::listen(const config::Address& addr
     auto udp = io::Datagrams::open(
         carriers_.loop(), at,
         [this, place = address.place()](base::ByteView query, const io::Datagrams::Path& from) {
+            if (!streams_.guard().admits(
+                    {.local = from.local.endpoint().host, .peer = from.remote.endpoint().host})) {
+                return;
+            }
             ask(query, false, [this, place, from](const base::Bytes& answer) {
                 const auto found = sockets_.find(place);
                 if (found != sockets_.end() && !answer.empty()) {
@@ -251,6 +255,9 @@ base::Result<NameServer::Sockets> NameServer::listen(const config::Address& addr
 }
 
 void NameServer::accept(std::unique_ptr<io::Stream> client) {
+    if (!streams_.guard().admits(*client)) {
+        return client->reset({"forbidden", {}});
+    }
     const std::string owner = router::owner_of(arrival_of(router::Entry::local_listener, *client));
     if (clients_.make_room(owner, carriers_.router(), "dnsClients", "DNS connections")) {
         clients_.add(std::make_unique<DnsConnection>(
@@ -300,6 +307,30 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
     }
 }
 
+base::Result<std::string> NameServer::resolve(const std::string& host) {
+    if (const std::string* destination = doors_ ? doors_->destination_at(host) : nullptr) {
+        return *destination;
+    }
+    domains_.follow_table();
+    const std::string name = responder_.qualified(host);
+    if (std::string destination = responder_.destination_at(name); !destination.empty()) {
+        return destination;
+    }
+    if (!is_complete() && (responder_.owns(name) || may_be_ours(name))) {
+        return base::Error{"starting", "the router has just started, and knows no service " + host};
+    }
+    if (responder_.owns(name)) {
+        return base::Error{"no-route", "no service has the name " + host};
+    }
+    const std::string full_name = name + "." + config_.domain;
+    return base::Error{
+        "forbidden",
+        host + " is outside the mesh: " +
+            (responder_.destination_at(full_name).empty()
+                 ? "name a service (with SOCKS, use socks5h://), or add the host to no_proxy"
+                 : "for the service, write " + full_name)};
+}
+
 bool NameServer::is_complete() const {
     router::Router& router = carriers_.router();
     const auto& links = router.options().links;
@@ -332,7 +363,7 @@ std::vector<std::string> NameServer::claimants_of(std::string_view domain) const
 std::vector<std::string> NameServer::clashes() {
     constexpr std::size_t clashes_max = 20;
     const router::RouteTable& table = carriers_.router().table();
-    if (config_.listen.empty()) {
+    if (config_.listen.empty() && config_.proxy.empty()) {
         return {};
     }
     if (std::exchange(clashes_computed_, table.computed()) == table.computed()) {

@@ -47,6 +47,10 @@ public:
     base::Result<void> update(const config::MachineConfig& machine, const std::string& folder,
                               ListenPhase phase);
 
+    // `service` or `service@machine` for a name or a virtual IP. It needs no listener. Errors:
+    // `forbidden` for a host outside the mesh, `no-route`, and `starting` while it may still appear.
+    base::Result<std::string> resolve(const std::string& host);
+
     router::ProcessFigures::Clients clients() const { return clients_.counters(); }
     void on_domains_changed() { domains_.follow_soon(); }
     // Some of the names that don't lead to a service that has them, each as a sentence.

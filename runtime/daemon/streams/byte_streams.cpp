@@ -20,6 +20,7 @@ namespace jetway::daemon {
 namespace {
 constexpr base::Duration instance_dial_timeout = std::chrono::seconds(5);
 constexpr std::size_t ticket_secret_size = 16;
+constexpr const char* untrusted_client = "the client is outside `trusted_networks`";
 }  // namespace
 
 ByteStreams::ByteStreams(Carriers& carriers, std::string proxy_folder)
@@ -122,13 +123,27 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
     waiting_callers_.add(*ticket, std::move(bytes));
 }
 
-void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service) {
-    router::Arrival who = arrival_of(router::Entry::local_listener, *program);
+router::Arrival ByteStreams::identify(const io::Stream& program) {
+    router::Arrival who = arrival_of(router::Entry::local_listener, program);
     if (!who.user) {
-        if (const std::optional<uid_t> user = peers_.user_of(*program)) {
+        if (const std::optional<uid_t> user = peers_.user_of(program)) {
             constexpr std::uint32_t unknown_group = UINT32_MAX;
             who.user = {.uid = *user, .gid = unknown_group};
         }
+    }
+    return who;
+}
+
+void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service) {
+    const router::Arrival who = identify(*program);
+    forward(std::move(program), service, who, {}, {});
+}
+
+void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service,
+                          const router::Arrival& who, std::function<void()> on_opened,
+                          base::Bytes first_bytes) {
+    if (!guard_.admits(*program)) {
+        return program->reset({"forbidden", untrusted_client});
     }
     if (const router::Refused why = carriers_.router().why_not_connect(who, {}, service, "forwards",
                                                                        carriers_.loop().now())) {
@@ -137,7 +152,30 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
     }
     const router::StreamCaller caller{
         .owner = router::owner_of(who), .peer = who.peer_address, .terminal = who.terminal};
-    static_cast<void>(connect(socket_for(std::move(program)), service, caller));
+    const base::Result<StreamSocket*> socket =
+        connect(socket_for(std::move(program), std::move(on_opened)), service, caller);
+    if (!socket) {
+        return;
+    }
+    programs_.at(&(*socket)->end()).is_forwarded = true;
+    if (!first_bytes.empty()) {
+        (*socket)->send_first(std::move(first_bytes));
+    }
+}
+
+void ByteStreams::set_trusted_networks(const std::vector<std::string>& networks) {
+    if (!guard_.set_networks(networks)) {
+        return;
+    }
+    std::vector<StreamSocket*> untrusted;
+    for (const auto& [end, program] : programs_) {
+        if (program.is_forwarded && !guard_.trusts(program.socket->socket())) {
+            untrusted.push_back(program.socket.get());
+        }
+    }
+    for (StreamSocket* socket : untrusted) {
+        socket->abort({"forbidden", untrusted_client});
+    }
 }
 
 base::Result<router::StreamUse> ByteStreams::join(std::unique_ptr<io::Stream> program,

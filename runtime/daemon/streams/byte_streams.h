@@ -1,7 +1,7 @@
 // ByteStreams: the sockets of this router's byte streams. router::StreamEnds decides about them.
 //
 //     a client's HELLO has `connect` ──┐
-//     a port of `forwards` ────────────┼─► StreamEnds::connect() ─► a StreamSocket is joined
+//     a forward, or LocalProxy ────────┼─► StreamEnds::connect() ─► a StreamSocket is joined
 //     HAProxy, or HttpServices ────────┘
 //
 //     StreamEnds::Effects::incoming ─► the instance is dialled ─► a StreamSocket is joined
@@ -17,6 +17,7 @@
 
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/streams/mesh_sockets.h"
+#include "runtime/daemon/streams/network_guard.h"
 #include "runtime/daemon/streams/service_proxy.h"
 #include "runtime/daemon/streams/stream_socket.h"
 #include "runtime/daemon/streams/waiting_callers.h"
@@ -36,11 +37,20 @@ public:
     // Joins a connection of this machine with `service`, which is `service` or `service@machine`,
     // and may end in `:port`.
     void forward(std::unique_ptr<io::Stream> program, const std::string& service);
+    // The same for a program that has been read already. Call identify() before the first read.
+    void forward(std::unique_ptr<io::Stream> program, const std::string& service,
+                 const router::Arrival& who, std::function<void()> on_opened,
+                 base::Bytes first_bytes);
     // The same for a program that may connect to `service`. Returns where its stream leads.
     base::Result<router::StreamUse> join(std::unique_ptr<io::Stream> program,
                                          const std::string& service,
                                          const router::StreamCaller& caller);
     void carry_out(const router::StreamEnds::Effects& effects);
+
+    router::Arrival identify(const io::Stream& program);
+    NetworkGuard& guard() { return guard_; }
+    // Breaks the connections from networks that are no longer trusted.
+    void set_trusted_networks(const std::vector<std::string>& networks);
 
     // For streams between routers themselves: see EndToEnd.
     MeshSockets& mesh_sockets() { return mesh_sockets_; }
@@ -65,6 +75,7 @@ private:
         std::unique_ptr<StreamSocket> socket{};
         std::unique_ptr<io::Dialler> dialler{};  // until the socket is there
         std::shared_ptr<const void> admitted{};  // see ServiceProxy::Admitted
+        bool is_forwarded = false;
     };
 
     router::StreamEnds& ends() { return carriers_.router().stream_ends(carriers_.loop().now()); }
@@ -91,6 +102,7 @@ private:
 
     Carriers& carriers_;
     io::LocalPeers peers_;
+    NetworkGuard guard_{carriers_};
     std::unordered_map<const router::StreamEnd*, Program> programs_;
     std::vector<StreamSocket*> to_flush_;
     std::vector<Program> ended_;  // until the next turn

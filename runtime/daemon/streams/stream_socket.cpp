@@ -29,6 +29,13 @@ void StreamSocket::send_first(base::Bytes bytes) {
     program_.on_read(*owner, owner);
 }
 
+void StreamSocket::abort(const base::Error& why) {
+    to_write_.clear();
+    socket_->reset(why);
+    end_->reset(why, loop_.now());
+    owner_.on_gone(*end_);
+}
+
 // --- From the program
 
 void StreamSocket::Program::on_read(base::ByteView bytes,

@@ -40,7 +40,11 @@ public:
     void flush();
     // Breaks the connection of a program that got no stream.
     void reset(const base::Error& why) { socket_->reset(why); }
+    // Breaks the stream and the connection.
+    void abort(const base::Error& why);
 
+    const router::StreamEnd& end() const { return *end_; }
+    const io::Stream& socket() const { return *socket_; }
     const router::StreamUse& use() const { return end_->use(); }
 
 private:

@@ -1,0 +1,47 @@
+#include "runtime/daemon/streams/network_guard.h"
+
+#include "base/address.h"
+#include "config/trusted_networks.h"
+#include "protocols/http/query.h"
+
+namespace jetway::daemon {
+
+namespace {
+
+io::HostPair host_pair_of(const io::Stream& client) {
+    return {.local = std::string(http::host_of(client.local_name())),
+            .peer = std::string(http::host_of(client.peer_name()))};
+}
+
+}  // namespace
+
+bool NetworkGuard::trusts(const io::Stream& client) const {
+    return client.peer_credentials().known || trusts(host_pair_of(client));
+}
+
+bool NetworkGuard::trusts(const io::HostPair& hosts) const {
+    if (base::is_loopback_host(hosts.peer) || config::is_in_networks(networks_, {hosts.peer, {}})) {
+        return true;
+    }
+    const io::PeerRoute route = io::look_up_route(hosts);
+    return route.is_local || config::is_in_networks(networks_, {hosts.peer, route.interface});
+}
+
+bool NetworkGuard::admits(const io::HostPair& hosts) {
+    if (networks_.empty() || trusts(hosts)) {
+        return true;
+    }
+    if (http::is_address(hosts.peer)) {  // a client that has reset its connection has none
+        carriers_.router().note_limit("trustedNetworks", "other networks",
+                                      hosts.peer + " was refused at " + hosts.local +
+                                          ", because it is outside `trusted_networks`",
+                                      carriers_.loop().now());
+    }
+    return false;
+}
+
+bool NetworkGuard::admits(const io::Stream& client) {
+    return networks_.empty() || client.peer_credentials().known || admits(host_pair_of(client));
+}
+
+}  // namespace jetway::daemon
