@@ -87,13 +87,14 @@ def installed_root(*packages):
 class System:
     """A minimal Debian with these packages. If one is `systemd`, it runs there as on a real machine."""
 
-    def __init__(self, *packages, name="machine-a"):
+    def __init__(self, *packages, name="machine-a", base=None):
+        """`base` is a root that has the packages already."""
         self.name = name
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix=PREFIX))
         self.root = self.folder / "root"
         self._process = None
         try:
-            run(["cp", "--archive", "--reflink=auto", installed_root(*sorted(set(packages))), self.root])
+            run(["cp", "--archive", "--reflink=auto", base or installed_root(*sorted(set(packages))), self.root])
             self.write("/etc/hostname", f"{name}\n")
             self._start("systemd" in packages)
         except BaseException:

@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import counts
 from jobs import HERE, ROOT, Job
@@ -81,6 +81,8 @@ BUILDS = {
     **SEPARATE_BUILDS,
     "release": cmake_build("release", "-DJETWAY_BENCH=OFF"),
     "benchmarks": dataclasses.replace(cmake_build("release", "-DJETWAY_BENCH=ON"), name="benchmarks build"),
+    "static": build_job("static build", ["cmake", "--build", "--preset", "release", "--target", "jetway_static"]),
+    "static-arm64": build_job("static build for arm64", ["scripts/build-arm64", "jetway_static"]),
     "released-tests": compat_build("build of the released tests", "released_tests.py", LAST_RELEASE, RELEASED_TESTS),
     "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
 }
@@ -171,6 +173,13 @@ def joined():
             yield dataclasses.replace(job, name=f"{job.name} in a joined mesh")
 
 
+def static() -> Iterator[Job]:
+    yield python_job("tests/packages", "static_file.py", 900)
+    for job in joined():
+        job.environment["JETWAY"] += "-static"
+        yield dataclasses.replace(job, name=f"{job.name}, static")
+
+
 def qemu():
     return [python_job("tests/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
 
@@ -232,11 +241,13 @@ EXTRA = {
     "sanitizers": Part(sanitizers, ("asan",)),
     "qemu": Part(qemu),
     "cluster": Part(lambda: [python_job("tests/cluster", limit=900)]),  # the files share a Docker engine
+    "kubernetes": Part(lambda: [python_job("tests/kubernetes", limit=900)], ("release", "static")),
     "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)], ("release", *RELEASES[:2])),
     "mixed-mesh": Part(mixed_mesh, ("release", *RELEASES)),
     "released-tests": Part(released_tests, ("release", "released-tests"), mostly_waits=True),
     "benchmarks": Part(lambda: [Job("costs", ["tests/bench/costs"], counts.python)], ("benchmarks",)),
     "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
+    "static": Part(static, ("release", "static", "static-arm64"), mostly_waits=True),
     "build-env": Part(lambda: [python_job("tests/packages", "from_empty_clone.py", 3 * HOUR)], ()),
     "soak": Part(soak, ("benchmarks",)),
 }
