@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/units.h"
 #include "cli/agent_member.h"
 #include "cli/agent_supervisor.h"
 #include "cli/options.h"
@@ -29,8 +30,13 @@ struct AgentOptions {
     std::string check;
     std::vector<std::string> servers;   // SERVICE=ADDRESS
     std::vector<std::string> forwards;  // LISTEN=SERVICE
+    std::vector<std::string> proxies;
+    std::vector<std::string> trusted_networks;
     std::vector<std::string> stray_words;
+    std::string monitor;
     base::Duration timeout{};
+    base::Duration drain_delay{};
+    base::Duration drain_timeout{};
     daemon::RunOptions router;
 };
 
@@ -70,10 +76,19 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
     std::string text = joined.text();
     text += "    services: " + envelope::write_json(services) + "\n";
     text += "    forwards: " + envelope::write_json(forwards) + "\n";
+    text += "    names: {proxy: " + envelope::write_json(options.proxies) + "}\n";
+    text += "    trusted_networks: " + envelope::write_json(options.trusted_networks) + "\n";
     text += options.check.empty()
                 ? ""
                 : "check: " + envelope::write_json(check_setting(options.check)) + "\n";
     return text + "admin: {listen: []}\n";
+}
+
+// A port alone is one of loopback, as for a forward.
+std::optional<base::Address> monitor_address(const std::string& text) {
+    const auto address = base::parse_address(base::parse_count(text) ? "127.0.0.1:" + text : text);
+    return address && address->scheme == base::Address::Scheme::tcp ? std::optional(*address)
+                                                                    : std::nullopt;
 }
 
 // A router leaves these files beside its socket, for its successor.
@@ -116,7 +131,10 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
                        .token = *token,
                        .machine = options.machine,
                        .deployment = std::bind_front(agent_deployment, options, *token),
-                       .router = options.router};
+                       .router = options.router,
+                       .monitor = monitor_address(options.monitor),
+                       .drain_delay = options.drain_delay,
+                       .has_command = !command.empty()};
     std::string& socket = member.router.socket;
     std::error_code ignored;
     socket =
@@ -126,7 +144,8 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
         supervise_agent({.router = std::bind_front(&AgentMember::run_router, &member),
                          .check = std::bind_front(&AgentMember::check, &member),
                          .command = command,
-                         .start_timeout = options.timeout});
+                         .start_timeout = options.timeout,
+                         .drain_time_max = options.drain_delay + options.drain_timeout});
     // With its folder, a revoked member stays out when it is restarted.
     if (!end.is_revoked && folder->remove_if_disposable() && !options.router.socket.empty()) {
         remove_handover_files(socket);
@@ -142,6 +161,29 @@ void add_agent_pairs(CLI::App& verb, const char* name, const std::string& form,
         ->check([form](const std::string& text) {
             return text.find('=') == std::string::npos ? "expected " + form + ", not " + text : "";
         });
+}
+
+void add_gateway_options(CLI::App& verb, AgentOptions& options) {
+    verb.add_option("--proxy", options.proxies,
+                    "serve a SOCKS5 and HTTP proxy that leads to the mesh's services")
+        ->type_name("LISTEN")
+        ->allow_extra_args(false);
+    verb.add_option("--trusted-network", options.trusted_networks,
+                    "an interface or address range that may use the forwards and the proxy; repeat "
+                    "it for more")
+        ->type_name("NETWORK")
+        ->allow_extra_args(false);
+    verb.add_option("--monitor", options.monitor, "serve only /healthz, /readyz and /metrics here")
+        ->type_name("LISTEN")
+        ->check([](const std::string& text) {
+            return monitor_address(text) ? "" : "expected PORT or HOST:PORT, not " + text;
+        });
+    add_duration(verb, "--drain-delay", options.drain_delay,
+                 "how long to keep serving after SIGTERM, while callers move to other instances")
+        ->default_str("");
+    add_duration(verb, "--drain-timeout", options.drain_timeout,
+                 "how long to wait for open connections after that delay")
+        ->default_str("");
 }
 
 }  // namespace
@@ -184,6 +226,7 @@ void add_agent(CLI::App& verb, Context& context) {
     add_duration(verb, "--timeout", options->timeout,
                  "how long to wait for the mesh at the start; by default without end")
         ->default_str("");
+    add_gateway_options(verb, *options);
     add_log_options(verb, options->router.log_format, options->router.log_level);
     verb.callback(
         [options, &context] { context.exit_code = run_agent(*options, context.command); });

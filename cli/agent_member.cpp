@@ -53,9 +53,16 @@ public:
             check_at_ = now + check_delay_;
             notify_supervisor(member_.supervisor, AgentNotice::needs_check);
         }
+        why_not_ready_ = find_why_not_ready(router);
+        if (is_drained(router, now)) {
+            notify_supervisor(member_.supervisor, AgentNotice::drained);
+        }
         return is_ready_ ? interval_max
                          : std::clamp((now - started_at_) / 10, interval_min, interval_max);
     }
+
+    // Empty if the agent can carry calls.
+    std::string why_not_ready() const { return why_not_ready_; }
 
 private:
     static constexpr base::Duration interval_min = std::chrono::milliseconds(5);
@@ -79,6 +86,42 @@ private:
         return has_all || now >= heard_at_ + catalog_timeout;
     }
 
+    // An unhealthy server doesn't count, because the other servers and the forwards still work.
+    const char* find_why_not_ready(const router::Router& router) {
+        bool has_route = false;
+        router.gossip().for_each_selected([&has_route](std::string_view, const auto& route) {
+            has_route = has_route || !gossip::is_suspect(route.cost);
+        });
+        if (!is_ready_ || !has_route) {
+            return "no route to the mesh";
+        }
+        has_checked_servers_ = has_checked_servers_ || !awaits_first_check(router);
+        if (!has_checked_servers_) {
+            return "checking the servers";
+        }
+        return has_expired() ? "the certificate has expired" : "";
+    }
+
+    static bool awaits_first_check(const router::Router& router) {
+        using services::Registration;
+        return std::ranges::any_of(
+            router.services().registrations().services(), [](const auto& service) {
+                return std::ranges::count(service.second, Registration::not_checked,
+                                          &Registration::reason) > 0;
+            });
+    }
+
+    // A command closes its own connections only when it gets the signal.
+    bool is_drained(const router::Router& router, base::Instant now) const {
+        const auto* drain = router.services().drains().all();
+        const auto is_awaited = [this](const router::StreamUse* use) {
+            return use->purpose != router::StreamUse::Purpose::router &&
+                   (use->is_server() || !member_.has_command);
+        };
+        return drain != nullptr && drain->ending && now >= drain->since + member_.drain_delay &&
+               std::ranges::none_of(router.stream_ends().uses(), is_awaited);
+    }
+
     bool has_expired() {
         if (daemon::unix_seconds() > expires_) {
             const auto renewed = io::read_certificate(
@@ -92,6 +135,8 @@ private:
     std::string name_;
     std::int64_t expires_;
     bool is_ready_ = false;
+    bool has_checked_servers_ = false;
+    const char* why_not_ready_ = "starting";
     base::Instant started_at_ = base::never;
     base::Instant heard_at_ = base::never;
     base::Instant check_at_ = base::never;
@@ -144,6 +189,17 @@ base::Result<std::unique_ptr<io::Listener>> open_trial_listener(io::Loop& loop,
     return base::Error{"ENOENT", at.text() + " has no address"};
 }
 
+daemon::WantedListener monitor_listener(const base::Address& at,
+                                        std::function<std::string()> why_not_ready) {
+    transport::Target target(at);
+    target.left_free = daemon::kept_for_neighbours;
+    return {.serves = daemon::Serves::admin,
+            .target = target,
+            .entrance = {.any_name = !base::is_loopback_host(at.host),
+                         .is_monitor = true,
+                         .why_not_ready = std::move(why_not_ready)}};
+}
+
 // The log shares standard error with the command. A program at a forward sees only a reset, so its
 // user needs the reason. A link that ends in an orderly way is no news.
 base::Report::Level level_for_agent(const base::Report& report) {
@@ -155,7 +211,8 @@ base::Report::Level level_for_agent(const base::Report& report) {
         return Level::info;
     }
     const bool is_refusal = (report.event == "stream refused" && !has("to", "router")) ||
-                            (report.event == "refused" && has("terminal", "forwards"));
+                            (report.event == "refused" && has("terminal", "forwards")) ||
+                            report.event == "proxy request refused";
     return is_refusal ? Level::warning : report.level;
 }
 
@@ -170,11 +227,16 @@ base::Result<void> check_agent_router(const AgentMember& member) {
         return base::Error{
             "usage",
             open.front().text() +
-                " would be open to other hosts without encryption: use a loopback address"};
+                " would be open to other hosts without encryption: use a loopback address, "
+                "or name the clients of a forward or proxy with --trusted-network"};
     }
     io::Loop loop;
     std::vector<std::unique_ptr<io::Listener>> listeners;
-    for (const auto& wanted : daemon::wanted_listeners(machine, member.router.socket, false)) {
+    auto all = daemon::wanted_listeners(machine, member.router.socket, false);
+    if (member.monitor) {
+        all.push_back(monitor_listener(*member.monitor, {}));
+    }
+    for (const auto& wanted : all) {
         auto listener = open_trial_listener(loop, wanted.target.endpoint);
         if (!listener) {
             const base::Error& why = listener.error();
@@ -259,7 +321,14 @@ int AgentMember::run_router(bool is_restart) const {
     }
     daemon::RunOptions options = router;
     options.file = agent_router_file;
-    options.watch = AgentWatch(*this, *certificate);
+    AgentWatch watch(*this, *certificate);
+    options.watch = std::ref(watch);
+    std::optional<daemon::WantedListener> listener;
+    if (monitor) {
+        listener = monitor_listener(*monitor, [&watch] { return watch.why_not_ready(); });
+        options.monitor = &*listener;
+    }
+    options.drains_on_signal = true;
     options.is_needed = UnfinishedJobs();
     options.level_of = level_for_agent;
     return daemon::run(options);

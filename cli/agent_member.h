@@ -5,8 +5,10 @@
 #include <unistd.h>
 
 #include <functional>
+#include <optional>
 #include <string>
 
+#include "base/address.h"
 #include "cli/agent_folder.h"
 #include "cli/join_machine.h"
 #include "runtime/daemon/run.h"
@@ -24,6 +26,9 @@ struct AgentMember {
     // Returns the text of the router's deployment file.
     std::function<std::string(const std::string& machine)> deployment;
     daemon::RunOptions router;
+    std::optional<base::Address> monitor;
+    base::Duration drain_delay;
+    bool has_command;
     pid_t supervisor = ::getpid();
 };
 

@@ -49,7 +49,8 @@ public:
         sigemptyset(&signals_);
         for (const int number :
              {SIGTERM, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGALRM, SIGPIPE, SIGCHLD,
-              signal_of_notice(AgentNotice::ready), signal_of_notice(AgentNotice::needs_check)}) {
+              signal_of_notice(AgentNotice::ready), signal_of_notice(AgentNotice::needs_check),
+              signal_of_notice(AgentNotice::drained)}) {
             sigaddset(&signals_, number);
         }
         struct sigaction hangup {};
@@ -135,6 +136,8 @@ private:
     void on_notice(int number) {
         if (number == signal_of_notice(AgentNotice::needs_check)) {
             check_ = check_ != 0 ? check_ : fork_detached(plan_.check);
+        } else if (number == signal_of_notice(AgentNotice::drained)) {
+            end_drain();
         } else if (!std::exchange(is_ready_, true)) {
             on_ready();
         }
@@ -150,6 +153,10 @@ private:
             if (signal.si_pid == router_ && !end_) {
                 on_notice(number);
             }
+        } else if (number == SIGTERM && is_draining_) {
+            end_drain();
+        } else if (number == SIGTERM && can_drain()) {
+            begin_drain();
         } else if (command_ != 0) {
             is_stop_wanted_ = is_stop_wanted_ || (is_stop && number != SIGHUP);
             pass_on(signal);
@@ -157,6 +164,24 @@ private:
             stop_next();
         } else if (is_stop) {
             end({plan_.command.empty() ? exit_yes : exit_by_signal + number});
+        }
+    }
+
+    bool can_drain() const {
+        return plan_.drain_time_max > base::Duration() && is_ready_ && !is_stop_wanted_ && !end_;
+    }
+
+    void begin_drain() {
+        is_draining_ = true;
+        is_stop_wanted_ = true;
+        deadline_ = Clock::now() + plan_.drain_time_max;
+        send(router_, SIGUSR2);
+    }
+
+    void end_drain() {
+        if (std::exchange(is_draining_, false)) {
+            deadline_.reset();
+            command_ != 0 ? send(command_, SIGTERM) : end({exit_yes});
         }
     }
 
@@ -190,6 +215,9 @@ private:
     }
 
     void on_own_child_ended(bool is_router, int code) {
+        if (is_router) {
+            end_drain();
+        }
         if (code == agent_exit_renewed) {
             send(router_, SIGHUP);
         } else if (code == agent_exit_revoked) {
@@ -226,6 +254,7 @@ private:
     // The command ends first, so that the router can deliver its last messages.
     void stop_next() {
         is_finishing_ = false;
+        is_draining_ = false;
         send(check_, SIGKILL);
         send(command_ != 0 ? command_ : router_, SIGTERM);
         deadline_ = Clock::now() + stop_timeout;
@@ -233,7 +262,9 @@ private:
 
     void on_deadline() {
         deadline_.reset();
-        if (end_) {
+        if (is_draining_) {
+            end_drain();
+        } else if (end_) {
             complain(std::string(command_ != 0 ? "the command" : "the router") +
                      " doesn't stop, so it is killed");
             send(command_ != 0 ? command_ : router_, SIGKILL);
@@ -251,6 +282,7 @@ private:
     pid_t command_ = 0;
     bool is_ready_ = false;
     bool is_stop_wanted_ = false;
+    bool is_draining_ = false;   // a SIGTERM waits for the router's drain
     bool is_finishing_ = false;  // the command has ended, and the router follows its jobs
     std::optional<AgentEnd> end_;
     std::optional<Clock::time_point> deadline_;

@@ -28,6 +28,8 @@ struct AgentPlan {
     std::function<int()> check;
     std::vector<std::string> command;  // may be empty
     base::Duration start_timeout;      // 0: none
+    // The first SIGTERM drains the router, and takes effect after this time at the latest.
+    base::Duration drain_time_max;
 };
 
 struct AgentEnd {
@@ -41,7 +43,7 @@ int check_agent_command(const std::string& program);
 AgentEnd supervise_agent(const AgentPlan& plan);
 
 // The router's process calls this.
-enum class AgentNotice { ready, needs_check };
+enum class AgentNotice { ready, needs_check, drained };
 void notify_supervisor(pid_t supervisor, AgentNotice notice);
 
 }  // namespace jetway::cli

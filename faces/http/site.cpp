@@ -86,6 +86,11 @@ std::optional<HttpResponse> why_not(const HttpRequest& request, const Entrance& 
                               ": use its IP address, or add the name to `names` of this listener "
                               "in the deployment file");
     }
+    if (const std::string& target = request.head.target;
+        entrance.is_monitor && target != "/healthz" && target != "/readyz" &&
+        target != "/metrics") {
+        return http_error(404, "not-found", "expected /healthz, /readyz or /metrics, and no query");
+    }
     if (request.head.count("origin") > 0) {
         const std::string* origin = request.head.only("origin");
         const bool own = origin != nullptr && host != nullptr &&
@@ -200,6 +205,15 @@ HttpResponse readiness(const base::Result<Json>& answer) {
     return text(state == "ending" ? "shutting down\n" : "draining\n", 503);
 }
 
+std::variant<Question, HttpResponse> ask_readiness(Question question, const Entrance& entrance) {
+    if (const std::string why = entrance.why_not_ready ? entrance.why_not_ready() : "";
+        !why.empty()) {
+        return text(why + "\n", 503);
+    }
+    question.made_for = Question::For::readiness;
+    return question;
+}
+
 // `at` and `instance` of the pages for Prometheus. Other parameters are for the instance. A job of
 // Prometheus sends its parameters to all targets, so a router's own page ignores them.
 base::Result<void> read_place(const Query& query, Question& question) {
@@ -309,8 +323,7 @@ std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visi
     }
     question.request.name = "statistics";
     if (path == "/readyz") {
-        question.made_for = Question::For::readiness;
-        return question;
+        return ask_readiness(std::move(question), entrance);
     }
     question.made_for = path == "/metrics" ? Question::For::metrics : Question::For::instance;
     if (question.made_for == Question::For::instance) {

@@ -15,6 +15,7 @@
 // router's answer into an HTTP response. Asking the router is left to the caller.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -40,6 +41,10 @@ struct Entrance {
     std::vector<std::string> names{};
     bool any_name = false;
     std::string token{};  // each change needs it; empty: none
+    // Only /healthz, /readyz and this router's own /metrics are served.
+    bool is_monitor = false;
+    // /readyz also fails while this function returns a reason.
+    std::function<std::string()> why_not_ready{};
 };
 
 // A question to a router.

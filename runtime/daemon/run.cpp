@@ -260,6 +260,13 @@ private:
     io::Signals signals_;
 };
 
+struct DrainSignal {
+    DrainSignal(io::Loop& loop, Server& server)
+        : signals(loop, {SIGUSR2}, [&server](int) { server.drain(); }) {}
+
+    io::Signals signals;
+};
+
 }  // namespace
 
 int run(const RunOptions& options) {
@@ -287,6 +294,9 @@ int run(const RunOptions& options) {
     wanted.folder = std::filesystem::path(options.file).parent_path().string();
     wanted.insecure = options.insecure;
     wanted.admin = true;
+    if (options.monitor != nullptr) {
+        wanted.monitor = *options.monitor;
+    }
     wanted.on_report = [&](const base::Report& report) {
         if (options.level_of) {
             log.write({options.level_of(report), report.event, report.fields}, loop.now());
@@ -350,6 +360,8 @@ int run(const RunOptions& options) {
     watch.set(options.watch ? loop.now() : base::never);
     const auto deferred_stop =
         options.is_needed ? std::make_unique<DeferredStop>(loop, *server, options) : nullptr;
+    const auto drain =
+        options.drains_on_signal ? std::make_unique<DrainSignal>(loop, *server) : nullptr;
     loop.run();
     log.write({Level::info, "router ended", {}}, loop.now());
     return 0;

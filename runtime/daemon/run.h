@@ -15,6 +15,8 @@ class Router;
 
 namespace jetway::daemon {
 
+struct WantedListener;
+
 struct RunOptions {
     std::string file;              // deployment.yml
     std::string machine;           // empty for the host name
@@ -32,6 +34,8 @@ struct RunOptions {
     std::function<base::Report::Level(const base::Report&)> level_of{};
     // With this function, SIGUSR1 stops the router as soon as the function returns false.
     std::function<bool(const router::Router&, base::Instant now)> is_needed{};
+    bool drains_on_signal = false;            // SIGUSR2 calls Server::drain()
+    const WantedListener* monitor = nullptr;  // borrowed: see Server::Options
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the
