@@ -68,7 +68,10 @@ std::string run_getent(std::string database, std::string name) {
 // Lets `parse` read the account's line, if there is one. Returns an errno value, or 0.
 template <typename Parse>
 int look_up_by_getent(const char* database, const std::string& name, Parse parse) {
-    std::string line = name.starts_with('-') ? "" : run_getent(database, name);
+    if (name.starts_with('-') || name.find_first_not_of("0123456789+- ") == std::string::npos) {
+        return 0;  // getent would take it for an option or an ID
+    }
+    std::string line = run_getent(database, name);
     FILE* const file = line.empty() ? nullptr : ::fmemopen(line.data(), line.size(), "r");
     if (file == nullptr) {
         return 0;

@@ -38,7 +38,8 @@ endforeach()
 find_package(spdlog REQUIRED)
 add_library(library::spdlog INTERFACE IMPORTED GLOBAL)
 if(JETWAY_STATIC)
-  target_link_libraries(library::spdlog INTERFACE spdlog::spdlog_header_only)
+  target_link_libraries(library::spdlog INTERFACE
+    "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:JETWAY_STATIC>>>:spdlog::spdlog_header_only>")  # it names the shared fmt
   target_compile_definitions(library::spdlog INTERFACE FMT_HEADER_ONLY)
   target_link_options(jetway_flags INTERFACE -static-libstdc++ -static-libgcc)
 else()
