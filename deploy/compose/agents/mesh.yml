@@ -1,0 +1,5 @@
+services:
+  - {name: upper, policy: pool, wait: 10m, reruns: 2}
+access:
+  upper: {call: ["role:client"], offer: ["role:worker"]}
+  web: {call: ["role:client"], offer: ["role:web"]}
