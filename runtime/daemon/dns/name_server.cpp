@@ -260,9 +260,13 @@ void NameServer::accept(std::unique_ptr<io::Stream> client) {
     }
     const std::string owner = router::owner_of(arrival_of(router::Entry::local_listener, *client));
     if (clients_.make_room(owner, carriers_.router(), "dnsClients", "DNS connections")) {
-        clients_.add(std::make_unique<DnsConnection>(
-            carriers_.loop(), clients_, std::move(client),
-            [this](base::ByteView query, const Reply& reply) { ask(query, true, reply); }));
+        // A reload may remove the client's network.
+        const auto on_query = [this, from = client.get()](base::ByteView query,
+                                                          const Reply& reply) {
+            streams_.guard().admits(*from) ? ask(query, true, reply) : reply({});
+        };
+        clients_.add(std::make_unique<DnsConnection>(carriers_.loop(), clients_, std::move(client),
+                                                     on_query));
     }
 }
 
