@@ -37,6 +37,7 @@ void routing_file(base::ByteView bytes);
 void records(base::ByteView bytes);
 void enrollment(base::ByteView bytes);
 void mesh_file(base::ByteView bytes);
+void proxy_session(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -71,6 +72,7 @@ inline constexpr std::array targets = {
     Target{"records", records},
     Target{"enrollment", enrollment},
     Target{"mesh_file", mesh_file},
+    Target{"proxy_session", proxy_session},
 };
 
 }  // namespace jetway::fuzz
