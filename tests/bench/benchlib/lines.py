@@ -176,6 +176,13 @@ def tls_nats(bench):
     return Line("nats", ports[:2], processes)
 
 
+def redis_program(bench):
+    """Redis's server. The package redis-tools has it under another name, and starts no system service."""
+    path = bench.folder / "redis-server"
+    path.symlink_to(installed("redis-check-rdb", "redis-tools"))
+    return path
+
+
 def zeromq(bench, ends=None):
     """A proxy between two DEALER sockets, at two free ports or at the paths in `ends`."""
     ends = ends or free_ports(2)
