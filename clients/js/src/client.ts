@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { packBatch } from "./batch.js";
 import { CatchUp } from "./catch_up.js";
 import type { Channel } from "./channel.js";
 import { Dialer } from "./dialer.js";
@@ -212,7 +213,7 @@ export class BaseClient {
     const { replyTo, id } = options;
     const sent = Sent.make();
     const done = () => sent.succeed();
-    const failed = (error: unknown) => sent.fail(error, () => this.#log.warn("send", `nothing was sent to ${destination}: ${error}`));
+    const failed = (error: unknown) => this.#failSend(sent, destination, error);
     try {
       const fields = { replyTo, id: id === undefined ? undefined : new Packed(encode(id)) };
       if (options.signal === undefined) {
@@ -224,6 +225,16 @@ export class BaseClient {
     } catch (error) {
       failed(error);
     }
+    return sent;
+  }
+
+  /**
+   * Sends each item as a message of its own, in order. This is faster than a send() for each. The messages can have
+   * 1 MiB together, with their addresses and headers. If one item can't be encoded, none is sent.
+   */
+  sendMany(destination: string, items: readonly unknown[], options: Call = {}): Promise<void> {
+    const sent = Sent.make();
+    this.#sendBatch(destination, items, options).then(() => sent.succeed(), (error) => this.#failSend(sent, destination, error));
     return sent;
   }
 
@@ -295,6 +306,22 @@ export class BaseClient {
     return this.#protocol.call({ kind, destination, fields, timeout, done, failed }, performance.now());
   }
 
+  async #sendBatch(destination: string, items: readonly unknown[], options: Call): Promise<void> {
+    const { signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const headers = withTrace(options.headers, currentTrace());
+    const batch = packBatch(destination, headers && packHeaders(headers), items);
+    if (batch.sizes.length > 0) {
+      await this.#until(signal, (done, failed) => {
+        const message = this.#protocol.call({ kind: "send", destination, fields: { batch }, timeout, done, failed }, performance.now());
+        return () => message && this.#protocol.cancel(message);
+      });
+    }
+  }
+
+  #failSend(sent: Sent, destination: string, error: unknown): void {
+    sent.fail(error, () => this.#log.warn("send", `nothing was sent to ${destination}: ${error}`));
+  }
+
   // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
   // in one write. Then the event loop gets a turn.
   #starter(handler: ServedHandler, concurrency: number): (job: Job) => void {
@@ -332,7 +359,7 @@ export class BaseClient {
       this.#fail(work, error);
       return;
     }
-    this.#succeed(work, result);
+    this.#succeed(work, result, work.returnedAt);
   }
 
   #run(handler: ServedHandler, work: Work): unknown {
@@ -346,7 +373,8 @@ export class BaseClient {
       return this.#answerInParts(() => handler(asked), work, job.arrived.ticket);
     }
     const returned = handler(asked);
-    const took = performance.now() - began;
+    work.returnedAt = performance.now();
+    const took = work.returnedAt - began;
     if (took >= BLOCKED) {
       this.#log.warn("blocked", `a handler of ${job.at.service.name} computed for ${(took / 1000).toFixed(1)} s without a pause. ` +
         "Meanwhile, the router gets no sign of life. Move such work to a worker");
@@ -354,7 +382,7 @@ export class BaseClient {
     return returned;
   }
 
-  #succeed(work: Work, result: unknown): void {
+  #succeed(work: Work, result: unknown, returnedAt?: number): void {
     const { arrived: { id, envelope, trace }, at: { service } } = work.job;
     let answer: Answer = {};
     try {
@@ -367,16 +395,16 @@ export class BaseClient {
     } catch (error) {
       answer = { error: this.#errorOf(error, work) };
     }
-    this.#finish(work, answer);
+    this.#finish(work, answer, answer.data === undefined ? returnedAt : undefined); // packing takes time
   }
 
   #fail(work: Work, error: unknown): void {
     this.#finish(work, { error: this.#errorOf(error, work) });
   }
 
-  #finish(work: Work, answer: Answer): void {
+  #finish(work: Work, answer: Answer, now = performance.now()): void {
     work.end();
-    this.#protocol.finished(work.job, answer, performance.now());
+    this.#protocol.finished(work.job, answer, now);
     this.#turn();
   }
 
@@ -468,7 +496,7 @@ export class BaseClient {
 
   // Does what is due after every change: writes, pauses or goes on reading, and sets the timer.
   #turn(): void {
-    if (this.#transport !== undefined && !this.#writing && !this.#catchUp.isNeeded()) {
+    if (this.#transport !== undefined && !this.#writing && this.#protocol.hasOutput && !this.#catchUp.isNeeded()) {
       const bytes = this.#protocol.next(performance.now());
       if (bytes !== undefined) {
         this.#writing = true;

@@ -67,8 +67,38 @@ export function wantsAnswer({ envelope: { error, inReplyTo, replyTo }, id }: Arr
 
 const NIL = new Uint8Array([0xc0]);
 
+// The latest envelope that had nothing but its two addresses before its data. The next one often begins the same.
+let latest: { head: Uint8Array; source: string; destination: string } | undefined;
+
 /** Reads an ENVELOPE. Throws JetwayError `bad-data` if it isn't one. */
 export function readEnvelope(frame: Frame): Arrived {
+  if (latest === undefined || !startsWith(frame.body, latest.head)) {
+    return readFields(frame);
+  }
+  const { head, source, destination } = latest;
+  let data: Uint8Array;
+  try {
+    data = new Reader(frame.body, head.length).skip();
+  } catch {
+    return readFields(frame);
+  }
+  const envelope = { source, destination, data: undefined, duplicate: (frame.flags & POSSIBLE_DUPLICATE) !== 0 };
+  return { envelope, id: undefined, data, refused: "", timeout: undefined, ticket: undefined, trace: undefined, attempt: 1 };
+}
+
+function startsWith(bytes: Uint8Array, head: Uint8Array): boolean {
+  const { length } = head;
+  if (bytes.length < length) {
+    return false;
+  }
+  let at = 0;
+  while (at < length && bytes[at] === head[at]) {
+    ++at;
+  }
+  return at === length;
+}
+
+function readFields(frame: Frame): Arrived {
   const fields: Record<string, unknown> = {
     source: "", destination: undefined, replyTo: undefined, inReplyTo: undefined, headers: undefined, error: undefined,
     timeoutMs: undefined, stream: undefined, attempt: undefined,
@@ -76,11 +106,16 @@ export function readEnvelope(frame: Frame): Arrived {
   let id: Packed | undefined;
   let data = NIL as Uint8Array;
   const reader = new Reader(frame.body);
-  for (let left = reader.map(); left > 0; --left) {
+  const count = reader.map();
+  for (let left = count; left > 0; --left) {
     const key = reader.value();
     if (key === "data") {
       // Nobody has checked the data. If it can't be read, the other fields still say whom it concerns.
       const { offset } = reader;
+      const { source, destination } = fields;
+      if (count === 3 && source !== "" && typeof source === "string" && typeof destination === "string") {
+        latest = { head: frame.body.slice(0, offset), source, destination };
+      }
       try {
         data = reader.skip();
       } catch {

@@ -1,6 +1,7 @@
 import type { Arrived } from "./envelope.js";
 import type { JetwayError } from "./error.js";
 import { Queue } from "./queue.js";
+import { SmallSet } from "./small_set.js";
 
 /** A name that the program serves. */
 export interface Service {
@@ -59,7 +60,7 @@ interface Waiting {
 /** The services of a program, and the envelopes that wait for their handlers. */
 export class Inbox {
   readonly attachments = new Map<string, Attachment>();
-  readonly jobs = new Set<Job>();
+  readonly jobs = new SmallSet<Job>();
   /** The bytes that wait for handlers. */
   bytes = 0;
   /** How many envelopes have ever come in. */

@@ -38,7 +38,7 @@ export interface Message {
   readonly number: number; // the id, if it is a request
   readonly answers: Arrived[];
   written: boolean; // that has begun
-  ordinal: number; // its place among the envelopes of its connection, in a session
+  ordinal: number; // its place among the envelopes of its connection, in a session. A batch has that of its last one
 }
 
 /** What a router has handed back. It is written instead of a message's `fields`. */
@@ -62,6 +62,9 @@ export function again(message: Message, now: number): Message {
 
 /** The frame, for the connection with this address. It bears the name of a service only if the router allows that. */
 export function pack(message: Message, address: string, now: number): Uint8Array {
+  if (message.fields.batch !== undefined) {
+    return message.fields.batch.bytes;
+  }
   const { call, deadline, destination, fields: { replyTo, stream, id, inReplyTo, headers, error, data }, from, number, returned } = message;
   if (call?.kind === "send" && replyTo === undefined && id === undefined && headers === undefined && data !== undefined) {
     return plainEnvelope(destination, data.bytes);
@@ -77,6 +80,11 @@ export function pack(message: Message, address: string, now: number): Uint8Array
     timeoutMs: number !== 0 ? Math.max(1, Math.ceil(deadline - now)) : undefined,
     data, // the last one: routers stop reading there
   });
+}
+
+/** How errors name a message. */
+export function nameOf({ destination, fields: { batch } }: Message): string {
+  return `${batch === undefined ? "envelope" : `envelope batch (${batch.sizes.length} messages)`} to ${destination}`;
 }
 
 export function isAnswer(message: Message): boolean {

@@ -52,6 +52,11 @@ export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurroga
   return bytes;
 }
 
+/** Each value in msgpack behind `head`, and the size of each pair. It stops once it has more than `bytesMax`. */
+export function encodeEach(head: Uint8Array, values: readonly unknown[], bytesMax: number): { bytes: Uint8Array; sizes: number[] } {
+  return new Writer().writeEach(head, values, bytesMax);
+}
+
 let spare: Writer | undefined; // to be used again, since a new buffer for each value would cost more than the rest
 
 // Keys and values in turn. This is much faster than Object.entries().
@@ -101,6 +106,24 @@ class Writer {
       this.#bytes.fill(0, this.#grow(reserved), reserved);
     }
     this.#value(value, 0);
+    return this.#result();
+  }
+
+  writeEach(head: Uint8Array, values: readonly unknown[], bytesMax: number): { bytes: Uint8Array; sizes: number[] } {
+    const sizes = [];
+    for (let i = 0; i < values.length && this.#at <= bytesMax; i++) {
+      const begin = this.#at;
+      this.#raw(head);
+      this.#value(values[i], 0);
+      sizes.push(this.#at - begin);
+      if (i === 0) { // the others are probably as long
+        this.#at = this.#grow(Math.min(bytesMax, this.#at * (values.length - 1)));
+      }
+    }
+    return { bytes: this.#result(), sizes };
+  }
+
+  #result(): Uint8Array {
     const written = this.#bytes.subarray(0, this.#at);
     if (this.#bytes.length === SPARE) {
       return copy(written);
@@ -335,6 +358,9 @@ function objectOf(entries: [string, unknown][]): object {
 
 /** The one value that these bytes are. Throws JetwayError `bad-data`. */
 export function decode(bytes: Uint8Array): unknown {
+  if (bytes[0] === 0xc4 && bytes[1] === bytes.length - 2) { // short bytes need no Reader, as in encode()
+    return bytes.slice(2);
+  }
   const reader = new Reader(bytes);
   const value = reader.value();
   if (!reader.atEnd) {
@@ -347,11 +373,12 @@ export function decode(bytes: Uint8Array): unknown {
 export class Reader {
   #bytes: Uint8Array;
   #madeView: DataView | undefined;
-  #at = 0;
+  #at: number;
   #size = 0; // of what #head() has read: bytes, or items
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
+    this.#at = offset;
   }
 
   // Making one takes as long as reading a small envelope.
@@ -494,7 +521,7 @@ export class Reader {
     if (found === undefined) {
       throw bad("byte c1 isn't msgpack");
     }
-    const [kind, sizeBytes, fixed] = found;
+    const { 0: kind, 1: sizeBytes, 2: fixed } = found; // an array pattern would use an iterator
     this.#size = sizeBytes;
     const at = this.#take();
     this.#size = fixed + this.#unsigned(at, sizeBytes);

@@ -1,3 +1,4 @@
+import type { Batch } from "./batch.js";
 import { Packed } from "./msgpack.js";
 
 /** The fields of an envelope that its sender chooses, besides the destination. */
@@ -9,6 +10,8 @@ export interface Fields {
   headers?: Packed | undefined;
   error?: { code: string; message: string; at?: string };
   data?: Packed | undefined;
+  /** Several one-way envelopes, in place of all other fields. */
+  batch?: Batch;
 }
 
 /** What waits in an Outbox. */
@@ -21,6 +24,9 @@ const size = (value: unknown) => (value instanceof Packed ? value.bytes.length :
 
 /** At least as many bytes as an envelope with these fields has. */
 export function mostBytes(destination: string, fields: Fields): number {
+  if (fields.batch !== undefined) {
+    return 512 + fields.batch.bytes.length;
+  }
   const { replyTo = "", id, inReplyTo, headers, error, data } = fields;
   const texts = destination.length + replyTo.length + (error === undefined ? 0 : error.code.length + error.message.length);
   return 512 + (fields.stream?.length ?? 0) + 3 * texts + size(id) + size(inReplyTo) + size(headers) + size(data);

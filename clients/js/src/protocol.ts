@@ -16,7 +16,7 @@ import {
   RESUME, RETURN, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
-import { again, ANSWER_WAITS, type Call, isAnswer, type Message, pack, reply } from "./message.js";
+import { again, ANSWER_WAITS, type Call, isAnswer, type Message, nameOf, pack, reply } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import { type Fields, mostBytes, Outbox } from "./outbox.js";
 import { Progress, recordOf } from "./progress.js";
@@ -133,6 +133,11 @@ export class Protocol {
   get reading(): boolean {
     return this.#phase !== "up" || this.#inbox.bytes <= INBOX_FULL || this.#asked.size > 0 || this.#outbox.holds ||
       this.#pings.length > 0 || this.#session.isStopping;
+  }
+
+  /** False if next() has nothing to return. */
+  get hasOutput(): boolean {
+    return this.#urgent.length > 0 || this.#outbox.bytes > 0;
   }
 
   // What the program does
@@ -767,7 +772,7 @@ export class Protocol {
     if (isAnswer(message)) {
       this.#host.warn("answer", `an answer to ${message.destination} was dropped: ${why}`);
     } else {
-      this.#host.refused(new JetwayError("link-lost", `an envelope to ${message.destination} was dropped: ${why}`));
+      this.#host.refused(new JetwayError("link-lost", `an ${nameOf(message)} was dropped: ${why}`));
     }
   }
 
@@ -829,7 +834,7 @@ export class Protocol {
   #tooLarge(message: Message, size: number, now: number): void {
     const text = `has ${size} bytes, and the router takes at most ${this.#longest}`;
     if (message.call !== undefined) {
-      this.#fail(message, "too-large", `the envelope to ${message.destination} ${text}`);
+      this.#fail(message, "too-large", `the ${nameOf(message)} ${text}`);
       return;
     }
     if (!isAnswer(message)) {

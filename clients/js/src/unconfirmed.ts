@@ -1,3 +1,4 @@
+import { lastOf } from "./batch.js";
 import { frame, PING } from "./frames.js";
 import type { Message } from "./message.js";
 import { Queue } from "./queue.js";
@@ -32,7 +33,8 @@ export class Unconfirmed {
 
   /** Returns true if a PING should follow this envelope. */
   add(message: Message, size: number): boolean {
-    message.ordinal = ++this.#written;
+    this.#written += message.fields.batch?.sizes.length ?? 1;
+    message.ordinal = this.#written;
     if (message.number === 0) {
       this.#kept.add(message);
       this.#sizes.add(size + OVERHEAD);
@@ -61,7 +63,7 @@ export class Unconfirmed {
   /** Forgets everything. Returns the envelopes that came after the first `taken`. */
   takeBeyond(taken: number): Message[] {
     this.#confirm(taken);
-    const beyond = [...this.#kept];
+    const beyond = [...this.#kept].map((message) => partBeyond(message, taken));
     this.#confirm(this.#written);
     return beyond;
   }
@@ -76,4 +78,11 @@ export class Unconfirmed {
     this.#bytes -= this.#sizes.shift() ?? 0;
     return this.#kept.shift();
   }
+}
+
+// A router can stop in the middle of a batch. The rest is then a message of its own.
+function partBeyond(message: Message, taken: number): Message {
+  const { batch } = message.fields;
+  const count = message.ordinal - taken;
+  return batch !== undefined && count < batch.sizes.length ? { ...message, fields: { batch: lastOf(batch, count) } } : message;
 }

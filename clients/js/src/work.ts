@@ -19,6 +19,8 @@ async function* noParts(): AsyncGenerator<never, void> {}
 export class Work {
   parts: AsyncIterable<unknown> | undefined;
   onCancel: (() => void) | undefined;
+  /** When the handler returned. */
+  returnedAt: number | undefined;
   readonly job: Job;
   #controller: AbortController | undefined;
   #stopTimer: (() => void) | undefined;
