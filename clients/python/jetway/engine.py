@@ -37,7 +37,7 @@ LAST_CALLBACKS = 1.0    # seconds that on_error has for what is lost at the end
 MOST_LAST_READS = 256   # from a connection that has broken
 CHECK_INTERVAL = 0.01   # a lease that was not used for so many seconds ends
 USES_MIN = 8            # after a lease with fewer uses, the next one waits for twice as many chances
-BACKOFF_MAX = 1024      # the most chances that a lease waits for
+BACKOFF_MAX = 64        # the most chances that a lease waits for
 LEVELS = {"info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 
 

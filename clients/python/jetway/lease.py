@@ -27,8 +27,8 @@ from .protocol import Core
 from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, origin_of, wants_answer
 from .session import Written
 
-POLL_TIMEOUT_MS = 2  # a borrower that waits longer gives the socket back
-BATCH_TIMEOUT = 0.01  # the same if the envelopes of one read take longer: a PING or CANCEL may wait
+POLL_TIMEOUT_MS = 2  # then a caller gives the socket back, and a handler's thread checks whether its lease has ended
+BATCH_TIMEOUT = 0.01  # a lease ends if the envelopes of one read take longer: a PING or CANCEL may wait
 READ_SIZE = 64 << 10
 
 _call = methodcaller("__call__")
@@ -171,8 +171,8 @@ class Lease:
     # Handlers run in threads that get no signals.
 
     def _next_job(self, exchange: Exchange, service: Service) -> Envelope | None:
-        if not exchange.received and not (self._permit and self._poller.poll(POLL_TIMEOUT_MS)):
-            return None
+        while self._permit and not exchange.received and not self._poller.poll(POLL_TIMEOUT_MS):
+            pass  # the engine ends a lease that stays unused
         with self._socket_lock:
             if not self._permit:
                 return None
