@@ -104,8 +104,9 @@ void Calls::on_forbidden_answer(const Transit& answer, std::string_view why, bas
 void Calls::on_forbidden_notice(const envelope::EnvelopeView& view, base::Instant now) {
     const envelope::ErrorFields error = envelope::read_error(view.error);
     const envelope::Address from = envelope::split_address(view.source);
-    if (error.code == PoolNotice::want_code && from.service == "router" &&
-        table().machine(from.machine) != nullptr && PoolKey::parse(error.destination)) {
+    if ((error.code == PoolNotice::want_code || error.code == PoolNotice::urge_code) &&
+        from.service == "router" && table().machine(from.machine) != nullptr &&
+        PoolKey::parse(error.destination)) {
         send_notice(PoolNotice{PoolNotice::grant_code, from.machine, error.destination, 0}, now);
     }
 }

@@ -11,6 +11,8 @@ namespace {
 
 constexpr base::Duration job_wait_max = std::chrono::hours(1);  // for jobs that name no timeout
 constexpr base::Duration wait_review_interval = std::chrono::milliseconds(500);
+// Direct links and the hop limit can change without the route table.
+constexpr base::Duration workers_review_interval = std::chrono::seconds(1);
 constexpr std::size_t queues_of_all_pools = 8;  // in limits.queue
 
 bool is_any(const WaitingQueue::Entry& /*entry*/) {
@@ -46,9 +48,11 @@ JobNotice JobNotice::returning(std::string_view code, const Transit& transit,
 
 WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key) {
     has_news_ = true;
-    const auto [found, is_new] = pools_.try_emplace(key.text(), Pool{.key = key});
-    if (const ServiceEntry* service = table().service(key.name); is_new && service != nullptr) {
-        found->second.policy_revision = service->policy_revision;
+    const auto [found, is_new] = pools_.try_emplace(key.text());
+    if (is_new) {
+        const ServiceEntry* service = table().service(key.name);
+        found->second.key = key;
+        found->second.policy_revision = service != nullptr ? service->policy_revision : 0;
     }
     return found->second;
 }
@@ -157,7 +161,7 @@ bool WorkerPools::on_returned(const JobNotice& notice, bool is_from_tunnel) {
 
 // A new split or rule also applies to the jobs that wait.
 void WorkerPools::follow_policies() {
-    Entries jobs;
+    std::vector<WaitingQueue::Entry> jobs;
     for (auto& [text, pool] : pools_) {
         const ServiceEntry* service = table().service(pool.key.name);
         if (service != nullptr && std::exchange(pool.policy_revision, service->policy_revision) !=
@@ -167,6 +171,18 @@ void WorkerPools::follow_policies() {
     }
     for (WaitingQueue::Entry& job : jobs) {
         queue_again(std::move(job));
+    }
+}
+
+void WorkerPools::follow_workers(base::Instant now) {
+    const bool is_due = now >= review_workers_at_;
+    review_workers_at_ = is_due ? now + workers_review_interval : review_workers_at_;
+    for (auto& [text, pool] : pools_) {
+        if (is_due || pool.workers == nullptr) {
+            pool.workers = std::make_unique<PoolWorkers>(workers_of(pool.key));
+            pool.asked.on_machines_changed(pool.workers->machines());
+            pool.wants.on_table_changed();
+        }
     }
 }
 
@@ -319,7 +335,7 @@ bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
 
 // Jobs outlast an outage, or a restart of the only worker. Only with `wait` do they outlast its end.
 void WorkerPools::refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    if (std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
+    if (pool.bound.size() > 0 && std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
         return_all(pool.bound.take_all(), pool.key.name, now);
     }
     if (pool.unbound.size() == 0 || !workers.machines().empty()) {
@@ -400,27 +416,31 @@ void WorkerPools::dispatch(base::Instant now) {
     has_news_ = false;
     next_turn_ = base::never;
     expire_grants(now);
-    std::vector<std::pair<Pool*, PoolWorkers>> all;
+    follow_workers(now);
+    std::vector<Pool*> all;
     all.reserve(pools_.size());
     for (auto& [text, pool] : pools_) {
-        all.emplace_back(&pool, workers_of(pool.key));
+        all.push_back(&pool);
     }
     // Queues that share workers take turns, and jobs that have come for a slot get it first.
-    std::ranges::stable_sort(all, {}, [](const auto& one) { return one.first->served; });
-    for (const auto& [pool, workers] : all) {
+    std::ranges::stable_sort(all, {}, &Pool::served);
+    for (Pool* pool : all) {
         for (WaitingQueue* queue : {&pool->unbound, &pool->bound}) {
-            refuse_all(queue->take_expired(now), Refusal::timeout,
-                       "no worker had a free slot in time; the job has not started", now);
+            if (now >= queue->next_expiry()) {
+                refuse_all(queue->take_expired(now), Refusal::timeout,
+                           "no worker had a free slot in time; the job has not started", now);
+            }
         }
-        run_bound(*pool, workers, now);
+        run_bound(*pool, *pool->workers, now);
     }
-    for (const auto& [pool, workers] : all) {
+    for (Pool* pool : all) {
+        const PoolWorkers& workers = *pool->workers;
         if (!is_stopping_) {
             use_grants(*pool, workers, now);
             refuse_orphans(*pool, workers, now);
             fill_slots(*pool, workers, now);
-            ask(*pool, workers, now);
         }
+        ask(*pool, workers, now);
         wake_at(std::min(pool->unbound.next_expiry(), pool->bound.next_expiry()));
         review_hold(*pool, now);
     }
@@ -456,8 +476,7 @@ void WorkerPools::begin_stop(base::Instant now) {
         return;
     }
     for (auto& [text, pool] : pools_) {
-        pool.wants.clear();
-        pool.asked.clear();
+        pool.wants = {};
         pool.granted.clear();
     }
     std::vector<PoolJob> hairpins;

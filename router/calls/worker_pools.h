@@ -10,10 +10,12 @@
 // waits at the worker's router. Lost wants and grants cost time, never a job: wants are repeated,
 // and both expire. A long queue holds its senders, before it refuses jobs.
 // Left to others: PoolWorkers says which workers a job may get, and JobKeeper follows it from there.
+// SentWants decides when a want is sent, and WantQueue whose turn it is.
 #pragma once
 
 #include <deque>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -22,7 +24,9 @@
 #include "router/calls/pool_workers.h"
 #include "router/calls/running_jobs.h"
 #include "router/calls/sent_copies.h"
+#include "router/calls/sent_wants.h"
 #include "router/calls/started_jobs.h"
+#include "router/calls/want_queue.h"
 #include "router/connections/counters.h"
 #include "router/forwarding/flow_control.h"
 #include "router/jobs/job_keeper.h"
@@ -31,6 +35,7 @@ namespace jetway::router {
 
 struct PoolNotice {
     static constexpr std::string_view want_code = "pool-want";
+    static constexpr std::string_view urge_code = "pool-urge";
     static constexpr std::string_view grant_code = "pool-grant";
     static constexpr std::string_view decline_code = "pool-decline";
 
@@ -102,6 +107,7 @@ public:
     void on_client_ended(const Connection& client);
     void on_table_changed() {
         has_news_ = has_news_ || !empty();
+        review_workers_at_ = {};
         running_.on_table_changed();
         keeper_.on_change();
     }
@@ -150,12 +156,6 @@ public:
     const RunningJobs& running() const { return running_; }
 
 private:
-    // A machine whose jobs wait for the workers here.
-    struct Want {
-        std::string machine;
-        std::uint64_t jobs = 0;
-        base::Instant expires{};
-    };
     struct Grant {
         std::string machine;
         std::string pool;  // the text of its key
@@ -167,21 +167,18 @@ private:
         PoolKey key;
         std::uint64_t policy_revision = 0;  // that its jobs got their key by
         QueueHold hold{};
+        std::unique_ptr<const PoolWorkers> workers{};  // valid only in dispatch()
         // As the callers' router.
         WaitingQueue unbound{};
-        std::map<std::string, std::uint64_t, std::less<>>
-            asked{};                                      // how many grants may still come
-        std::deque<std::string> granted{};                // machines that hold a slot for us
+        SentWants asked{};
+        std::vector<std::string> granted{};               // machines that hold a slot for us
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
-        std::size_t fan_out = 0;                          // how many machines to ask
-        base::Instant ask_more_at{};
-        base::Instant ask_again_at{};
         base::Instant orphaned_at = base::never;  // since when it has no worker
         base::Instant refuse_at{};  // no job has waited long enough for a worker before then
         // As the workers' router.
         WaitingQueue arrived{};    // with a grant, in this turn
         WaitingQueue bound{};      // without one
-        std::deque<Want> wants{};  // in turn; this machine is among them
+        WantQueue wants{};         // this machine is among them
         std::uint64_t served = 0;  // when it last got a slot, by `slots_given_`
 
         std::size_t size() const { return unbound.size() + arrived.size() + bound.size(); }
@@ -196,6 +193,7 @@ private:
     Pool& pool_of(const PoolKey& key);
     void queue_again(WaitingQueue::Entry job);
     void follow_policies();
+    void follow_workers(base::Instant now);
     void follow_keeper(base::Instant now);
     void dispatch(base::Instant now);
     std::string service_of(const PoolKey& key) const;
@@ -216,6 +214,7 @@ private:
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
+    void on_want(const PoolNotice& notice, const PoolKey& key, base::Instant now);
     bool take_grant(std::string_view machine, const PoolKey& key);
     std::vector<const Offer*> free_slots(const PoolWorkers& workers, std::size_t wanted,
                                          base::Instant now) const;
@@ -243,6 +242,7 @@ private:
     std::size_t waiting_ = 0;
     std::uint64_t slots_given_ = 0;
     base::Instant next_turn_{};
+    base::Instant review_workers_at_{};
     bool has_news_ = false;
     bool is_stopping_ = false;
     bool is_stopped_ = false;

@@ -7,58 +7,71 @@ namespace jetway::router {
 
 namespace {
 
-constexpr base::Duration want_interval = std::chrono::seconds(1);
-constexpr base::Duration want_lifetime = std::chrono::seconds(5);
 constexpr base::Duration grant_lifetime = std::chrono::seconds(5);
-// A job first asks a few machines, and more of them while it waits.
-constexpr std::size_t first_fan_out = 4;
-constexpr base::Duration fan_out_interval = std::chrono::milliseconds(20);
+// A queue with so many wants takes none from a machine that this router doesn't know yet.
+constexpr std::size_t early_wants_max = 256;
 constexpr std::size_t pools_max = 4'096;
 // When a service gets another policy, the jobs that still wait leave in batches of this size.
 constexpr std::size_t leftover_batch = 64;
 
+WantQueue::Place place_among(const PoolWorkers& workers) {
+    WantQueue::Place place{.machines = 0, .slots = 0};
+    const Offer* previous = nullptr;
+    for (const Offer* offer : workers.offers()) {  // they are sorted by machine
+        place.machines += previous == nullptr || previous->machine != offer->machine ? 1U : 0U;
+        if (offer->here != 0) {
+            place.rank = place.machines - 1;
+            place.slots += offer->slots;
+        }
+        previous = offer;
+    }
+    return place;
+}
+
 }  // namespace
 
 void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
-    const MachineEntry* machine = table().machine(notice.machine);
     const std::optional<PoolKey> key = PoolKey::parse(notice.pool);
-    const bool is_known = notice.code == PoolNotice::want_code ||
-                          notice.code == PoolNotice::grant_code ||
-                          notice.code == PoolNotice::decline_code;
-    if (!is_known || machine == nullptr || machine->self || is_stopping_ || !key ||
+    if (notice.machine == options_.machine || is_stopping_ || !key ||
         (pools_.size() >= pools_max && !pools_.contains(notice.pool))) {
         return;
     }
-    // No slot is kept for a machine that may not call. Its jobs come, and are refused with the reason.
-    if (const ServiceEntry* service = table().service(key->name);
-        notice.code != PoolNotice::grant_code && service != nullptr &&
-        !options_.access.may_call(service->name, machine->name)) {
-        if (notice.code == PoolNotice::want_code && notice.jobs > 0) {
-            actions_.send_notice(PoolNotice{PoolNotice::grant_code, machine->name, notice.pool, 0},
-                                 now);
-        }
+    if (notice.code == PoolNotice::want_code || notice.code == PoolNotice::urge_code ||
+        notice.code == PoolNotice::decline_code) {
+        return on_want(notice, *key, now);
+    }
+    const MachineEntry* machine = table().machine(notice.machine);
+    if (notice.code != PoolNotice::grant_code || machine == nullptr) {
         return;
     }
     Pool& pool = pool_of(*key);
-    if (notice.code == PoolNotice::grant_code && notice.jobs == 0) {
+    if (notice.jobs == 0) {
         pool.forbidding.insert(machine->name);
-        return;
-    }
-    if (notice.code == PoolNotice::grant_code) {
+    } else {
         pool.forbidding.erase(machine->name);
         pool.granted.push_back(machine->name);
+    }
+}
+
+void WorkerPools::on_want(const PoolNotice& notice, const PoolKey& key, base::Instant now) {
+    const std::string machine(notice.machine);
+    const ServiceEntry* service = table().service(key.name);
+    if (table().machine(machine) == nullptr) {
+        if (service == nullptr || !service->listed_here || !key.is_plain() ||
+            !envelope::valid_name(machine) || pool_of(key).wants.size() >= early_wants_max) {
+            return;
+        }
+    } else if (service != nullptr && !options_.access.may_call(service->name, machine)) {
+        // It gets no slot. Its jobs come, and are refused with the reason.
+        if (notice.jobs > 0) {
+            actions_.send_notice(PoolNotice{PoolNotice::grant_code, machine, notice.pool, 0}, now);
+        }
         return;
     }
     if (notice.code == PoolNotice::decline_code) {
-        take_grant(machine->name, *key);
+        take_grant(machine, key);
     }
-    const auto want = std::ranges::find(pool.wants, machine->name, &Want::machine);
-    const Want now_wanted{machine->name, notice.jobs, now + want_lifetime};
-    if (want != pool.wants.end()) {
-        *want = now_wanted;
-    } else {
-        pool.wants.push_back(now_wanted);
-    }
+    pool_of(key).wants.set(machine, notice.jobs, notice.code == PoolNotice::urge_code, now);
 }
 
 bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {
@@ -87,6 +100,11 @@ bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key) {
 void WorkerPools::expire_grants(base::Instant now) {
     std::erase_if(grants_, [&](const Grant& grant) {
         const MachineEntry* machine = table().machine(grant.machine);
+        // A frozen caller must not block the slot again.
+        if (const auto pool = pools_.find(grant.pool);
+            grant.expires <= now && pool != pools_.end()) {
+            pool->second.wants.erase(grant.machine);
+        }
         return grant.expires <= now || machine == nullptr || !machine->reachable();
     });
     if (!grants_.empty()) {
@@ -98,13 +116,16 @@ void WorkerPools::expire_grants(base::Instant now) {
 // equals take turns.
 std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, std::size_t wanted,
                                                   base::Instant now) const {
+    if (wanted == 0 || workers.service() == nullptr || !workers.service()->listed_here) {
+        return {};
+    }
     std::vector<const Offer*> here;
     std::ranges::copy_if(workers.offers(), std::back_inserter(here), [this](const Offer* offer) {
-        const Connection* worker = connections_.find(offer->here);
+        const Connection* worker = offer->here != 0 ? connections_.find(offer->here) : nullptr;
         return worker != nullptr && worker->terminal.up();
     });
     std::vector<std::pair<std::size_t, const Offer*>> slots;  // with the worker's load by then
-    for (std::size_t i = 0; wanted > 0 && !is_stopping_ && i < here.size(); ++i) {
+    for (std::size_t i = 0; !is_stopping_ && i < here.size(); ++i) {
         const ServiceEntry& service = *workers.service();
         const Offer& offer = *here[(slots_given_ + i) % here.size()];
         std::size_t taken = running_.jobs().running(offer.here, service.name);
@@ -133,17 +154,14 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
 void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     const std::vector<const MachineEntry*>& machines = workers.machines();
     for (const std::string& granter : std::exchange(pool.granted, {})) {
-        const auto machine = std::ranges::find(machines, granter, &MachineEntry::name);
-        const auto asked = pool.asked.find(granter);
+        const auto machine = std::ranges::find(machines, table().machine(granter));
         if (machine != machines.end() && pool.unbound.size() > 0 && keeper_.owned().has_room()) {
             send_next(pool.unbound, workers, **machine, nullptr, now);
-            if (asked != pool.asked.end() && --asked->second == 0) {
-                pool.asked.erase(asked);
-            }
+            pool.asked.on_grant_used(granter, now);
         } else {
             actions_.send_notice(PoolNotice{PoolNotice::decline_code, granter, pool.key.text(), 0},
                                  now);
-            pool.asked.erase(granter);
+            pool.asked.forget(granter);
         }
     }
     const auto forbids = [&pool](const MachineEntry* one) {
@@ -157,6 +175,9 @@ void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Insta
 }
 
 void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+    if (pool.arrived.size() + pool.bound.size() == 0) {
+        return;
+    }
     for (const Offer* worker : free_slots(workers, pool.arrived.size() + pool.bound.size(), now)) {
         ++slots_given_;
         send_next(pool.arrived.size() > 0 ? pool.arrived : pool.bound, workers, table().self(),
@@ -179,85 +200,53 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
 }
 
 void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    auto own = std::ranges::find(pool.wants, options_.machine, &Want::machine);
-    if (own == pool.wants.end()) {
-        own = pool.wants.insert(own, {.machine = options_.machine, .expires = base::never});
+    pool.wants.set(options_.machine, keeper_.owned().has_room() ? pool.unbound.size() : 0, false,
+                   now);
+    pool.wants.expire(table(), now);
+    wake_at(pool.wants.next_deadline());
+    const std::vector<const Offer*> slots = free_slots(workers, pool.wants.jobs(), now);
+    if (slots.empty()) {
+        return;
     }
-    own->jobs = keeper_.owned().has_room() ? pool.unbound.size() : 0;
-    std::erase_if(pool.wants, [&](const Want& want) {
-        const MachineEntry* machine = table().machine(want.machine);
-        return want.jobs == 0 || want.expires <= now || machine == nullptr || !machine->reachable();
-    });
     // A machine gets no slot while the answers to its jobs pile up here.
-    std::vector<Want> blocked;
-    std::erase_if(pool.wants, [&](const Want& want) {
-        const bool is_blocked = !keeper_.answers().has_room_for(want.machine);
-        if (is_blocked) {
-            blocked.push_back(want);
-        }
-        return is_blocked;
-    });
-    std::size_t wanted = 0;
-    for (const Want& want : pool.wants) {
-        wanted += std::min<std::uint64_t>(want.jobs, PoolJobs::size_max);
-    }
-    for (const Offer* worker : free_slots(workers, wanted, now)) {
-        Want want = std::move(pool.wants.front());
-        pool.wants.pop_front();
+    const auto can_use_slot = [&](const std::string& machine) {
+        return keeper_.answers().has_room_for(machine) &&
+               (machine == options_.machine ||
+                options_.access.may_call(workers.service()->name, machine));
+    };
+    auto slot = slots.begin();
+    for (const std::string& machine :
+         pool.wants.take_turns(slots.size(), place_among(workers), can_use_slot)) {
+        const Offer* worker = *slot++;
         pool.served = ++slots_given_;
-        if (want.machine == options_.machine) {
+        if (machine == options_.machine) {
             send_next(pool.unbound, workers, table().self(), worker, now);
-        } else {
-            const std::string text = pool.key.text();
-            // Under another policy, a job arrives without giving its grant back.
-            if (workers.is_pool()) {
-                grants_.push_back(
-                    {want.machine, text, pool.key.name, worker->here, now + grant_lifetime});
-                wake_at(grants_.front().expires);
-            }
-            actions_.send_notice(PoolNotice{PoolNotice::grant_code, want.machine, text, 1}, now);
+            continue;
         }
-        if (--want.jobs > 0) {
-            pool.wants.push_back(std::move(want));
+        const std::string text = pool.key.text();
+        // Under another policy, a job arrives without giving its grant back.
+        if (workers.is_pool()) {
+            grants_.push_back({machine, text, pool.key.name, worker->here, now + grant_lifetime});
+            wake_at(grants_.front().expires);
         }
-    }
-    std::ranges::move(blocked, std::back_inserter(pool.wants));
-    for (const Want& want : pool.wants) {
-        wake_at(want.expires);
+        actions_.send_notice(PoolNotice{PoolNotice::grant_code, machine, text, 1}, now);
     }
 }
 
 void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    // Their next grant is declined, or their want expires.
-    if (pool.unbound.size() == 0 || !keeper_.owned().has_room()) {
-        pool.asked.clear();
-        pool.forbidding.clear();
-        pool.fan_out = 0;
-        return;
-    }
-    if (pool.fan_out == 0 || now >= pool.ask_again_at) {
-        pool.asked.clear();
-        pool.ask_again_at = now + want_interval;
-    }
-    const std::vector<const MachineEntry*>& machines = workers.machines();
-    if (pool.fan_out == 0 || (now >= pool.ask_more_at && pool.fan_out < machines.size())) {
-        pool.fan_out = std::max(first_fan_out, 4 * pool.fan_out);
-        pool.ask_more_at = now + fan_out_interval;
-    }
-    for (std::size_t i = 0; i < std::min(pool.fan_out, machines.size()); ++i) {
-        const MachineEntry& machine = *machines[i];
-        if (machine.self) {
-            continue;
-        }
-        // Saying it again at each doubling lets a machine with many free slots fill them at once.
-        std::uint64_t& promised = pool.asked[machine.name];
-        if (2 * promised <= pool.unbound.size()) {
-            promised = pool.unbound.size();
-            actions_.send_notice(
-                PoolNotice{PoolNotice::want_code, machine.name, pool.key.text(), promised}, now);
+    const std::size_t jobs = keeper_.owned().has_room() ? pool.unbound.size() : 0;
+    if (jobs == 0) {
+        for (const std::string& machine : std::exchange(pool.forbidding, {})) {
+            pool.asked.forget(machine);
         }
     }
-    wake_at(pool.fan_out < machines.size() ? pool.ask_more_at : pool.ask_again_at);
+    for (const SentWants::Notice& want :
+         is_stopping_ ? pool.asked.withdraw() : pool.asked.turn(workers.machines(), jobs, now)) {
+        const std::string_view code =
+            want.is_urgent ? PoolNotice::urge_code : PoolNotice::want_code;
+        actions_.send_notice(PoolNotice{code, want.machine, pool.key.text(), want.jobs}, now);
+    }
+    wake_at(pool.asked.next_deadline());
 }
 
 }  // namespace jetway::router

@@ -59,7 +59,7 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_some(std::size_t bytes) {
         const std::size_t cost = cost_of(entries_.front().body->size());
         size += cost;
         bytes_ -= cost;
-        if (next_expiry_ == entries_.front().transit.expires) {
+        if (entries_.size() == 1) {  // until then, an early expiry costs less than a search
             next_expiry_.reset();
         }
         taken.push_back(std::move(entries_.front()));

@@ -1,0 +1,60 @@
+// SentWants: what a caller's router has told the workers' machines about one queue of jobs.
+//
+// Promises: every machine learns of a backlog, and of its end. In between, a want is repeated only
+// rarely, so a job costs about as many notices in a large pool as in a small one.
+// Left to others: WorkerPools sends the notices, and WantQueue keeps them at the other end.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "router/table/route_table.h"
+
+namespace jetway::router {
+
+class SentWants {
+public:
+    struct Notice {
+        std::string machine;
+        std::uint64_t jobs = 0;
+        bool is_urgent = false;
+    };
+    using Machines = std::vector<const MachineEntry*>;  // the nearest first
+
+    void on_grant_used(const std::string& machine, base::Instant now);
+    // That machine no longer has a want of this one.
+    void forget(const std::string& machine);
+    void on_machines_changed(const Machines& machines);
+
+    // Returns the notices that are due while so many jobs wait.
+    std::vector<Notice> turn(const Machines& machines, std::uint64_t jobs, base::Instant now);
+    std::vector<Notice> withdraw();
+
+    base::Instant next_deadline() const;
+    bool empty() const { return sent_.empty(); }
+
+private:
+    struct Sent {
+        std::uint64_t jobs = 0;  // how many grants may still come
+        base::Instant at{};
+        std::uint64_t incarnation = 0;
+        bool is_lasting = false;  // a router of 0.2.0 soon forgets a want
+    };
+
+    void send(const std::string& machine, Sent& sent, std::uint64_t jobs, base::Instant now);
+    void fan_out(const Machines& machines, std::uint64_t jobs, base::Instant now);
+    void repeat(std::uint64_t jobs, base::Instant now);
+
+    std::map<std::string, Sent> sent_;
+    std::vector<std::string> granters_;  // since the last turn
+    std::vector<Notice> due_;
+    std::size_t fan_out_ = 0;  // how many machines to ask
+    std::size_t asked_ = 0;    // how many of them have a want
+    base::Instant served_at_{};
+    base::Instant ask_more_at_ = base::never;
+    base::Instant repeat_at_ = base::never;
+    base::Instant withdraw_at_ = base::never;
+};
+
+}  // namespace jetway::router
