@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <filesystem>
 
 #include "cli/machine_setup.h"
@@ -74,13 +75,16 @@ base::Result<void> run_programs(const std::vector<std::vector<std::string>>& com
 
 // An upgrade must not stop a router that couldn't start again.
 base::Result<void> check_installed_deployment() {
-    if (io::is_missing(packaged_deployment) ||
-        run_system_program({running_program, "check", packaged_deployment})) {
+    if (io::is_missing(packaged_deployment)) {
         return {};
     }
-    return base::Error{"config",
-                       std::string("nothing was installed, because this version's `jetway check ") +
-                           packaged_deployment + "` finds errors. Mend them first"};
+    const auto checked = run_system_program({running_program, "check", packaged_deployment});
+    if (checked) {
+        return {};
+    }
+    const std::string& failure = checked.error().detail;  // it begins with the program's path
+    return base::Error{"config", "nothing was installed, because this version's `jetway check`" +
+                                     failure.substr(std::min(failure.find(' '), failure.size()))};
 }
 
 base::Result<void> write_installed_files(const CLI::App& app) {
@@ -199,7 +203,7 @@ int uninstall_jetway(const CLI::App& app, bool purges) {
         return fail_setup(done.error());
     }
     print(purges ? "Jetway is removed, with this machine's identity and state.\n"
-                 : "Jetway is removed. /etc/jetway and /var/lib/jetway stay as they are.\n");
+                 : "Jetway is removed. Any files in /etc/jetway and /var/lib/jetway stay.\n");
     return exit_yes;
 }
 

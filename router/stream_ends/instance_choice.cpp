@@ -26,8 +26,10 @@ base::Result<StreamTarget> InstanceChoice::target_of(std::string_view destinatio
         target.port = port;
         target.wanted.capability = services::capability_number(envelope::port_capability(port));
     } else if (!service->has_main_port(port)) {
-        return base::Error{"no-route", service->name + " has no port " + std::to_string(port) +
-                                           ": add it to its `ports`"};
+        return base::Error{
+            "no-route",
+            service->name + " has no port " + std::to_string(port) +
+                ": use the port that `jetway services` shows, or add this one to its `ports`"};
     }
     return target;
 }

@@ -32,10 +32,13 @@ bool NetworkGuard::admits(const io::HostPair& hosts) {
         return true;
     }
     if (http::is_address(hosts.peer)) {  // a client that has reset its connection has none
-        carriers_.router().note_limit("trustedNetworks", "other networks",
-                                      hosts.peer + " was refused at " + hosts.local +
-                                          ", because it is outside `trusted_networks`",
-                                      carriers_.loop().now());
+        const std::string interface = io::look_up_route(hosts).interface;
+        carriers_.router().note_limit(
+            "trustedNetworks", "other networks",
+            hosts.peer + " was refused at " + hosts.local +
+                ", because it is outside `trusted_networks`" +
+                (interface.empty() ? "" : ": its interface is " + interface),
+            carriers_.loop().now());
     }
     return false;
 }
