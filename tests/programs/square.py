@@ -187,4 +187,4 @@ Subsystem sftp internal-sftp
         self._serve("git", "git", "daemon", "--listen=127.0.0.1", "--export-all", f"--base-path={folder}")
 
     def serve_iperf(self):
-        self._serve("speed", "iperf3", "--server", "--bind", "127.0.0.1")
+        return self._serve("speed", "iperf3", "--server", "--forceflush", "--bind", "127.0.0.1")

@@ -97,10 +97,13 @@ class Programs(Square):
         self.assertEqual(checksum(cloned / "large"), expected)
 
     def test_iperf3(self):
-        self.serve_iperf()
+        server = self.serve_iperf()
         self.start()
         for options in ([], ["--reverse"], ["--parallel=8"]):
+            # The server refuses clients until it has finished a test and listens again.
+            until(lambda: "Server listening" in server.text().rpartition("Accepted connection")[2], what="iperf3")
             said = json.loads(self.run_at("a", "iperf3", "--client", self.host("speed"), "--time=1", "--json", *options))
+            self.assertIsNone(said.get("error"), options)
             self.assertGreater(said["end"]["sum_received"]["bytes"], MIB, options)
 
 
