@@ -418,7 +418,7 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 
 [[gnu::noinline]] void Router::on_other_frame(Connection& connection,
                                               const envelope::Frame& frame) {
-    has_news_ = has_news_ || frame.kind != Kind::ack;
+    has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream);
     switch (frame.kind) {
         case Kind::piece:
             if (auto whole = peering_.on_piece(connection, frame, now_)) {
@@ -464,6 +464,7 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 }
 
 void Router::on_stream_frame(const Connection& connection, const envelope::Frame& frame) {
+    has_streamed_ = true;
     const bool is_protected = connection.has_protected(frame);
     if (connection.kind == LinkKind::tunnel) {
         if (const Neighbour* tunnel = tunnels_.on_stream_frame(connection)) {
@@ -750,6 +751,19 @@ void Router::end_turn(base::Instant now) {
     streams_.queues().send(now);
 }
 
+StreamEnds::Effects Router::turn_streams(base::Instant now) {
+    now_ = now;
+    has_streamed_ = false;
+    if (stream_ends_.needs_turn()) {
+        if (table_.behind(gossip_, services_) > 0) {
+            refresh();
+        }
+        stream_ends_.turn();
+    }
+    has_news_ = has_news_ || !streams_.queues().empty();
+    return stream_ends_.take_effects();
+}
+
 void Router::review_output(const std::vector<TerminalId>& writes) {
     for (const TerminalId id : writes) {
         if (Connection* connection = connections_.find(id)) {
@@ -774,6 +788,7 @@ Router::Effects Router::take_effects() {
     // These wait for a queue to become shorter, or for their share of the time.
     has_news_ = gossip_.has_busy_link() || records_.exchange().has_unsent() ||
                 requests_.queue().waiting() > 0 || !streams_.queues().empty();
+    has_streamed_ = false;
     Effects effects;
     effects.connects = clients_.take_connects();
     effects.dials = peering_.take_dials(now_);

@@ -10,6 +10,7 @@
 //     next_deadline()           sleep until then, or until something happens
 //   If has_only_forwarded(), these are enough for the last three:
 //     take_writes(), forwarding_deadline()
+//   If has_only_streamed(), turn_streams() can make that true.
 //
 // Each part keeps its own state: Peering the links to other routers, LocalServices the services of
 // this machine, Gossip the routes, Forwarder the envelopes, Calls the open requests, and StreamEnds
@@ -96,8 +97,18 @@ public:
 
     // True if nothing has happened since take_effects(), except that envelopes and ACKs have passed.
     bool has_only_forwarded() const {
+        return !has_streamed_ && has_only_streamed() && stream_ends_.is_idle();
+    }
+    // The same, but byte streams may have had traffic, too.
+    bool has_only_streamed() const {
         return !has_news_ && forwarder_.is_idle() && calls_.is_idle() && !paths_.has_news() &&
-               !tunnels_.has_opens() && !feed_.has_reports() && stream_ends_.is_idle();
+               !tunnels_.has_opens() && !feed_.has_reports();
+    }
+    // Does only the byte streams' part of a turn. A whole turn must follow by streaming_deadline(),
+    // because direct links learn of the traffic there.
+    StreamEnds::Effects turn_streams(base::Instant now);
+    base::Instant streaming_deadline() const {
+        return std::min(stream_ends_.next_deadline(), now_ + streams::End::answer_delay);
     }
     // Queues the ACKs that are due, and returns the terminals with something in their output().
     // `writes` must be empty.
@@ -268,7 +279,8 @@ public:
     StreamForwarder& streams() { return streams_; }
     // For the daemon, which has the sockets of byte streams. They take the time of this call.
     StreamEnds& stream_ends(base::Instant now) {
-        begin_call(now);
+        now_ = now;
+        has_streamed_ = true;
         refresh();
         return stream_ends_;
     }
@@ -424,6 +436,7 @@ private:
     bool has_new_domains_ = false;
     bool has_new_roles_ = false;
     bool has_news_ = true;  // see has_only_forwarded()
+    bool has_streamed_ = false;
 };
 
 }  // namespace jetway::router

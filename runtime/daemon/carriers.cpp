@@ -358,7 +358,7 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
 // Returns false if a whole turn() is needed. The timer only moves forward here: if it comes too
 // early, that costs one turn.
 bool Carriers::end_turn_quickly() {
-    if (in_turn_ || !router_.has_only_forwarded()) {
+    if (in_turn_ || (!router_.has_only_forwarded() && !turn_streams())) {
         return false;
     }
     in_turn_ = true;
@@ -377,6 +377,32 @@ bool Carriers::end_turn_quickly() {
         timer_.set(deadline);
     }
     return true;
+}
+
+// Returns true if only writes are left to do.
+bool Carriers::turn_streams() {
+    if (!router_.has_only_streamed()) {
+        return false;
+    }
+    in_turn_ = true;
+    bool more = true;
+    for (int round = 0; more && round < most_rounds; ++round) {
+        if (!before_effects_.can_be_skipped()) {
+            before_effects_.run();
+        }
+        if (auto streams = router_.turn_streams(loop_.now()); !streams.empty()) {
+            router::Router::Effects effects;
+            effects.streams = std::move(streams);
+            carry_out(effects);
+        }
+        more = has_stream_news();
+    }
+    in_turn_ = false;
+    const base::Instant deadline = router_.streaming_deadline();
+    if (deadline < timer_.at()) {
+        timer_.set(deadline);
+    }
+    return deadline > loop_.now() && router_.has_only_forwarded();
 }
 
 void Carriers::turn() {

@@ -163,6 +163,7 @@ private:
     };
 
     bool end_turn_quickly();
+    bool turn_streams();
     bool has_stream_news() const;
     void write(const std::vector<router::TerminalId>& terminals);
     void carry_out(const router::Router::Effects& effects);

@@ -23,6 +23,14 @@ void end_turn(LoopState& state) {
     state.now_is_stale = true;
 }
 
+bool try_quick_end(LoopState& state) {
+    if (!state.quick_turn_end || !state.quick_turn_end()) {
+        return false;
+    }
+    state.now_is_stale = true;
+    return true;
+}
+
 template <typename T, typename Init>
 Handle<T> make_handle(LoopState& state, Init init) {
     auto handle = std::make_unique<T>();
@@ -55,16 +63,17 @@ Loop::Loop() : state_(std::make_unique<LoopState>()) {
     state.wake = make_handle<uv_timer_s>(state, uv_timer_init);
     uv_prepare_start(state.before_wait.get(), [](uv_prepare_t* handle) {
         auto& current = *static_cast<LoopState*>(handle->data);
-        if (!std::exchange(current.has_ended_quickly, false)) {
+        if (!std::exchange(current.has_ended_quickly, false) ||
+            (current.has_late_io && !try_quick_end(current))) {
             end_turn(current);
         }
     });
     uv_check_start(state.after_io.get(), [](uv_check_t* handle) {
         auto& current = *static_cast<LoopState*>(handle->data);
-        if (current.quick_turn_end && current.quick_turn_end()) {
+        if (try_quick_end(current)) {
             // With a timeout of 0, libuv has more callbacks to run before it waits.
-            current.has_ended_quickly = uv_backend_timeout(&current.uv) != 0;
-            current.now_is_stale = true;
+            current.has_late_io = uv_backend_timeout(&current.uv) == 0;
+            current.has_ended_quickly = true;
         } else {
             end_turn(current);
         }

@@ -55,7 +55,8 @@ struct LoopState {
 
     std::shared_ptr<std::function<void()>> turn_end;  // shared, because it may replace itself
     std::function<bool()> quick_turn_end;
-    bool has_ended_quickly = false;  // and no callback has run since
+    bool has_ended_quickly = false;  // and no timer has fired since
+    bool has_late_io = false;        // libuv had more callbacks to run after that
     std::uint64_t turn = 1;
 
     base::Instant now;

@@ -68,6 +68,15 @@ base::Result<SocketAddress> unix_address(const std::string& path) {
 }
 
 std::vector<SocketAddress> numeric_addresses(const Endpoint& tcp) {
+    // Each new byte stream needs this three times, and getaddrinfo() is slow.
+    if (sockaddr_in ip{}; ::inet_pton(AF_INET, tcp.host.c_str(), &ip.sin_addr) == 1) {
+        ip.sin_family = AF_INET;
+        ip.sin_port = htons(tcp.port);
+        SocketAddress address;
+        std::memcpy(&address.storage, &ip, sizeof(ip));
+        address.length = sizeof(ip);
+        return {address};
+    }
     addrinfo hints{};
     hints.ai_family = AF_UNSPEC;
     hints.ai_socktype = SOCK_STREAM;
