@@ -11,8 +11,26 @@ constexpr std::size_t piece_bytes_max = std::size_t{64} << 10U;
 // Draining leaves the path idle for one base round trip, so it costs at most 2 % of the rate.
 constexpr int round_trips_between_drains = 50;
 constexpr base::Duration drain_interval_min = std::chrono::milliseconds(500);
+// It is short, so that rare keystrokes cost a copy nothing.
+constexpr base::Duration interactive_time = std::chrono::milliseconds(10);
+// A smaller limit makes queries faster still, but a copy could no longer fill a gigabit network.
+constexpr std::size_t interactive_bytes_min = std::size_t{64} << 10U;
 
 }  // namespace
+
+std::size_t Budget::limit() const {
+    if (!interactive_until_ || bytes_ <= interactive_bytes_min) {
+        return bytes_;
+    }
+    // The share counts twice, because a short base round trip is mostly the routers' own work.
+    const double share = 1 - std::chrono::duration<double>(tolerated) / target_delay();
+    return std::max(interactive_bytes_min,
+                    static_cast<std::size_t>(share * share * static_cast<double>(bytes_)));
+}
+
+void Budget::on_interactive(base::Instant now) {
+    interactive_until_ = now + interactive_time;
+}
 
 std::size_t Budget::piece_bytes() const {
     return std::clamp(bytes_ / 16, piece_bytes_min, piece_bytes_max);
@@ -36,6 +54,9 @@ void Budget::begin_round(std::size_t under_way, base::Instant now) {
 }
 
 void Budget::on_received(std::size_t bytes, std::size_t under_way, base::Instant now) {
+    if (interactive_until_ && now >= *interactive_until_) {
+        interactive_until_.reset();
+    }
     if (to_drain_ > 0) {
         to_drain_ = std::min(to_drain_, under_way);  // streams may have ended
         to_drain_ -= std::min(to_drain_, bytes);
@@ -45,7 +66,7 @@ void Budget::on_received(std::size_t bytes, std::size_t under_way, base::Instant
         return;
     }
     round_->delivered += bytes;
-    round_->was_limited = round_->was_limited || under_way >= bytes_ / 2;
+    round_->was_limited = round_->was_limited || under_way >= limit() / 2;
     if (round_->was_limited && is_measured()) {
         needed_.front() = std::max(needed_.front(), needed_for(*round_, now));
         bytes_ = std::max(bytes_, needed_.front());

@@ -8,6 +8,9 @@
 //
 // The base round trip is the one without a queue of our own. Other traffic or another path can make
 // it longer. So from time to time the budget is 0 until the queue has drained, much as in BBR.
+//
+// On a fast network, the 5 ms are many round trips. So the budget leaves them out while another
+// stream is interactive: it has just sent a few bytes, and will probably send more.
 #pragma once
 
 #include <algorithm>
@@ -27,7 +30,7 @@ public:
 
     std::size_t bytes() const { return bytes_; }
     bool allows_more(std::size_t under_way) const {
-        return under_way == 0 || (under_way < bytes_ && to_drain_ == 0);
+        return under_way == 0 || (under_way < limit() && to_drain_ == 0);
     }
     // How many bytes of a stream go into one message.
     std::size_t piece_bytes() const;
@@ -51,6 +54,8 @@ public:
             round_->reverse_bytes += bytes;
         }
     }
+    // A stream has sent a few bytes, which queue behind the bulk of other streams.
+    void on_interactive(base::Instant now);
     // A router on the path has dropped bytes.
     void on_loss(base::Instant now);
 
@@ -65,6 +70,7 @@ private:
     };
 
     base::Duration target_delay() const { return 3 * base_round_trip_ + tolerated; }
+    std::size_t limit() const;
     std::size_t needed_for(const Round& round, base::Instant now) const;
 
     std::size_t bytes_ = first;
@@ -75,6 +81,7 @@ private:
     base::Duration round_trip_{};
     base::Duration base_round_trip_{};
     base::Instant drain_at_{};
+    std::optional<base::Instant> interactive_until_;
     std::size_t to_drain_ = 0;
     bool has_drained_ = false;
     base::Instant settled_at_{};  // after a loss, it takes two round trips to see the effect

@@ -201,6 +201,10 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
         peer.silent_since = std::min(peer.silent_since, now_);
         stream.unanswered_since = std::min(stream.unanswered_since, now_);
     }
+    if (!message.bytes.empty() && stream.end.out().kept() <= End::few &&
+        peer.under_way > stream.under_way + End::few) {
+        peer.budget.on_interactive(now_);
+    }
     if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask)) {
         peer.measure = {.stream = stream.end.number(),
                         .place = message.sequence + message.bytes.size()};
