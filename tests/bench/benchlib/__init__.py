@@ -3,6 +3,7 @@
     options     the command-line options that several benchmarks have
     processes   starts programs on one core, reads their CPU time and memory, and ends them
     lines       starts a line of routers, or of what routers are compared with
+    vpns        starts Nebula and wireguard-go beside a joined mesh
     idle        gives a router idle connections and services
     loads       runs the load generators
     rounds      repeats measurements in turn, and takes medians and ratios
