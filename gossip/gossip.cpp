@@ -21,6 +21,7 @@ void Gossip::begin_call(base::Instant now) {
         pace_.on_timer(now - std::exchange(timer_at_, base::never));
     }
     ++call_;
+    links_due_.reset();
     changed_.clear();
 }
 
@@ -55,6 +56,7 @@ base::Duration Gossip::heartbeat_interval(const Link& link) const {
 
 void Gossip::set_options(const Options& options, base::Instant now) {
     options_ = options;
+    links_due_.reset();
     for (auto& [id, link] : links_) {
         link.heartbeat_at = std::min(link.heartbeat_at, now + options_.interval);
     }
@@ -129,7 +131,7 @@ void Gossip::drop_link(LinkId id, base::Instant now) {
         record.second.routes.drop(id);
         if (heard) {
             touch(record);
-        } else {
+        } else if (record.second.routes.all().empty()) {
             silent.push_back(&record);
         }
     }
@@ -287,7 +289,13 @@ void Gossip::retract_self(base::Instant now) {
 // --- deadlines
 
 void Gossip::on_deadline(base::Instant now) {
+    const bool is_due = next_deadline() <= now;
+    const std::optional<base::Instant> links_due_before = links_due_;
     begin_call(now);
+    if (!is_due) {
+        links_due_ = links_due_before;
+        return;
+    }
     while (const std::string_view* machine = due_.due(now)) {
         on_machine_due(*machines_.find(*machine), now);
     }
@@ -303,12 +311,19 @@ void Gossip::on_deadline(base::Instant now) {
     }
 }
 
-base::Instant Gossip::next_deadline() const {
-    base::Instant next = std::min({own_number_.due(), due_.next(), own_catalog_due()});
-    for (const auto& [id, link] : links_) {
-        next = std::min({next, link.heartbeat_at, link.busy ? base::never : link.due()});
+base::Instant Gossip::links_due() const {
+    if (!links_due_) {
+        base::Instant next = base::never;
+        for (const auto& [id, link] : links_) {
+            next = std::min({next, link.heartbeat_at, link.busy ? base::never : link.due()});
+        }
+        links_due_ = next;
     }
-    return next;
+    return *links_due_;
+}
+
+base::Instant Gossip::next_deadline() const {
+    return std::min({own_number_.due(), due_.next(), own_catalog_due(), links_due()});
 }
 
 // --- views

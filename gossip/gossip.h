@@ -135,9 +135,7 @@ public:
     base::Instant next_deadline() const;  // base::never if there is none
 
     // True if take_outgoing() has found a link that takes no more.
-    bool has_busy_link() const {
-        return std::ranges::any_of(links_, [](const auto& one) { return one.second.busy; });
-    }
+    bool has_busy_link() const { return has_busy_link_; }
 
     struct Outgoing {
         LinkId link;
@@ -281,6 +279,7 @@ private:
     void revise_own_catalog();
     void own_catalog_changed();
     base::Duration heartbeat_interval(const Link& link) const;
+    base::Instant links_due() const;
     void drop_link(LinkId id, base::Instant now);
     bool before(LinkId a, LinkId b) const;
     MachineView view(const Record& record, RouteOrder order) const;
@@ -290,6 +289,8 @@ private:
     static base::Instant catalog_due(const Link& link, const Record& record,
                                      const Exchange& exchange);
     Offer offer_of(const Record& record, const Link& to) const;
+    void write_due_links(const std::function<bool(LinkId)>& takes_more, std::vector<Outgoing>& out);
+    base::Instant next_burst(const Link& link) const;
     void write_link(LinkId id, Link& link, std::vector<Outgoing>& out);
     void begin_full_to(LinkId id, Link& link);
     void write_requests(Link& link, Writer& writer);
@@ -312,6 +313,11 @@ private:
     mutable bool own_offered_ = false;  // the links know of our present catalog
     OwnMachine own_number_;
     Links links_;
+    // The result of links_due(), until a link may have changed. A hub has thousands of links, and
+    // most of its turns change none.
+    mutable std::optional<base::Instant> links_due_;
+    bool has_busy_link_ = false;
+    std::vector<Record*> emptied_;           // take_outgoing() has emptied an exchange of each
     base::Deadlines<std::string_view> due_;  // machines by their `due`
     std::vector<Record*> touched_;           // their routes must be selected again
     std::vector<std::string> changed_;       // by name, since a record may be erased meanwhile

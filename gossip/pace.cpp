@@ -16,6 +16,10 @@ constexpr int sample_to_mean_max = 24;
 constexpr std::size_t machines_per_factor = 4;
 constexpr std::size_t delay_factor_min = 4;
 constexpr std::size_t delay_factor_max = 256;
+constexpr base::Duration stall_pause_max = std::chrono::milliseconds(150);
+constexpr int stalls_for_overload = 3;
+constexpr base::Duration leaf_pause_per_link = std::chrono::microseconds(300);
+constexpr base::Duration leaf_pause_max = std::chrono::milliseconds(300);
 
 }  // namespace
 
@@ -25,7 +29,11 @@ void Pace::on_timer(base::Duration delay) {
     const base::Duration sample_max =
         std::min(sample_to_mean_max * (delay_ + usual_timer_delay), overload_pause_max);
     const base::Duration sample = std::clamp(delay - usual_timer_delay, {}, sample_max);
-    delay_ += (sample - delay_) / (sample > delay_ ? delay_rise_samples : delay_fall_samples);
+    const base::Duration step =
+        (sample - delay_) / (sample > delay_ ? delay_rise_samples : delay_fall_samples);
+    // A large mesh multiplies the mean, so the first stalls are also limited by their effect.
+    const base::Duration step_max = stall_pause_max / std::max(delay_factor_, 1);
+    delay_ += delay_ < stalls_for_overload * step_max ? std::min(step, step_max) : step;
 }
 
 void Pace::on_changes_sent(std::size_t machines, base::Instant now) {
@@ -42,6 +50,10 @@ base::Duration Pace::pause(base::Instant now) const {
     return now >= quiet_at_
                ? base::Duration{}
                : std::min({delay_factor_ * delay_, (now - busy_since_) / 4, overload_pause_max});
+}
+
+base::Duration Pace::leaf_pause(std::size_t links) {
+    return std::min(static_cast<std::int64_t>(links) * leaf_pause_per_link, leaf_pause_max);
 }
 
 bool Pace::is_overloaded(base::Instant now) const {

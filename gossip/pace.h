@@ -22,6 +22,9 @@ public:
 
     base::Duration pause(base::Instant now) const;
     bool is_overloaded(base::Instant now) const;
+    // The least pause for a neighbour that relays nothing, at a router with so many links. That
+    // neighbour passes no news on, so its pause delays nobody else.
+    static base::Duration leaf_pause(std::size_t links);
 
 private:
     base::Duration delay_{};  // a moving mean

@@ -178,6 +178,7 @@ void Gossip::hear_route(LinkId id, Link& link, const envelope::RouteEntry& entry
     if (!known) {
         found = machines_.try_emplace(entry.machine_id).first;
     }
+    link.has_relayed = link.has_relayed || entry.hops > 0;
     Exchange& exchange = found->second.at(id);
     exchange.route_epoch = link.epoch;
     if (exchange.heard_route == digest) {

@@ -134,6 +134,7 @@ struct Link {
     std::uint16_t epoch = 0;   // grows with every full announcement that begins
     bool assembling = false;   // a full announcement has begun, and its last part has not come
     bool heard_whole = false;  // a full announcement has come with all its parts
+    bool has_relayed = false;  // the neighbour has announced a third machine
     bool uncounted = false;    // more was refused than we remember: the digest can't be checked
     base::Bytes parts;         // of a long catalog, as far as it has come
     std::map<std::string, Refused, std::less<>> refused;

@@ -1,5 +1,6 @@
 // The part of Gossip that writes announcements.
 #include <algorithm>
+#include <bit>
 #include <utility>
 
 #include "gossip/gossip.h"
@@ -9,6 +10,7 @@ namespace jetway::gossip {
 namespace {
 
 constexpr base::Duration full_interval = std::chrono::seconds(1);
+constexpr std::size_t hub_links_min = 128;
 
 }  // namespace
 
@@ -115,18 +117,46 @@ std::vector<Gossip::Outgoing> Gossip::take_outgoing(const std::function<bool(Lin
         make_own_catalog();
         own_offered_ = true;
         offer_changed(*own_);
+        links_due_.reset();
     }
     std::vector<Outgoing> out;
-    for (auto& [id, link] : links_) {
-        const bool due = link.due() <= now_;
-        link.busy = due && !takes_more(id);
-        if (due && !link.busy) {
-            write_link(id, link, out);
-        }
+    if (has_busy_link_ || links_due() <= now_) {
+        write_due_links(takes_more, out);
     }
     const base::Instant next = next_deadline();
     timer_at_ = next > now_ ? next : base::never;
     return out;
+}
+
+void Gossip::write_due_links(const std::function<bool(LinkId)>& takes_more,
+                             std::vector<Outgoing>& out) {
+    has_busy_link_ = false;
+    for (auto& [id, link] : links_) {
+        const bool due = link.due() <= now_;
+        link.busy = due && !takes_more(id);
+        has_busy_link_ = has_busy_link_ || link.busy;
+        if (due && !link.busy) {
+            write_link(id, link, out);
+        }
+    }
+    // erase_if_unused() reads the exchanges of all links, so it runs once for each machine.
+    std::vector<Record*> emptied = std::exchange(emptied_, {});
+    std::ranges::sort(emptied);
+    emptied.erase(std::unique(emptied.begin(), emptied.end()), emptied.end());
+    for (Record* record : emptied) {
+        erase_if_unused(*record);
+    }
+    links_due_.reset();
+}
+
+// The neighbours that relay nothing share their times, so that one turn writes to all of them.
+base::Instant Gossip::next_burst(const Link& link) const {
+    const base::Instant earliest = now_ + std::max(options_.min_interval, overload_pause(now_));
+    const base::Duration period = Pace::leaf_pause(std::bit_floor(links_.size()));
+    if (link.has_relayed || !link.heard_whole || links_.size() < hub_links_min) {
+        return earliest;
+    }
+    return earliest + (period - (earliest - *started_) % period);
 }
 
 // Writes the next announcement for a link. Routes come first, since they are short and urgent.
@@ -161,7 +191,7 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
         counters_.bytes_announced += body->size();
         out.push_back({id, std::move(*body), has_requests});
         if (link.changed.empty() && link.catalogs_at > now_ && link.requests.empty()) {
-            link.burst_at = now_ + std::max(options_.min_interval, overload_pause(now_));
+            link.burst_at = next_burst(link);
         }
     }
 }
@@ -177,7 +207,6 @@ void Gossip::begin_full_to(LinkId id, Link& link) {
     link.catalogs.clear();
     link.in_parts.reset();
     ++counters_.full_sent;
-    std::vector<Record*> silent;
     for (Record& record : machines_) {
         Exchange* exchange = record.second.find(id);
         if (exchange != nullptr) {
@@ -188,11 +217,8 @@ void Gossip::begin_full_to(LinkId id, Link& link) {
         if (offer_of(record, link).reachable()) {
             mark_changed(id, link, record, false);
         } else if (exchange != nullptr) {
-            silent.push_back(&record);
+            emptied_.push_back(&record);
         }
-    }
-    for (Record* record : silent) {
-        erase_if_unused(*record);
     }
 }
 
@@ -220,7 +246,9 @@ void Gossip::write_routes(LinkId id, Link& link, Writer& writer) {
             exchange.listed = true;
             link.catalogs.push_back(&record);
         }
-        erase_if_unused(record);
+        if (exchange.empty()) {
+            emptied_.push_back(&record);
+        }
     }
     link.changed.assign(next, changed.end());
 }
@@ -272,8 +300,10 @@ void Gossip::write_catalogs(LinkId id, Link& link, Writer& writer) {
         const bool written = catalog_due(link, *record, exchange) <= now_ &&
                              write_catalog(link, *record, exchange, writer, most);
         exchange.listed = !written || lacks_catalog(record->second, exchange);
+        if (exchange.empty()) {
+            emptied_.push_back(record);
+        }
         if (!exchange.listed) {
-            erase_if_unused(*record);
             continue;
         }
         // If it was written, a newer one has come while it was on its way.
