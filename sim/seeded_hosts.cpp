@@ -64,7 +64,7 @@ void World::tick_discovery(HostId id) {
         host.router->set_links(host.membership->all_links(), now_);
         turn(id);
     }
-    at_router(id, now_ + discovery::Membership::tick + host.router->gossip().overload_pause(now_),
+    at_router(id, now_ + host.membership->next_tick(*host.router, now_),
               [this, id] { tick_discovery(id); });
 }
 

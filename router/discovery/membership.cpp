@@ -14,6 +14,8 @@ constexpr base::Duration route_loss_grace = std::chrono::milliseconds(600);
 constexpr int pauses_for_a_route = 20;      // more time under overload
 constexpr std::size_t small_mesh_max = 64;  // machines; an anchor can afford a link to each
 constexpr base::Duration postponed_ttl = std::chrono::seconds(30);
+constexpr base::Duration leaf_tick_per_machine = std::chrono::milliseconds(2);
+constexpr base::Duration leaf_tick_max = std::chrono::seconds(1);
 
 bool leads_to(const std::vector<router::ConfiguredLink>& links, std::string_view machine) {
     return std::any_of(links.begin(), links.end(),
@@ -77,6 +79,7 @@ bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
         machine.lost_at = machine.lost_at.value_or(now);
     }
     bool has_changed = false;
+    auto next = machines_.begin();  // both are sorted by name
     for (const auto& view : gossip.machines(gossip::RouteOrder::selected_first)) {
         // A direct link can't be made again, so the search for an ordinary link must go on.
         if (!view.routes.empty() &&
@@ -87,8 +90,10 @@ bool Membership::read_gossip(const gossip::Gossip& gossip, base::Instant now) {
         if (view.catalog != nullptr && view.catalog->ephemeral && view.machine != mesh_.self) {
             continue;
         }
-        const auto [entry, is_new] = machines_.try_emplace(std::string(view.machine));
-        if (is_new) {
+        const std::size_t known = machines_.size();
+        const auto entry = machines_.try_emplace(next, std::string(view.machine));
+        next = std::next(entry);
+        if (machines_.size() > known) {
             growth_.on_joined(now);
             has_changed = true;
         }
@@ -148,12 +153,15 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     if (read_version && !has_news && gone == 0 && !is_cut_off && !was_cut_off) {
         return;
     }
-    mesh_.reachable.clear();
+    if (gone > 0 || is_cut_off) {
+        mesh_.reachable.clear();
+    }
+    auto next = mesh_.reachable.begin();
     mesh_.members.clear();
     std::vector<KnownMachine> alternatives;
     for (const auto& [name, machine] : machines_) {
         if (!is_cut_off || name == mesh_.self || mesh_.neighbours.contains(name)) {
-            mesh_.reachable.insert(mesh_.reachable.end(), name);
+            next = std::next(mesh_.reachable.insert(next, name));
         }
         if (name != mesh_.self && !machine.address.empty()) {
             mesh_.members.push_back({name, machine.address});
@@ -300,6 +308,16 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
     }
     effects.reached_changed = reached_changed;
     return effects;
+}
+
+// An update reads all machines. A machine that relays nothing has little to decide while both of its
+// links work.
+base::Duration Membership::next_tick(const router::Router& router, base::Instant now) const {
+    const auto machines = static_cast<std::int64_t>(router.gossip().known_machines());
+    const bool is_anchored = !options_.relays && !leaf_choice_.needs_anchors();
+    return (is_anchored ? std::clamp(machines * leaf_tick_per_machine, tick, leaf_tick_max)
+                        : tick) +
+           router.gossip().overload_pause(now);
 }
 
 bool Membership::note_links(const router::Router& router, base::Instant now) {

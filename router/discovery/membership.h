@@ -67,6 +67,9 @@ public:
     Effects update(const router::Router& router, base::Instant now,
                    std::set<std::string> handshaking = {});
 
+    // The time until the next update(). It is `tick` or more.
+    base::Duration next_tick(const router::Router& router, base::Instant now) const;
+
     // Remembers the addresses of the chosen links that are up. update() does that, too. Returns true
     // if reached() has changed.
     bool note_links(const router::Router& router, base::Instant now);

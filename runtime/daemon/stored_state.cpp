@@ -12,6 +12,8 @@ namespace jetway::daemon {
 namespace {
 
 constexpr base::Duration overloaded_members_interval = std::chrono::seconds(10);
+constexpr base::Duration large_mesh_members_interval = std::chrono::seconds(20);
+constexpr std::int64_t large_mesh_machines = 128;
 constexpr std::size_t open_commits_max = 16'384;
 constexpr StoredFile::Options state_file_options{.failure_event = "can't save the state"};
 // Saving takes at most about a twentieth of the router's time.
@@ -109,7 +111,8 @@ void StoredState::save_members() {
     config::StoredMembers stored{
         .members = carriers_.router().records().roster().all(carriers_.loop().now()),
         .addresses = {}};
-    for (const auto& [machine, address] : discovery_.reached()) {
+    addresses_saved_ = discovery_.reached();
+    for (const auto& [machine, address] : addresses_saved_) {
         stored.addresses.emplace_back(machine, address);
     }
     members_.save(config::members_text(stored), stored == config::StoredMembers{});
@@ -195,14 +198,22 @@ void StoredState::save_decisions_and_revocations() {
     }
 }
 
+// Each change rewrites the whole file, and members come and go all the time in a large mesh or under
+// overload. The neighbours know the members, too. A new address may be the only way back into the mesh.
+base::Instant StoredState::members_due(base::Instant now) const {
+    const gossip::Gossip& gossip = carriers_.router().gossip();
+    const auto machines = static_cast<std::int64_t>(gossip.known_machines());
+    if (machines >= large_mesh_machines && discovery_.reached() == addresses_saved_) {
+        return members_saved_at_ + large_mesh_members_interval;
+    }
+    return gossip.is_overloaded(now) ? members_saved_at_ + overloaded_members_interval : now;
+}
+
 void StoredState::save(bool is_stopping) {
-    const router::Router& router = carriers_.router();
     const base::Instant began = carriers_.loop().fresh_now();
     save_decisions_and_revocations();
-    // Under overload, members seem to come and go, and each change would rewrite the whole file.
-    if (has_new_members_ && !is_stopping && router.gossip().is_overloaded(began) &&
-        began < members_saved_at_ + overloaded_members_interval) {
-        timer_.set(members_saved_at_ + overloaded_members_interval);
+    if (has_new_members_ && !is_stopping && began < members_due(began)) {
+        timer_.set(members_due(began));
     } else if (!members_.path().empty() && !is_frozen_ && std::exchange(has_new_members_, false)) {
         save_members();
         members_saved_at_ = began;

@@ -57,6 +57,7 @@ private:
                        const StateFolders& certificates);
     void restore_members(const std::string& path);
     void save_members();
+    base::Instant members_due(base::Instant now) const;
     void save(bool is_stopping = false);
     services::Decisions lasting_decisions() const;
     void save_decisions_and_revocations();
@@ -74,6 +75,7 @@ private:
     std::vector<std::pair<StoredFile*, OnCommitted>> new_commits_;  // not saved yet
     std::size_t open_commits_ = 0;
     bool has_new_members_ = false;
+    std::vector<discovery::KnownMachine> addresses_saved_;
     base::Instant members_saved_at_{};
     std::uint64_t revocations_saved_ = 0;  // their digest
     bool has_started_ = false;

@@ -108,7 +108,7 @@ void Discovery::on_turn() {
 
 void Discovery::on_time() {
     const base::Instant now = carriers_.loop().now();
-    timer_.set(now + discovery::Membership::tick + carriers_.router().gossip().overload_pause(now));
+    timer_.set(now + membership_.next_tick(carriers_.router(), now));
     if (now >= next_interface_check_) {
         next_interface_check_ = now + interface_check_interval;
         own_address_.set_interfaces(io::interface_hosts());
