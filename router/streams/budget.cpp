@@ -15,11 +15,14 @@ constexpr base::Duration drain_interval_min = std::chrono::milliseconds(500);
 constexpr base::Duration interactive_time = std::chrono::milliseconds(10);
 // A smaller limit makes queries faster still, but a copy could no longer fill a gigabit network.
 constexpr std::size_t interactive_bytes_min = std::size_t{64} << 10U;
+// On a longer path, that limit would be less than a gigabit network has in flight.
+constexpr base::Duration interactive_round_trip_max = std::chrono::microseconds(500);
 
 }  // namespace
 
 std::size_t Budget::limit() const {
-    if (!interactive_until_ || bytes_ <= interactive_bytes_min) {
+    if (!interactive_until_ || bytes_ <= interactive_bytes_min ||
+        base_round_trip_ > interactive_round_trip_max) {
         return bytes_;
     }
     // The share counts twice, because a short base round trip is mostly the routers' own work.
