@@ -173,7 +173,7 @@ private:
         SentWants asked{};
         std::vector<std::string> granted{};               // machines that hold a slot for us
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
-        base::Instant orphaned_at = base::never;  // since when it has no worker
+        base::Instant orphaned_at = base::never;          // since when it has no worker
         base::Instant refuse_at{};  // no job has waited long enough for a worker before then
         // As the workers' router.
         WaitingQueue arrived{};    // with a grant, in this turn
