@@ -23,7 +23,8 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
 bool Router::hand_over_clients(base::Instant now) {
     begin_call(now);
     refresh();
-    return restart_.hand_over_clients(now) && !tunnels_.has_unacknowledged();
+    const bool has_passed_on = forwarder_.pass_on_stranded(now);
+    return restart_.hand_over_clients(now) && has_passed_on && !tunnels_.has_unacknowledged();
 }
 
 void Router::begin_shutdown(base::Instant now) {

@@ -15,6 +15,8 @@ constexpr base::Duration bridge_timeout = std::chrono::seconds(5);
 constexpr base::Duration spare_hold_time = std::chrono::seconds(5);
 // If a machine vanishes so soon after we dropped its link, that was the cause.
 constexpr base::Duration drop_watch_time = std::chrono::seconds(3);
+// Neighbours that leave within this time count as leaving together.
+constexpr base::Duration departure_window = std::chrono::seconds(3);
 constexpr std::size_t indispensable_max = 8;
 constexpr base::Duration first_dial_time = std::chrono::seconds(15);
 constexpr base::Duration retry_dial_time = std::chrono::seconds(5);
@@ -27,6 +29,10 @@ bool is_between_retries(base::Duration down_for) {
         interval *= 2;
     }
     return down_for >= first_dial_time && down_for % interval >= retry_dial_time;
+}
+
+bool is_member(const std::string& machine, const MeshView& mesh) {
+    return std::ranges::binary_search(mesh.members, machine, {}, &KnownMachine::name);
 }
 
 // True if the ring tells that machine to dial us. It may rely on our link, and be unable to dial.
@@ -70,6 +76,13 @@ LinkChoice::Link& LinkChoice::need(const KnownMachine& machine, const MeshView& 
 void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
                         std::size_t neighbours, base::Instant now) {
     restore_dropped(mesh, now);
+    if (is_deserted(mesh, now)) {
+        const auto anchor = std::ranges::find_if(
+            seeds, [&mesh](const KnownMachine& one) { return is_member(one.name, mesh); });
+        if (anchor != seeds.end() && !mesh.neighbours.contains(anchor->name)) {
+            add_bridge(*anchor, now);
+        }
+    }
     bool is_complete = !mesh.chosen.empty();
     needs_anchors_ = mesh.chosen.empty();
     for (const KnownMachine& machine : mesh.chosen) {
@@ -105,6 +118,29 @@ void LinkChoice::update(const MeshView& mesh, const std::vector<KnownMachine>& s
         link = stays(link->first, link->second, mesh, neighbours, now) ? std::next(link)
                                                                        : links_.erase(link);
     }
+}
+
+// True if at least half of the neighbours on the ring have just left. The ring is then no guide:
+// its next choices are probably leaving too, and that news may not arrive any more.
+bool LinkChoice::is_deserted(const MeshView& mesh, base::Instant now) {
+    for (auto& [machine, lost_at] : recent_relays_) {
+        lost_at = lost_at.value_or(now);
+    }
+    std::size_t staying = 0;
+    for (const std::string& machine : mesh.neighbours) {
+        if (is_member(machine, mesh)) {
+            recent_relays_[machine].reset();
+            ++staying;
+        }
+    }
+    std::erase_if(recent_relays_, [now](const auto& one) {
+        return one.second && now - *one.second >= departure_window;
+    });
+    // A member whose link has ended may only have dropped a spare link.
+    const auto left = std::ranges::count_if(recent_relays_, [&](const auto& one) {
+        return one.second && (staying == 0 || !is_member(one.first, mesh));
+    });
+    return left > 1 && std::cmp_greater_equal(left, staying);
 }
 
 // A machine that has lost its power keeps its routes for `dead_after`. So an anchor counts only if

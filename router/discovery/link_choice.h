@@ -4,7 +4,8 @@
 //     anchor    a seed or another member that answers (dialable.h), as long as a chosen link doesn't
 //               come up or is suspect. Behind NAT the ring has gaps, and the anchors hold its pieces together.
 //               With MeshView::keeps_anchor, one anchor always stays
-//     bridge    a machine that has answered a probe, and that the mesh didn't reach
+//     bridge    a machine that has answered a probe, and that the mesh didn't reach; or an
+//               anchor, as soon as half of the neighbours leave together
 //     spare     was one of these. It is dropped when all chosen links have been up for a while
 //
 // A chosen link that doesn't come up is dialled less and less often: the machine is probably behind
@@ -15,6 +16,7 @@
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -53,12 +55,15 @@ private:
     Link& need(const KnownMachine& machine, const MeshView& mesh, base::Instant now);
     void need_anchors(const std::vector<KnownMachine>& seeds, const MeshView& mesh,
                       base::Instant now);
+    bool is_deserted(const MeshView& mesh, base::Instant now);
     void restore_dropped(const MeshView& mesh, base::Instant now);
     bool stays(const std::string& machine, Link& link, const MeshView& mesh, std::size_t neighbours,
                base::Instant now);
 
     std::map<std::string, Link> links_;
     std::vector<Dropped> dropped_;
+    // The members that have lately been neighbours, and since when each is no longer one.
+    std::map<std::string, std::optional<base::Instant>> recent_relays_;
     std::deque<std::string> indispensable_;
     bool needs_anchors_ = false;
     base::Instant incomplete_at_{};  // when a chosen link was last down

@@ -13,7 +13,7 @@ struct MeshView {
     std::string self{};
     std::set<std::string> reachable{};    // with `self`
     std::set<std::string> neighbours{};   // their links are up, whoever has dialled
-    std::vector<KnownMachine> members{};  // the other reachable machines that have an address
+    std::vector<KnownMachine> members{};  // the other reachable machines with an address, by name
     std::vector<KnownMachine> chosen{};   // the members that the ring tells us to dial
     std::set<std::string> suspects{};     // the neighbours that have fallen silent
     std::set<std::string> busy{};         // those that haven't acknowledged all envelopes

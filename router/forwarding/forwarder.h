@@ -121,6 +121,10 @@ public:
     FlowControl& flow() override { return flow_; }
     const FlowControl& flow() const { return flow_; }
 
+    // For a router that stops: gives the relayed envelopes that wait for a route to a neighbour
+    // that stays. Returns true if none is left, and no link to a stopping router can return one.
+    bool pass_on_stranded(base::Instant now);
+
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
         return waiting_.size() + flow_.waiting() + calls_.pools().waiting() +

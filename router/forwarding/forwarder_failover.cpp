@@ -1,7 +1,26 @@
-// The part of Forwarder that takes envelopes back from a suspect or dead link.
+// The part of Forwarder that takes envelopes back from a suspect or dead link, or rescues them from
+// a router that stops.
+#include <algorithm>
+
+#include "envelope/address.h"
 #include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
+
+namespace {
+
+// A neighbour sends an envelope back until it has heard our retraction, and each round costs hops.
+constexpr base::Duration stranded_delay = std::chrono::milliseconds(200);
+
+// Only a relay on the ring announces addresses. Any other machine gets only its own envelopes.
+bool may_take_stranded(const MachineEntry& neighbour, const WaitingQueue::Entry& entry,
+                       const gossip::Rules& rules) {
+    const bool is_relay = !neighbour.catalog->addresses.empty() && !neighbour.catalog->ephemeral;
+    return rules.may_announce(neighbour.name, entry.pin) &&
+           (is_relay || envelope::split_address(entry.view().source).machine == neighbour.name);
+}
+
+}  // namespace
 
 void Forwarder::on_link_down(Neighbour& dead, const std::function<void()>& refresh_table,
                              base::Instant now) {
@@ -42,6 +61,35 @@ void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
         return has_sound_instance(transit, now);
     };
     send_again(suspect.take_back(has_sound_route), suspect, now);
+}
+
+bool Forwarder::pass_on_stranded(base::Instant now) {
+    const auto is_stranded = [this](const WaitingQueue::Entry& entry) {
+        const MachineEntry* machine = table().machine(entry.pin);
+        return entry.transit.trust == Trust::link && !entry.transit.is_protected &&
+               !entry.pin.empty() && (machine == nullptr || !machine->reachable());
+    };
+    const gossip::Rules rules = gossip_rules_of(options_);
+    bool may_get_back = false;
+    neighbours_.for_each([&](const Neighbour& neighbour) {
+        const MachineEntry* machine = table().machine(neighbour.machine);
+        if (machine == nullptr || machine->catalog == nullptr || machine->stopping) {
+            may_get_back = may_get_back || neighbour.kept_bytes() > 0;
+            return;
+        }
+        const auto goes_there = [&](const WaitingQueue::Entry& entry) {
+            return !neighbour.is_suspect && now - entry.transit.arrived >= stranded_delay &&
+                   is_stranded(entry) && may_take_stranded(*machine, entry, rules);
+        };
+        for (WaitingQueue::Entry& entry : waiting_.take_if(goes_there)) {
+            Transit& transit = entry.ready(now);
+            const std::uint64_t done = counters_.done();
+            forward(transit, neighbour.id, now);
+            passage_.count_waited(now - transit.arrived, counters_.done() - done);
+        }
+    });
+    flow_.on_route_wait_shorter(waiting_.bytes(), now);
+    return !may_get_back && std::ranges::none_of(waiting_.entries(), is_stranded);
 }
 
 void Forwarder::refuse_unacknowledged(base::Instant now) {

@@ -31,6 +31,7 @@ public:
     std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted) {
         return queue_.take_if(is_wanted);
     }
+    const std::deque<WaitingQueue::Entry>& entries() const { return queue_.entries(); }
     base::Instant next_deadline() const { return queue_.next_expiry(); }
     std::size_t bytes() const { return queue_.bytes(); }
     std::size_t size() const { return queue_.size(); }

@@ -9,6 +9,15 @@ constexpr base::Duration route_spread_timeout = std::chrono::seconds(3);
 constexpr base::Duration reroute_timeout = std::chrono::seconds(6);
 constexpr base::Duration fast_round_trip_max = std::chrono::milliseconds(50);
 constexpr base::Duration slow_link_delay_max = std::chrono::seconds(5);
+constexpr std::size_t quick_relink_machines_max = 32;
+
+// A route to a failed machine becomes suspect before it goes, so a sound one has gone with a spare
+// link. A large mesh drops many of those together, and then needs seconds for its new routes.
+base::Duration relink_timeout_of(const MachineEntry& lost, const gossip::Gossip& gossip) {
+    return lost.is_sound() && gossip.known_machines() >= quick_relink_machines_max
+               ? reroute_timeout
+               : Returning::relink_timeout;
+}
 }  // namespace
 
 // Across a slow link, a router needs many round trips to empty its queues, and then to link again.
@@ -48,7 +57,7 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
                 const base::Instant since = machines_.unreachable_since({}, name).value_or(now);
                 note(*before->catalog, now,
                      is_stalled ? std::max(relink_timeout, since + reroute_timeout - now)
-                                : relink_timeout);
+                                : relink_timeout_of(*before, gossip));
             }
         } else if (after && after->catalog != nullptr && after->catalog->stopping &&
                    !after->catalog->ephemeral) {
