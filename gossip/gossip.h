@@ -21,7 +21,6 @@
 //        └──────── 10 min ──────── distance kept         no neighbour announces it any more
 #pragma once
 
-#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>

@@ -329,7 +329,14 @@ void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
 // Handshakes are the largest cost when a large mesh starts, and second connections are half of them.
 bool Router::defers_second_connections() const {
     constexpr std::size_t machines_min = 64;
-    return gossip_.known_machines() >= machines_min && gossip_.is_overloaded(now_);
+    bool has_waited = false;
+    if (!options_.relays) {  // its other anchor has the same queue of callers
+        connections_.for_each([&](const Connection& one) {
+            has_waited = has_waited || (one.arrival.is_peer_overloaded &&
+                                        now_ - one.terminal.opened_at() < std::chrono::minutes(1));
+        });
+    }
+    return has_waited || (gossip_.known_machines() >= machines_min && gossip_.is_overloaded(now_));
 }
 
 void Router::on_link_resumed(const Neighbour& neighbour) {
@@ -427,6 +434,10 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
             }
             break;
         case Kind::stream:
+            if (connection.defers_second_connection) {
+                has_news_ = true;
+                peering_.hurry_second_connection(connection, now_);
+            }
             on_stream_frame(connection, frame);
             break;
         case Kind::records:

@@ -48,6 +48,7 @@ struct Arrival {
     std::uint16_t dial_port = 0;  // the dialler's TCP port, as this end sees it; 0 if unknown
     std::int64_t certified_until = 0;
     envelope::Claims claims{};
+    bool is_peer_overloaded = false;  // the dial took far longer than the round trip explains
 
     PeerCertificate certificate() const {
         return {certified, certificate_key, certified_since, certified_until, claims};

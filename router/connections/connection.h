@@ -111,6 +111,7 @@ struct Connection {
     RateLimit refused_records;
     std::size_t reassembling = 0;  // bytes of the link's unfinished frames in pieces
     std::uint64_t round_trips_seen = 0;
+    bool defers_second_connection = false;  // see Peering::second_connection_due()
     bool is_unproxied = false;  // both ends see the same port, so TCP's round trip is the link's
     SilenceExcuses excuses{};
     std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence

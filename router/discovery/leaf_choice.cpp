@@ -87,9 +87,11 @@ void LeafChoice::update(const MeshView& mesh, std::vector<KnownMachine> anchors,
         const base::Duration grace = mesh.busy.contains(name) ? leaf_bridge_ttl : base::Duration{};
         return has(name) || !mesh.neighbours.contains(name) || one.fails_at + grace <= now;
     });
-    // Contacts goes on searching for a machine that is gone.
+    // Contacts goes on searching for a machine that is gone. One that is only busy keeps its link.
     std::erase_if(links_, [&](const Link& one) {
-        return one.fails_at + leaf_bridge_ttl <= now && !mesh.neighbours.contains(one.machine.name);
+        return one.fails_at + leaf_bridge_ttl <= now &&
+               !mesh.neighbours.contains(one.machine.name) &&
+               !mesh.handshaking.contains(one.machine.address);
     });
 }
 

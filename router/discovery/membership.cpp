@@ -15,6 +15,7 @@ constexpr int pauses_for_a_route = 20;      // more time under overload
 constexpr std::size_t small_mesh_max = 64;  // machines; an anchor can afford a link to each
 constexpr base::Duration postponed_ttl = std::chrono::seconds(30);
 constexpr base::Duration leaf_tick_per_machine = std::chrono::milliseconds(2);
+constexpr base::Duration busy_anchor_time = std::chrono::seconds(2);
 constexpr base::Duration leaf_tick_max = std::chrono::seconds(1);
 
 bool leads_to(const std::vector<router::ConfiguredLink>& links, std::string_view machine) {
@@ -271,6 +272,10 @@ std::string Membership::choose_watched(const router::Router& router, bool needs_
 
 Membership::Effects Membership::update(const router::Router& router, base::Instant now,
                                        std::set<std::string> handshaking) {
+    // When many routers stop together, their new links would only delay those of the others.
+    if (router.is_stopping() && router.is_quiet({}, now)) {
+        return {};
+    }
     follow_certificate(router.records().own_certificate());
     read_mesh(router, now);
     mesh_.is_growing = growth_.is_fast(now) && mesh_.neighbours.size() > mesh_.suspects.size();
@@ -281,6 +286,8 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
             mesh_.handshaking.insert(machine.address);
         }
     }
+    handshaking_since_ =
+        mesh_.handshaking.empty() ? std::nullopt : std::optional(handshaking_since_.value_or(now));
     const std::vector<KnownMachine> seeds = contacts_.reachable_seeds(mesh_);
     anchors_ = dialable_.anchors(seeds);
     follow_dialable(router, {anchors_.begin() + std::ssize(seeds), anchors_.end()}, now);
@@ -311,8 +318,12 @@ Membership::Effects Membership::update(const router::Router& router, base::Insta
 }
 
 // An update reads all machines. A machine that relays nothing has little to decide while both of its
-// links work.
+// links work, or while it waits in the queue of a busy anchor.
 base::Duration Membership::next_tick(const router::Router& router, base::Instant now) const {
+    if (!options_.relays && mesh_.suspects.empty() && handshaking_since_ &&
+        now - *handshaking_since_ >= busy_anchor_time) {
+        return leaf_tick_max;
+    }
     const auto machines = static_cast<std::int64_t>(router.gossip().known_machines());
     const bool is_anchored = !options_.relays && !leaf_choice_.needs_anchors();
     return (is_anchored ? std::clamp(machines * leaf_tick_per_machine, tick, leaf_tick_max)

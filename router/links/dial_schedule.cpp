@@ -81,6 +81,12 @@ base::Duration DialSchedule::LinkState::next_pause(base::Instant now, base::Rand
     return now < expected_until ? std::min(pause, restart_dial_interval) : pause;
 }
 
+void DialSchedule::hurry(const std::string& peer, base::Instant now) {
+    if (const auto link = to(peer); link && states_[*link].dial_at != base::never) {
+        states_[*link].dial_at = now;
+    }
+}
+
 void DialSchedule::resume_at(const std::string& peer, base::Instant when) {
     if (const std::optional<std::size_t> link = to(peer)) {
         states_[*link].dial_at = when;

@@ -62,6 +62,8 @@ public:
                   base::Random& random);
     // Call it before set_down() if the peer has stopped gracefully. It is dialled often until then.
     void expect_restart(const std::string& peer, base::Instant until);
+    // Brings a planned dial forward.
+    void hurry(const std::string& peer, base::Instant now);
     // Call it when the link is suspended. It is dialled at `when`, to resume it.
     void resume_at(const std::string& peer, base::Instant when);
 

@@ -368,7 +368,7 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
     neighbour.takes_records = hello.records;
     welcome(neighbour, connection, hello, now);
     ++of_.traffic.link(neighbour.machine).up;
-    dials_.set_up(neighbour.machine, false, second_connection_due(neighbour, now));
+    dials_.set_up(neighbour.machine, false, second_connection_due(neighbour, connection, now));
     listener_.on_link_up(neighbour, link ? dials_.configured()[*link].cost : std::uint16_t{1});
     of_.connections.arm(connection);
     report(Level::info, "link up",

@@ -104,6 +104,8 @@ public:
                                                         const envelope::Frame& piece,
                                                         base::Instant now);
     void on_ack(Connection& connection, base::ByteView body, base::Instant now);
+    // Call it when a link whose second connection is deferred carries a stream.
+    void hurry_second_connection(Connection& own, base::Instant now);
     // Call it when a connection to a router has had a deadline or a PONG, or its silence has ended.
     void review(Connection& connection, base::Instant now);
     // Gives the connection's latest round trip and loss to the neighbour's `quality`.
@@ -239,7 +241,8 @@ private:
     void settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now);
     // stream_connections.cpp
     bool lacks_streams(const Neighbour& neighbour) const;
-    base::Instant second_connection_due(const Neighbour& neighbour, base::Instant now);
+    base::Instant second_connection_due(const Neighbour& neighbour, Connection& own,
+                                        base::Instant now);
     void offer_streams(Neighbour& neighbour, Connection& connection, envelope::Hello& hello);
     void accept_for_streams(Connection& connection, const envelope::Hello& hello,
                             base::Instant now);

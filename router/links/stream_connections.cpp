@@ -22,16 +22,24 @@ bool Peering::lacks_streams(const Neighbour& neighbour) const {
 }
 
 // For a new link. Until then, streams share the link's own connection.
-base::Instant Peering::second_connection_due(const Neighbour& neighbour, base::Instant now) {
+base::Instant Peering::second_connection_due(const Neighbour& neighbour, Connection& own,
+                                             base::Instant now) {
     constexpr std::uint64_t deferral_min_ms = 30'000;
     constexpr std::uint64_t deferral_spread_ms = 90'000;
     if (!lacks_streams(neighbour)) {
         return base::never;
     }
-    return listener_.defers_second_connections()
+    own.defers_second_connection =
+        own.arrival.is_peer_overloaded || listener_.defers_second_connections();
+    return own.defers_second_connection
                ? now +
                      std::chrono::milliseconds(deferral_min_ms + random_.below(deferral_spread_ms))
                : now;
+}
+
+void Peering::hurry_second_connection(Connection& own, base::Instant now) {
+    own.defers_second_connection = false;
+    dials_.hurry(own.terminal.peer_machine(), now);
 }
 
 // Completes our HELLO on a second connection that we dialled. The session says which link it is for.

@@ -1,5 +1,8 @@
 #include "runtime/daemon/carriers.h"
 
+
+#include <random>
+
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/in_process.h"
 
@@ -220,8 +223,11 @@ void Carriers::note_slow(const transport::Target& target) {
 
 base::Duration Carriers::extra_time(const transport::Target& target) const {
     const auto slow = slow_until_.find(target.text());
-    return slow != slow_until_.end() && loop_.now() < slow->second ? slow_handshake_time
-                                                                   : base::Duration{};
+    if (slow == slow_until_.end() || loop_.now() >= slow->second) {
+        return {};
+    }
+    // With equal timeouts, each caller would give up just when its turn in the queue has come.
+    return slow_handshake_time + slow_handshake_time * (std::random_device()() % 100) / 100;
 }
 
 void Carriers::dial(std::size_t link) {
@@ -239,7 +245,8 @@ void Carriers::dial(std::size_t link) {
                             .inner_tls = transport::InnerTls::offered,
                             .any_name = hinted_.contains(peer)},
         dial_timeout + extra_time(target->second),
-        [this, peer, to = target->second](base::Result<std::unique_ptr<io::Stream>> stream) {
+        [this, peer, to = target->second,
+         began = loop_.now()](base::Result<std::unique_ptr<io::Stream>> stream) {
             if (!stream && is_handshaking(peer)) {
                 note_slow(to);
             }
@@ -267,8 +274,10 @@ void Carriers::dial(std::size_t link) {
                     loop_.now());
                 return;
             }
-            const router::TerminalId id =
-                router_.dialled(*index, arrival_of(router::Entry::dialled, **stream), loop_.now());
+            router::Arrival arrival = arrival_of(router::Entry::dialled, **stream);
+            arrival.is_peer_overloaded =
+                loop_.now() - began > dial_timeout + base::handshake_allowance(arrival.round_trip);
+            const router::TerminalId id = router_.dialled(*index, std::move(arrival), loop_.now());
             if (id != 0) {
                 check_link_rules(id, **stream);
                 carriers_.emplace(

@@ -263,7 +263,7 @@ void Server::keep_services() {
     if (std::exchange(kept_version_, version) != version) {
         write_expected();
     }
-    services_timer_.set(loop_.now() + between_looks);
+    services_timer_.set_next_poll(between_looks);
 }
 
 void Server::write_expected() {

@@ -3,6 +3,9 @@
 namespace jetway::transport {
 namespace {
 
+// A port check closes at once, and gets the usual error.
+constexpr base::Duration abandoned_after = std::chrono::milliseconds(100);
+
 // The host of "10.0.0.2:41000" or "[::1]:41000"; empty for a Unix socket.
 std::string host_of(const io::Stream& stream, const Target& at) {
     if (at.scheme == Scheme::unix_socket) {
@@ -95,6 +98,13 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
         ready(std::move(socket));  // may destroy this
         return;
     }
+    // A busy router must not spend a handshake on each caller that has given up in its queue.
+    const base::TcpStatistics tcp = socket->tcp_statistics();
+    if (tcp.has_peer_closed && tcp.silence >= abandoned_after) {
+        refuse(socket->peer_name(),
+               {"timeout", "the peer gave up before this router had time for it"});
+        return;
+    }
     if (const auto bound = shared_.admission.admit(host_of(*socket, at_))) {
         refuse(
             socket->peer_name(),
@@ -106,8 +116,7 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
     }
     const HandshakeLimits& limits = shared_.admission.limits();
     const base::Duration allowance =
-        limits.is_timeout_fixed ? base::Duration{}
-                                : base::handshake_allowance(socket->tcp_statistics().round_trip);
+        limits.is_timeout_fixed ? base::Duration{} : base::handshake_allowance(tcp.round_trip);
     auto handshake = std::make_unique<Handshake>(*this, std::move(socket), std::move(*layers),
                                                  limits.timeout + allowance);
     Handshake* key = handshake.get();

@@ -235,8 +235,9 @@ void Mesh::dial(Node& from, std::size_t link) {
             link, {refused ? "ECONNREFUSED" : "EHOSTUNREACH", "nobody answers"}, now);
         return;
     }
-    const TerminalId ours =
-        from.router->dialled(link, {.by = Entry::dialled, .peer_address = peer}, now);
+    const TerminalId ours = from.router->dialled(
+        link, {.by = Entry::dialled, .peer_address = peer, .is_peer_overloaded = are_dials_slow},
+        now);
     if (ours == 0) {
         return;
     }

@@ -63,6 +63,7 @@ public:
     // Chooses which of `n` possible events comes next. If it isn't set, the first one does.
     std::function<std::size_t(std::size_t)> choose;
     std::size_t dials = 0;
+    bool are_dials_slow = false;
     base::Instant now{seconds(1000)};
 
     // The number of open connections between two routers.

@@ -60,7 +60,7 @@ void Renewal::on_time() {
         return;
     }
     if (!is_due()) {
-        timer_.set(carriers_.loop().now() + renewal_check_interval);
+        timer_.set_next_poll(renewal_check_interval);
         return;
     }
     const base::Result<std::string> key = io::read_regular_file(files_.key, key_bytes_max);

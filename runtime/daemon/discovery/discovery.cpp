@@ -108,7 +108,7 @@ void Discovery::on_turn() {
 
 void Discovery::on_time() {
     const base::Instant now = carriers_.loop().now();
-    timer_.set(now + membership_.next_tick(carriers_.router(), now));
+    timer_.set_next_poll(membership_.next_tick(carriers_.router(), now));
     if (now >= next_interface_check_) {
         next_interface_check_ = now + interface_check_interval;
         own_address_.set_interfaces(io::interface_hosts());
@@ -273,8 +273,10 @@ void Discovery::probe(const discovery::Probe& probe) {
     const auto slot = probes_.emplace(probe.address, nullptr);
     slot->second = std::make_unique<Introduction>(
         carriers_.loop(), target, tls_, router::our_hello(carriers_.router().options()),
-        [this, probe, target, slot](const base::Result<Introduction::Met>& met) {
-            if (!met && met.error().code == "ETIMEDOUT" && slot->second->has_connected()) {
+        [this, probe, target, slot,
+         began = carriers_.loop().now()](const base::Result<Introduction::Met>& met) {
+            if (met ? carriers_.loop().now() - began >= Carriers::dial_timeout
+                    : met.error().code == "ETIMEDOUT" && slot->second->has_connected()) {
                 carriers_.note_slow(target);
             }
             on_met(probe, met, slot->second->has_connected());

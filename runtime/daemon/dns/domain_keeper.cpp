@@ -58,7 +58,7 @@ void DomainKeeper::configure(const config::MachineConfig& machine, const StateFo
 void DomainKeeper::follow_table() {
     constexpr base::Duration follow_interval = std::chrono::seconds(1);
     const router::RouteTable& table = carriers_.router().table();
-    timer_.set(is_on_ ? carriers_.loop().now() + follow_interval : base::never);
+    is_on_ ? timer_.set_next_poll(follow_interval) : timer_.cancel();
     if (!is_on_ || std::exchange(computed_, table.computed()) == table.computed()) {
         return;
     }

@@ -47,7 +47,7 @@ Doors::~Doors() {
 
 void Doors::keep_open() {
     constexpr base::Duration check_interval = std::chrono::seconds(2);
-    open_timer_.set(carriers_.loop().now() + check_interval);
+    open_timer_.set_next_poll(check_interval);
     release_departed();
     if (!steering_) {
         open();

@@ -66,7 +66,7 @@ base::Error StateFile::give_up_waiting() {
 void StateFile::write_if_needed() {
     constexpr base::Duration wait_max = std::chrono::seconds(30);
     constexpr base::Duration check_interval = std::chrono::seconds(1);
-    check_timer_.set(loop_.now() + check_interval);
+    check_timer_.set_next_poll(check_interval);
     if (writing_ && loop_.now() >= writing_since_ + wait_max) {
         give_up_waiting();
     }

@@ -39,6 +39,13 @@ void Timer::set(base::Instant at) {
         "a timer that is open can be started");
 }
 
+void Timer::set_next_poll(base::Duration interval) {
+    // The origin is this process's own, so the routers of one host don't wake together.
+    static const base::Duration origin = loop_.now().time_since_epoch() % std::chrono::seconds(1);
+    const base::Instant now = loop_.now();
+    set(now + interval - (now.time_since_epoch() - origin) % interval);
+}
+
 void Timer::cancel() {
     at_ = base::never;
     uv_timer_stop(handle_.get());

@@ -22,6 +22,8 @@ public:
     // Replaces the earlier setting. To set the same instant again costs nothing. base::never
     // cancels.
     void set(base::Instant at);
+    // For polling: fires within `interval`, in the same wake-up as the other timers that poll.
+    void set_next_poll(base::Duration interval);
     void cancel();
     base::Instant at() const { return at_; }
     bool is_set() const { return at_ != base::never; }

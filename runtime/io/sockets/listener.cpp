@@ -246,7 +246,7 @@ Listener::~Listener() {
 
 void Listener::keep_socket_file() {
     constexpr auto check_interval = std::chrono::seconds(1);
-    file_timer_.set(loop_.now() + check_interval);
+    file_timer_.set_next_poll(check_interval);
     if (!is_missing(bound_.path) || !folder_->restore()) {
         return;
     }

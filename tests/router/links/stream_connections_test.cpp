@@ -81,6 +81,20 @@ TEST_SUITE("router.stream_connections") {
         CHECK(t.mesh["a"].gossip().links().size() == 1);
     }
 
+    TEST_CASE("an overloaded neighbour gets it later, or with the first stream") {
+        Mesh mesh;
+        mesh.are_dials_slow = true;
+        line(mesh);
+        mesh.wait(seconds(25));
+        CHECK(mesh.pipes("a", "b") == 1);
+        mesh["b"].streams().send("a", Bytes{1, 2}, Bytes{3}, nullptr, mesh.now);
+        mesh.wait(milliseconds(1));
+        CHECK(mesh.pipes("a", "b") == 2);
+        CHECK(mesh.pipes("b", "c") == 1);
+        mesh.wait(seconds(100));
+        CHECK(mesh.pipes("b", "c") == 2);
+    }
+
     TEST_CASE("when it breaks, it is dialled again, and the link stays as it is") {
         Linked t;
         t.mesh.wait(seconds(3));

@@ -32,6 +32,19 @@ TEST_CASE("timers fire in order of their instants and never early") {
     CHECK_FALSE(late.is_set());
 }
 
+TEST_CASE("timers that poll share their instants, whenever they are set") {
+    constexpr base::Duration interval = std::chrono::seconds(1);
+    Loop loop;
+    Timer first(loop, [] {});
+    Timer second(loop, [] {});
+    first.set_next_poll(interval);
+    loop.update();
+    second.set_next_poll(2 * interval);
+    CHECK((second.at() - first.at()) % interval == base::Duration{});
+    CHECK(second.at() > loop.now());
+    CHECK(second.at() <= loop.now() + 2 * interval);
+}
+
 TEST_CASE("a timer that keeps setting itself to the past lets other things happen") {
     Loop loop;
     int fired = 0;
