@@ -8,6 +8,7 @@ namespace {
 
 constexpr base::Duration want_lifetime = std::chrono::minutes(1);
 constexpr base::Duration older_routers_want_lifetime = std::chrono::seconds(5);
+constexpr base::Duration suspect_want_lifetime = std::chrono::seconds(3);
 constexpr std::uint64_t wanted_jobs_max = 1U << 20U;
 // A window has at least so many callers for each slot.
 constexpr std::size_t window_callers_min = 2;
@@ -33,7 +34,7 @@ void WantQueue::set(const std::string& machine, std::uint64_t jobs, bool is_urge
     want.jobs = std::min(jobs, wanted_jobs_max);
     want.heard_at = now;
     want.is_urgent = is_urgent || want.is_urgent;
-    review_at_ = is_new ? now : review_at_;
+    review_at_ = is_new || !want.has_route ? now : review_at_;
 }
 
 void WantQueue::expire(const RouteTable& table, base::Instant now) {
@@ -52,9 +53,13 @@ void WantQueue::expire(const RouteTable& table, base::Instant now) {
             one = wants_.erase(one);
             continue;
         }
-        want.has_route = has_route;
+        // Each grant to a dead caller blocks a slot for seconds. A living one repeats its want.
+        const bool is_suspect = has_route && !machine->self && !machine->is_sound();
+        const base::Instant doubted_at =
+            is_suspect ? want.heard_at + suspect_want_lifetime : base::never;
+        want.has_route = has_route && now < doubted_at;
         want.ignores_window = is_older || (has_route && machine->self);
-        review_at_ = std::min(review_at_, expires);
+        review_at_ = std::min({review_at_, expires, want.has_route ? doubted_at : base::never});
         ++one;
     }
 }

@@ -54,7 +54,7 @@ private:
         base::Instant heard_at{};
         std::uint64_t turn = 0;  // the lowest is next
         bool is_urgent = false;
-        bool has_route = false;       // a want can arrive before the route to its machine
+        bool has_route = false;       // false before its route arrives, and if it seems dead
         bool ignores_window = false;  // for this machine, and for routers that can't urge
     };
 

@@ -96,6 +96,17 @@ TEST_SUITE("router.large_pools") {
         CHECK(farm.work(3).size() == 1);
     }
 
+    TEST_CASE("no slot waits for a caller whose route has been suspect for seconds") {
+        StarFarm farm(4, 8);
+        farm.submit_each(100);
+        for (int number = 105; number < 112; ++number) {
+            farm.mesh.unreachable("hub", "m" + std::to_string(number));
+        }
+        farm.mesh.wait(seconds(5));
+        farm.work(1);
+        CHECK(farm.work(4).size() == 1);
+    }
+
     TEST_CASE("a worker's router that was killed learns of the backlog again") {
         StarFarm farm(16, 1);
         farm.submit_each(50);
