@@ -307,6 +307,9 @@ export class BaseClient {
   }
 
   async #sendBatch(destination: string, items: readonly unknown[], options: Call): Promise<void> {
+    if ("replyTo" in options && options.replyTo !== undefined) {
+      throw new TypeError("sendMany() takes no replyTo: use send() for each hairpin");
+    }
     const { signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     const headers = withTrace(options.headers, currentTrace());
     const batch = packBatch(destination, headers && packHeaders(headers), items);

@@ -47,6 +47,7 @@ test("a batch that is refused sends nothing", async (test) => {
   const client = router.client();
   await assert.rejects(client.sendMany("sink", [1, () => {}]), TypeError);
   await assert.rejects(client.sendMany("sink", "text"), /takes an array/);
+  await assert.rejects(client.sendMany("sink", [1], { replyTo: "sink" }), /takes no replyTo/);
   await assert.rejects(client.sendMany("sink", [1, new Uint8Array(MiB), 3]), { code: "too-large", message: /1 of the 3/ });
   await assert.rejects(client.sendMany("sink", [1], { signal: AbortSignal.abort() }), { name: "AbortError" });
   await client.request("sink", "last");
