@@ -55,7 +55,8 @@ void Peering::accept_for_streams(Connection& connection, const envelope::Hello& 
     Neighbour* neighbour = neighbours_.to(hello.machine_id);
     if (neighbour == nullptr || hello.incarnation != neighbour->incarnation ||
         hello.session != neighbour->session.id()) {
-        refuse(connection, "silent", "the link that it belongs to is dead here");
+        // This is no refusal to warn of: a short-lived link can end during the handshake.
+        listener_.close(connection, "silent", "the link that it belongs to is dead here");
         return;
     }
     Connection* old = of_.connections.find(neighbour->stream_terminal);
