@@ -1,12 +1,13 @@
 """Causes one fault after another in a mesh of five real routers in containers, while clients send numbered requests.
 
-JETWAY_WRITE_RELIABILITY=1 writes the results to docs/reliability.md.
+JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/reliability.md.
 """
 
 import collections
 import datetime
 import os
 import platform
+import re
 import time
 import unittest
 
@@ -16,7 +17,7 @@ from cluster import TestCase
 from engine import ROOT, until
 from five import FAKETIME, MACHINES, Five, pause_for
 
-COLUMNS = ("requests", "answered", "refused:", "not taken", "unanswered:", "twice", "slowest", "around", "back", "links")
+COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "around", "back", "links")
 PAGE = ROOT / "docs" / "reliability.md"
 MOST_AROUND, MOST_REST, MOST_LINKS = 5.0, 10.0, 15.0  # seconds: longest allowed recovery times on a busy host
 SLACK = 1.0  # seconds: how long a request can be inside a router or on its way there
@@ -152,7 +153,7 @@ class Reliability(TestCase):
         slowest = max(request.settled - request.due for request in fault.requests if request.outcome == "answered")
         around, rest = fault.recovery()
         row = {"fault": fault.name, "requests": len(fault.requests), "answered": outcomes["answered"],
-               "codes": codes, "not taken": outcomes["not taken"], "excuses": excuses, "repeated": repeated, "slowest": slowest,
+               "codes": codes, "excuses": excuses, "repeated": repeated, "slowest": slowest,
                "around": around, "rest": rest, "links": fault.links, "note": fault.note}
         self.rows.append(row)
         fault.slowest = slowest
@@ -277,111 +278,8 @@ class Reliability(TestCase):
         self.judge(fault)
 
 
-HEAD = """# What happens to requests when something fails
-
-This page shows what happens to requests when a router, a service or a link fails, and during restarts and upgrades.
-
-The table comes from a test that breaks one thing after another in a mesh of five real routers. The routers run in containers and
-form a ring ([five-machines.yml](../deploy/compose/five-machines.yml)), so there are always two paths from one machine to another.
-On each machine a client sends requests to {services}, {rate_all} requests a second in all.
-Most services run on one machine only; `spread` has two instances.
-
-Measured on {date}: {host}.
-
-| what was done | requests | answered | refused | not taken | unanswered | twice | slowest, s | around, s | back, s | links, s |
-|---|---|---|---|---|---|---|---|---|---|---|
-{rows}
-The columns:
-
-- **refused**: A router answered with an error. The code says why.
-- **not taken**: The client could not send, because its own router was down or didn't accept more.
-- **unanswered**: The client got neither an answer nor an error. The test allows three reasons, and fails for any other: the
-  client's connection ended (*own connection*); a router or the service was killed at most {slack:g} s after the request was sent
-  (*in its hands*); or the service's answer could not be delivered (*answer refused*).
-- **twice**: Answers that arrived a second time. In each case, the answer or its request was marked as a possible duplicate.
-- **slowest**: The longest time until an answer.
-- **around**: How long requests were disturbed between machines that were not broken themselves. A request is disturbed when it is
-  refused, gets no answer, or takes longer than {late:g} s. A silent link is [suspect](wide-area.md#failure-detection) after 0.8 s
-  at most.
-- **back**: How long requests were disturbed for the broken machine or service, counted from the moment when it was started or
-  connected again.
-- **links**: The time from that moment until all links were up again. Routers try to connect at least every 5 s.
-
-## Restarts and upgrades
-
-With the [client libraries](../clients/README.md) and `jetway serve`, running jobs survive these planned operations, however long
-the jobs take:
-
-- **A router restarts.** After SIGTERM, it hands its clients' [sessions](protocol.md#client-sessions) and jobs to the next router
-  process. If that process is up within 5 s, no request, message, [hairpin](glossary.md), pool job or event fails. A streamed call
-  survives if it has not begun. Handlers keep running, and new calls wait. This also holds when the router is the only
-  [relay](glossary.md) between two machines.
-- **A machine is drained.** `jetway drain --all` waits for the jobs and the open streams of its services, and shows them. It warns if
-  the machine is the only relay between others. The drain outlives a restart of the router, and `jetway undrain all` attaches the
-  workers again.
-- **A worker gets SIGTERM.** It takes no new jobs, and finishes those that it has, also across a restart of its router. After a
-  second signal, or after `--shutdown-timeout`, it gives them up, and their callers get an error.
-
-[production.md](production.md#upgrades) has the steps to upgrade a machine. Even without a drain, no pool job fails if you send SIGTERM to
-the router and its workers at the same time.
-
-The next table lists the calls that these operations do affect. It assumes that the service has its only instance on the worker's
-machine, and that the caller reaches it through a relay. A call *is new* if it is sent while that instance is drained, stopping or
-gone.
-
-| operation | kind of call | if the call | then it |
-|---|---|---|---|
-| restart of the caller's router, restart of the worker's router | streamed call | has begun | fails with `link-lost` |
-| drain of the worker's machine, SIGTERM to the worker | request, send, hairpin, streamed call | is new | fails with `no-instance` or `no-route` |
-| drain of the worker's machine, SIGTERM to the worker | `@*`, `@**` | is new | skips that listener |
-
-A broken streamed call never looks complete. A call that fails with `no-instance` or `no-route` has not begun, so you can retry it.
-If an event skips a listener, the sender gets no error as long as the service has another listener.
-
-These limits apply:
-
-- The router must stop gracefully, and be back within 5 s and within the call's timeout. If it is killed or comes back later, the
-  requests that it had accepted fail with `link-lost` or `timeout`, and new requests fail with `no-route`. Services reconnect and
-  keep working, so a caller can get an answer after such an error. Hairpins that waited in a killed router are lost.
-- A worker that uses TCP or WebSocket must reconnect within 7 s, so a handler must not block its client for that long.
-- A listener loses the events that it has not read within `shutdown_grace`, and the router logs the loss.
-- `jetway request` and `jetway send` need a running router when they start. The libraries and `jetway serve` wait for it.
-- A client without a session, such as an older library, can't continue after the restart. The stopping router waits 2 s (half of
-  `shutdown_grace`) for the answers to that client's requests, and slower requests fail with `link-lost`. The client of the first
-  table is such a client, and counts the requests during a restart as *not taken*.
-- Programs lose their connections if they use `/svc` by 9P at the restarting router, or call HTTP services from its machine.
-- Messages that a slow link has not carried within `shutdown_grace` fail with `link-lost`.
-- Byte streams that begin or end at the restarting router break. Streams that it only relays survive.
-- Only a [pool](calls.md#worker-pools) keeps new jobs for a worker that restarts. They wait while the worker finishes its running
-  jobs. Its successor must start within 5 s after that. Give any other service a second instance.
-
-`tests/e2e/test_operations.py` tests each kind of call with each operation, with and without access rules, and checks this table.
-`tests/e2e/test_farm.py` upgrades a pool of six workers machine by machine, with jobs of 20 s if `JETWAY_LONG=1` is set.
-`tests/clients/test_restarts.py` restarts and kills routers, and `tests/packages` upgrades the Debian package under load.
-
-## HTTP requests from outside
-
-In another test, [`jetway ingress`](ingress.md) got 700 requests a second for web servers, and 70 for a service on another machine
-of the mesh. Meanwhile the routing file changed 50 times, HAProxy loaded new configurations, and a web server was killed. The
-[control plane](control-plane.md) was down for a minute, and then sent an invalid routing file.
-
-- Web servers at `http://` addresses: no request failed.
-- The service of the mesh: requests failed only while the router beside the ingress restarted, for 0.2 s. The test allows 1 s after
-  the router is back.
-
-`tests/programs/test_ingress.py` measures this. It runs at full length with `JETWAY_LONG=1`.
-
-## Run the test
-
-This command runs the test of the first table, and writes this page:
-
-```
-JETWAY_WRITE_RELIABILITY=1 /usr/bin/python3 -m unittest discover -s tests/cluster -p 'test_reliability*'
-```
-"""
-
-
 def page(rows):
+    """The page with a new date and new rows in its measured table."""
     with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
         model = next((line.partition(":")[2].strip() for line in cpuinfo if line.startswith("model name")), "CPU unknown")
     host = f"{model}, {os.cpu_count()} cores, Linux {platform.release()}"
@@ -389,15 +287,17 @@ def page(rows):
     for row in rows:
         note = f" ({row['note']})" if row["note"] else ""
         table += "| " + " | ".join([row["fault"] + note, *columns(row)]) + " |\n"
-    return HEAD.format(date=datetime.date.today().isoformat(), host=host, late=load.LATE, slack=SLACK, rows=table,
-                       rate_all=five.RATE * len(MACHINES) * len(five.SERVICES),
-                       services=", ".join(f"`{name}`" for name in five.SERVICES))
+    text, count = re.subn(r"Measured on .*\n(\n\|.*\n\|.*\n)(?:\|.*\n)+",
+                          lambda old: f"Measured on {datetime.date.today()}: {host}.\n{old[1]}{table}",
+                          PAGE.read_text())
+    assert count == 1, f"{PAGE} has {count} measured tables"
+    return text
 
 
 def columns(row):
     def listed(counts):
         return ", ".join(f"{what} {count}" for what, count in sorted(counts.items(), key=str)) or "0"
-    return [str(row["requests"]), str(row["answered"]), listed(row["codes"]), str(row["not taken"]),
+    return [str(row["requests"]), str(row["answered"]), listed(row["codes"]),
             listed(row["excuses"]), str(row["repeated"]), f"{row['slowest']:.2f}", f"{row['around']:.2f}", f"{row['rest']:.2f}", f"{row['links']:.1f}"]
 
 

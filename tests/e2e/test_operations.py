@@ -284,9 +284,9 @@ class Operations(unittest.TestCase):
     def test_the_documentation_lists_exactly_the_exceptions(self):
         rows = [f"| {', '.join(operations)} | {', '.join(kinds)} | {stages} | {result} |"
                 for operations, kinds, stages, result in EXCEPTIONS]
-        for file in ("docs/reliability.md", "tests/cluster/test_reliability.py"):  # the second writes the first
-            section = (ROOT / file).read_text().partition("\n## Restarts and upgrades\n")[2].partition("\n## ")[0]
-            self.assertEqual(re.findall(r"^\|.*", section, re.M)[2:], rows, file)
+        page = (ROOT / "docs/reliability.md").read_text()
+        section = page.partition("\n## Restarts and upgrades\n")[2].partition("\n## ")[0]
+        self.assertEqual(re.findall(r"^\|.*", section, re.M)[2:], rows)
 
 
 if __name__ == "__main__":
