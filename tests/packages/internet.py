@@ -3,15 +3,21 @@
 import contextlib
 import os
 import subprocess
+from collections.abc import Iterator
 
 NAT = """\
 table ip nat { chain out { type nat hook postrouting priority 100; oifname "wan" masquerade; }; }
 table ip filter { chain in { type filter hook forward priority 0; iifname "wan" ct state new drop; }; }
 """
+FIREWALL = 'table ip filter { chain own { type filter hook input priority 0; iifname "wan" drop; }; }'
 
 
 def ip(*arguments):
     subprocess.run(["ip", *map(str, arguments)], check=True)
+
+
+def mac(number: int) -> str:
+    return f"02:00:00:00:00:{number:02x}"
 
 
 def nft(namespace, rules):
@@ -19,9 +25,12 @@ def nft(namespace, rules):
 
 
 class Internet:
-    def __init__(self):
+    def __init__(self, *, drops_unsolicited=False):
+        """By default, a gateway answers an unsolicited SYN with a reset, which prevents most direct links."""
+        self._rules = NAT + (FIREWALL if drops_unsolicited else "")
         self._names = []
         self._gateways = {}
+        self._lans = {}  # the gateway and the address of each machine behind NAT
         self._core = self._namespace("core")
         ip("-n", self._core, "link", "add", "core", "up", "type", "bridge")
 
@@ -35,16 +44,32 @@ class Internet:
         """Connects the namespace of a process, and returns its public address.
 
         Machines of one `site` share a NAT. All sites use the same private range, as homes and offices do."""
-        machine = self._namespace(f"machine{number}", pid)
-        if not behind_nat:
-            return self._plug(machine, number)
-        gateway, public, machines = self._gateways.get(site) or self._gateway(number, random_ports)
-        self._gateways[site or number] = gateway, public, machines + 1
-        ip("-n", gateway, "link", "add", f"lan{number}", "up", "master", "lan", "type", "veth",
-           "peer", "name", "eth0", "netns", machine)
-        self._up(machine, "eth0", f"192.168.1.{2 + machines}/24")
-        ip("-n", machine, "route", "add", "default", "via", "192.168.1.1")
+        public = f"198.51.100.{number}"
+        if behind_nat:
+            gateway, public, machines = self._gateways.get(site) or self._gateway(number, random_ports)
+            self._gateways[site or number] = gateway, public, machines + 1
+            self._lans[number] = gateway, f"192.168.1.{2 + machines}/24"
+        self.attach(pid, number)
         return public
+
+    def attach(self, pid: int, number: int) -> None:
+        """Gives a machine its network card, with the same addresses after each boot."""
+        machine = self._namespace(f"machine{number}", pid)
+        if number not in self._lans:
+            self._plug(machine, number)
+            return
+        gateway, address = self._lans[number]
+        ip("-n", gateway, "link", "add", f"lan{number}", "up", "master", "lan", "type", "veth",
+           "peer", "name", "eth0", "address", mac(number), "netns", machine)
+        self._up(machine, "eth0", address)
+        ip("-n", machine, "route", "add", "default", "via", "192.168.1.1")
+
+    def detach(self, number: int) -> None:
+        """Removes a machine's network card, so that no FIN or RST leaves it when its processes die."""
+        machine = f"jetway-{os.getpid()}-machine{number}"
+        ip("-n", machine, "link", "delete", "eth0" if number in self._lans else "wan")
+        ip("netns", "delete", machine)
+        self._names.remove(machine)
 
     def unplug(self, number):
         """The public machine or the gateway with this number falls silent."""
@@ -62,19 +87,36 @@ class Internet:
         yield
         nft(gateway, "delete table ip cut")
 
+    @contextlib.contextmanager
+    def lossy(self, number: int, percent: int) -> Iterator[None]:
+        """The gateway with this number drops packets at random, in both directions."""
+        gateway = f"jetway-{os.getpid()}-nat{number}"
+        nft(gateway, f"""table ip lossy {{ chain passing {{ type filter hook forward priority -1
+            numgen random mod 100 < {percent} drop; }}; }}""")
+        yield
+        nft(gateway, "delete table ip lossy")
+
+    def forget(self, number: int) -> None:
+        """The gateway with this number forgets all connections, and silently drops their further packets."""
+        gateway = f"jetway-{os.getpid()}-nat{number}"
+        ip("netns", "exec", gateway, "sysctl", "--quiet", "net.netfilter.nf_conntrack_tcp_loose=0")
+        nft(gateway, """table ip strict { chain arriving { type filter hook prerouting priority 0
+            ip daddr 198.51.100.0/24 ct state invalid drop; }; }""")
+        subprocess.run(["ip", "netns", "exec", gateway, "conntrack", "--flush"], check=True, capture_output=True)
+
     def _plug(self, namespace, number):
         ip("-n", self._core, "link", "add", f"port{number}", "up", "master", "core", "type", "veth",
-           "peer", "name", "wan", "netns", namespace)
+           "peer", "name", "wan", "address", mac(number), "netns", namespace)
         self._up(namespace, "wan", f"198.51.100.{number}/24")
         return f"198.51.100.{number}"
 
     def _gateway(self, number, random_ports):
         gateway = self._namespace(f"nat{number}")
         public = self._plug(gateway, number)
-        ip("-n", gateway, "link", "add", "lan", "type", "bridge")
+        ip("-n", gateway, "link", "add", "lan", "address", mac(0), "type", "bridge")
         self._up(gateway, "lan", "192.168.1.1/24")
         ip("netns", "exec", gateway, "sysctl", "--quiet", "net.ipv4.ip_forward=1")
-        nft(gateway, NAT.replace("masquerade", "masquerade random") if random_ports else NAT)
+        nft(gateway, self._rules.replace("masquerade", "masquerade random") if random_ports else self._rules)
         return gateway, public, 0
 
     @staticmethod

@@ -19,12 +19,12 @@ from engine import BINARY, CACHE, PREFIX, ROOT, SANITIZED, Unusable, make_base, 
 from engine import _remove_groups as remove_groups  # noqa: E402
 
 TOOLS = {"dh": "debhelper", "debootstrap": "debootstrap", "lintian": "lintian", "systemd-nspawn": "systemd-container",
-         "hardening-check": "devscripts", "nft": "nftables"}
+         "hardening-check": "devscripts", "nft": "nftables", "conntrack": "conntrack"}
 
 # Runs a command in a control group of its own, whose name is $0.
 OWN_GROUP = """
 for all in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
-    if [ -e $all/cgroup.procs ]; then mkdir $all/$0; echo $$ >$all/$0/cgroup.procs; fi
+    if [ -e $all/cgroup.procs ]; then mkdir -p $all/$0; echo $$ >$all/$0/cgroup.procs; fi
 done
 exec "$@"
 """
@@ -146,9 +146,22 @@ class System:
         """Puts files into the folder /root. Returns their new paths."""
         return [f"/root/{pathlib.Path(shutil.copy(file, self.root / 'root')).name}" for file in files]
 
-    def close(self):
+    def freeze(self, is_frozen: bool) -> None:
+        """Pauses or continues all processes. The kernel still acknowledges their TCP segments."""
+        files = [pathlib.Path("/sys/fs/cgroup", mount, self.folder.name, "cgroup.freeze") for mount in ("", "unified")]
+        next(file for file in files if file.exists()).write_text(str(int(is_frozen)))
+
+    def power_off(self) -> None:
+        """Kills all processes. /run is lost, but files keep even what was not synced."""
         if self._process is not None:
             self._process.kill()
             self._process.wait(10)
+            self._process = None
             remove_groups(self.folder.name)
+
+    def boot(self) -> None:
+        self._start(systemd=True)
+
+    def close(self):
+        self.power_off()
         shutil.rmtree(self.folder, ignore_errors=True)

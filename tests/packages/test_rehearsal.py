@@ -8,7 +8,8 @@ from system import ROOT
 
 sys.path.append(str(ROOT / "tests/rehearsal"))
 
-from ledger import Ledger, Span  # noqa: E402
+from ledger import Ledger  # noqa: E402
+from predictions import KILL, POWER_LOSS, SILENCE, Fault  # noqa: E402
 from rehearsal import rehearse  # noqa: E402
 
 
@@ -18,25 +19,49 @@ class Rehearsal(unittest.TestCase):
             self.assertEqual(rehearse(stack, seconds=0, seed=2), [])
 
 
-class Accounting(unittest.TestCase):
-    def troubles(self, call, *lines, error="", at=10):
-        lines = [{"what": "begin"}, *lines, {"what": "end", "error": error}]
-        spans = [Span("restart", 5, 15, may_fail_calls=False), Span("kill", 100, 110, may_fail_calls=True)]
-        ledger = Ledger([{"call": call, "at": at, **line} for line in lines], [], spans)
-        return [trouble.split(": ", 1)[1] for trouble in ledger.troubles(0) if trouble.startswith(call)]
+def run_at(machine, duplicate=False):
+    return {"what": "run", "machine": machine, "duplicate": duplicate}
 
-    def test_only_a_fault_excuses_a_failure(self):
-        self.assertEqual(self.troubles("http-app-1", error="reset"), ["reset"])
-        self.assertEqual(self.troubles("http-app-1", error="reset", at=105), [])
-        self.assertEqual(self.troubles("event-app-1", {"what": "arrival", "machine": "app", "duplicate": False}),
-                         ["it has not arrived at shop"])
+
+def arrival_at(machine):
+    return {**run_at(machine), "what": "arrival"}
+
+
+class Accounting(unittest.TestCase):
+    def troubles(self, call, *lines, error="", at=100, fault=POWER_LOSS, machine="depot", seconds=30):
+        ledger = Ledger([Fault(fault, {machine}, 100, 100, 100 + seconds, 101 + seconds)])
+        lines = [{"what": "begin"}, *lines, {"what": "end", "error": error, "code": error}]
+        ledger.add({"call": call, "at": at, **line} for line in lines)
+        return [why for _, why in (*ledger.troubles(), *ledger.lost_commits([]))]
+
+    def test_a_fault_excuses_only_the_predicted_kind_machine_error_and_time(self):
+        def troubles(call="job-app-1", worker="depot", error="link-lost", **how):
+            return self.troubles(call, run_at(worker), error=error, **how)
+        self.assertEqual(troubles(), [])
+        self.assertEqual(troubles(fault=SILENCE), [])
+        for change in ({"call": "training-app-1"}, {"worker": "store"}, {"machine": "hub"}, {"error": "timeout"},
+                       {"at": 90}, {"at": 110}, {"fault": SILENCE, "seconds": 5}):
+            with self.subTest(change):
+                self.assertEqual(troubles(**change), [change.get("error", "link-lost")])
+
+    def test_an_event_may_skip_only_the_listener_that_is_gone(self):
+        self.assertEqual(self.troubles("event-app-1", arrival_at("app"), machine="shop", at=110), [])
+        self.assertEqual(self.troubles("event-app-1", machine="shop", at=110), ["it has not arrived at app"])
+        self.assertEqual(self.troubles("event-app-1", arrival_at("app"), at=110), ["it has not arrived at shop"])
+
+    def test_a_job_with_reruns_must_survive_its_workers_and_an_absent_receiver(self):
+        for machine in ("rented", "shop"):
+            self.assertEqual(self.troubles("batch-app-1", run_at("rented"), machine=machine, at=110),
+                             ["it has not arrived at shop"])
 
     def test_no_fault_excuses_a_wrong_result(self):
-        run = {"what": "run", "duplicate": False}
-        self.assertEqual(self.troubles("job-app-1", run, {**run, "duplicate": True}, at=105), [])
-        self.assertEqual(self.troubles("job-app-1", run, run, at=105), ["it has run twice without a mark"])
-        self.assertEqual(self.troubles("forbidden-second-1", run, at=105), ["a worker has run it"])
-        self.assertEqual(self.troubles("sql-app-1", at=105), ["its commit has left 0 rows"])
+        run = run_at("depot")
+        self.assertEqual(self.troubles("job-app-1", run, run_at("store", duplicate=True)), [])
+        self.assertEqual(self.troubles("job-app-1", run, run, fault=KILL), ["it has run twice without a mark"])
+        self.assertEqual(self.troubles("job-app-1"), ["no worker has run it"])
+        self.assertEqual(self.troubles("batch-app-1", run, *[arrival_at("shop")] * 2), ["it has two outcomes"])
+        self.assertEqual(self.troubles("forbidden-second-1", run), ["a worker has run it"])
+        self.assertEqual(self.troubles("sql-app-1", run), ["its commit has left 0 rows"])
 
 
 if __name__ == "__main__":

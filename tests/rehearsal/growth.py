@@ -1,6 +1,5 @@
 """Watches what the routers use during a rehearsal, and tells a leak from the ups and downs of their work."""
 
-import pathlib
 import re
 import statistics
 
@@ -53,7 +52,3 @@ class Growth:
         return [["by thirds", *SLACK, "log, KiB a minute"],
                 *([name, *(" ".join(map(str, self._thirds(name, column))) for column in range(len(SLACK))),
                    f"{self._log_rate(name, minutes):.1f}"] for name in self._samples)]
-
-    def keep_logs(self, folder):
-        for name in self._samples:
-            pathlib.Path(folder, f"{name}.log").write_text(self._mesh.log_of(name))

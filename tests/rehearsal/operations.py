@@ -1,35 +1,64 @@
 """What happens to the mesh during a rehearsal. Each operation ends with the mesh as it was before."""
 
+import concurrent.futures
 import contextlib
 import itertools
+import math
 import time
+from collections.abc import Iterator
 
-from production import CALLERS, MEMBERS, SERVERS, SITES, until
+from layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
+from predictions import KILL, POWER_LOSS, SILENCE, WRONG_CLOCK, Fault
+from production import until
 
-# The other routers run from the beginning to the end, so that a leak has time to show.
-RESTARTING = ["hub", "depot", "shop"]
-STEADY = [name for name in MEMBERS if name not in RESTARTING]
+GATEWAYS = [*SERVERS, "rented"]  # the first machine of a site has its gateway's number
+PAUSE_SECONDS_MAX = 19  # after a longer pause, systemd's watchdog may kill the router
+NAMES = [*(f"restart:{name}" for name in RESTARTING), "apply", "join-and-revoke", "stop-hub", "unplug-public-machine",
+         "cut-link", "unplug-site", "kill-router", "power-loss", "pause", "lose-packets", "forget-connections",
+         "step-clock", "both-public-off", "kill-agent", "lose-farm"]
+UPGRADES = [f"upgrade:{name}" for name in MEMBERS]
 
 
 class Operations:
+    """An operation that may fail calls records a `Fault`."""
+
     def __init__(self, mesh, draw, outage_seconds_max):
         self._mesh, self._draw, self._outage_seconds_max = mesh, draw, outage_seconds_max
         self._guests = itertools.count(1)
-        # Each is a name, a function, and whether calls may fail meanwhile.
-        self.all = [
-            *((f"restart {name}", lambda name=name: self.restart(name), False) for name in RESTARTING),
-            *((f"upgrade {name}", lambda name=name: self.upgrade(name), False) for name in RESTARTING),
-            ("apply", self.apply, False),
-            ("join and revoke", self.join_and_revoke, False),
-            ("stop the hub", self.stop_hub, False),
-            ("unplug a public machine", self.unplug_public_machine, False),
-            ("cut a link", self.cut_link, False),
-            ("unplug a site", self.unplug_site, True),
-            ("kill a router", self.kill_router, True),
-        ]
+        self._incarnations = {}  # an operation removes the routers that it restarts
+        self.faults = []
 
-    def _outage(self):
-        seconds = self._draw.uniform(1, self._outage_seconds_max)
+    def run(self, operation: str) -> str | None:
+        """Runs NAME or NAME:MACHINE, and waits until the mesh is whole. Returns what the seed has chosen."""
+        name, *machine = operation.split(":")
+        details = getattr(self, name.replace("-", "_"))(*machine)
+        self._mesh.await_whole()
+        for fault in self.faults:
+            fault.ended = min(fault.ended, time.monotonic())
+        return details
+
+    def crashed_routers(self) -> list[str]:
+        """The routers that have restarted by themselves since the last call."""
+        before = self._incarnations
+        self._incarnations = {name: self._mesh.ask(name, "status").get("incarnation") for name in MEMBERS}
+        return [name for name in before if before[name] != self._incarnations[name]]
+
+    @contextlib.contextmanager
+    def _fault(self, kind: str, machines: set[str]) -> Iterator[None]:
+        self.faults.append(fault := Fault(kind, machines, time.monotonic()))
+        if kind in (KILL, POWER_LOSS):
+            for name in machines:
+                self._incarnations.pop(name, None)
+        yield
+        fault.repaired = time.monotonic()
+
+    def _has_struck(self) -> None:
+        for fault in self.faults:
+            fault.struck = min(fault.struck, time.monotonic())
+
+    def _outage(self, seconds_max=math.inf):
+        self._has_struck()
+        seconds = min(seconds_max, self._draw.uniform(1, self._outage_seconds_max))
         time.sleep(seconds)  # the outage itself
         return f"for {seconds:.0f} s"
 
@@ -40,6 +69,7 @@ class Operations:
             self._mesh.systems[name].shell("jetway drain --all --timeout 4m")
         if name in CALLERS:
             self._mesh.control("stop", name, "connections")
+        self._incarnations.pop(name, None)
         yield
         if name in SERVERS:
             self._mesh.systems[name].shell("jetway undrain all")
@@ -47,14 +77,24 @@ class Operations:
             self._mesh.control("start", name, "connections")
 
     def restart(self, name):
+        if self._draw.random() < 0.5:
+            return self.upgrade(name)
         with self._maintenance(name):
             self._mesh.systems[name].shell("systemctl restart jetway")
+        return None
 
     def upgrade(self, name):
+        before = self._mesh.ask(name, "status")["version"]
         with self._maintenance(name):
             self._mesh.systems[name].shell("dpkg --install /root/*.deb")
             if name in SERVERS:
                 self._mesh.control("restart", name, "worker", "web")
+        after = self._mesh.ask(name, "status")["version"]
+        assert self._mesh.systems[name].succeeds(f"ls /root/jetway_{after}_*"), f"the router still has version {after}"
+        return f"from {before} to {after}"
+
+    def start_farm(self) -> None:
+        self._mesh.start_farm()
 
     def apply(self):
         policy = self._draw.choice(["round-robin", "least-conn", "random", "nearest"])
@@ -75,30 +115,108 @@ class Operations:
         return name
 
     def stop_hub(self):
+        self._incarnations.pop("hub", None)
         self._mesh.hub.shell("systemctl stop jetway.socket jetway")
         lasted = self._outage()
         self._mesh.hub.shell("systemctl start jetway")
         return lasted
 
-    def _unplug(self, name):
-        self._mesh.internet.unplug(self._mesh.numbers[name])
-        lasted = self._outage()
-        self._mesh.internet.plug_in(self._mesh.numbers[name])
-        return f"{SITES[name] or name} {lasted}"
+    @contextlib.contextmanager
+    def _unplugged(self, name: str) -> Iterator[None]:
+        with self._fault(SILENCE, site_of(name)):
+            self._mesh.internet.unplug(self._mesh.numbers[name])
+            yield
+            self._mesh.internet.plug_in(self._mesh.numbers[name])
 
-    def unplug_public_machine(self):
-        return self._unplug(self._draw.choice(["hub", "second"]))
+    @contextlib.contextmanager
+    def _without_power(self, name: str) -> Iterator[None]:
+        with self._fault(POWER_LOSS, {name}):
+            self._mesh.power_off(name)
+            try:
+                yield
+            finally:
+                self._mesh.power_on(name)
 
-    def unplug_site(self):
-        return self._unplug(self._draw.choice(SERVERS))  # the first machine of a site has its gateway's number
+    def unplug_public_machine(self, name=None):
+        return self.unplug_site(name or self._draw.choice(PUBLIC))
+
+    def unplug_site(self, name=None):
+        with self._unplugged(name := name or self._draw.choice(GATEWAYS)):
+            return f"{SITES[name] or name} {self._outage()}"
 
     def cut_link(self):
-        one, other = self._draw.choice([("store", "depot"), *itertools.product(SERVERS, ("hub", "second"))])
+        one, other = self._draw.choice([("store", "depot"), *itertools.product(SERVERS, PUBLIC)])
         with self._mesh.internet.cut(self._mesh.numbers[one], self._mesh.addresses[other]):
             return f"{SITES[one]} and {SITES[other] or other} {self._outage()}"
 
-    def kill_router(self):
-        name = self._draw.choice(RESTARTING)
-        self._mesh.systems[name].shell("systemctl kill --kill-who=main --signal=KILL jetway")
-        until(lambda: self._mesh.ask(name, "status"), 30, "a router that systemd has restarted", every=0.2)
+    def kill_router(self, name=None):
+        name = name or self._draw.choice(RESTARTING)
+        with self._fault(KILL, {name}):
+            self._mesh.systems[name].shell("systemctl kill --kill-who=main --signal=KILL jetway")
+            self._has_struck()
+            until(lambda: self._mesh.ask(name, "status"), 30, "a router that systemd has restarted", every=0.2)
         return name
+
+    def power_loss(self, name: str | None = None) -> str:
+        with self._without_power(name := name or self._draw.choice(RESTARTING)):
+            return f"{name} {self._outage()}"
+
+    def pause(self, name: str | None = None) -> str:
+        name = name or self._draw.choice([*MEMBERS, "rented"])
+        with self._fault(SILENCE, {name}):
+            self._mesh.systems[name].freeze(True)
+            try:
+                return f"{name} {self._outage(PAUSE_SECONDS_MAX)}"
+            finally:
+                self._mesh.systems[name].freeze(False)
+
+    def lose_packets(self, name: str | None = None) -> str:
+        name, percent = name or self._draw.choice(GATEWAYS), self._draw.randint(2, 10)
+        with self._mesh.internet.lossy(self._mesh.numbers[name], percent):
+            return f"{percent} % at {SITES[name]} {self._outage()}"
+
+    def forget_connections(self, name: str | None = None) -> str:
+        name = name or self._draw.choice(GATEWAYS)
+        self._mesh.internet.forget(self._mesh.numbers[name])
+        self._mesh.await_echoes()  # until the routers notice, the mesh looks whole
+        return SITES[name]
+
+    def step_clock(self, name: str | None = None, offset: str | None = None) -> str:
+        """Certificates are backdated by a tenth of their lifetime, so all stay valid after the small step."""
+        name, small = name or self._draw.choice(RESTARTING), self._mesh.lifetime // 12
+        seconds = int(offset or self._draw.choice([-small, small, -86_400, 86_400]))
+        with self._fault(WRONG_CLOCK, {name}) if abs(seconds) > small else contextlib.nullcontext():
+            self._mesh.set_clock(name, seconds)
+            lasted = self._outage()
+            self._mesh.set_clock(name, 0)
+        return f"{name} by {seconds:+} s {lasted}"
+
+    def both_public_off(self) -> str:
+        """`second` loses power once. Later it is unplugged, so that a relay's leak has time to show."""
+        is_first = not any(fault.kind == POWER_LOSS and "second" in fault.machines for fault in self.faults)
+        has_last_path = self._mesh.has_link_between_sites()
+        with contextlib.ExitStack() as stack:
+            for name in ["rented"] if has_last_path else GATEWAYS:
+                stack.enter_context(self._fault(SILENCE, site_of(name)))
+            stack.enter_context(self._without_power("hub"))
+            stack.enter_context(self._without_power("second") if is_first else self._unplugged("second"))
+            return f"{self._outage()}, {'with' if has_last_path else 'without'} a direct link"
+
+    @contextlib.contextmanager
+    def _doomed_job(self) -> Iterator[str]:
+        """Starts a job that only a rerun can finish, and yields its agent's unit."""
+        rented, app = self._mesh.systems["rented"], self._mesh.systems["app"]
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            answer = pool.submit(app.shell, "python3 /root/programs.py doomed")
+            until(lambda: rented.succeeds("test -s /run/doomed"), 60, "a running job", every=0.2)
+            yield rented.shell("cat /run/doomed; rm /run/doomed")
+            answer.result()
+
+    def kill_agent(self) -> None:
+        with self._doomed_job() as unit:
+            self._mesh.systems["rented"].shell(f"systemctl kill --signal=KILL {unit} || true; systemctl restart {unit}")
+
+    def lose_farm(self) -> str:
+        """All ephemeral workers vanish for good, and new ones join."""
+        with self._doomed_job(), self._without_power("rented"):
+            return self._outage()

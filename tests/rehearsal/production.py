@@ -1,35 +1,36 @@
-"""The rehearsal's mesh: Debian systems with the package, joined as docs/production.md says, and their programs.
-
-    office, behind NAT            public                town, behind NAT
-    store (servers), app (calls)  hub (issuer), second  depot (servers), shop (calls), guest (comes and goes)
-"""
+"""The rehearsal's mesh: Debian systems with the package, joined as docs/production.md says, and their programs."""
 
 import concurrent.futures
 import json
 import pathlib
+import shutil
 import sys
+import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "packages"))
+sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("packages", "cluster", "compat")]
 
+import releases
+from engine import FAKETIME
 from internet import Internet
+from layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 from system import System, jetway_packages, libraries_of, router_package, until
 
-SITES = {"hub": None, "second": None, "store": "office", "app": "office", "depot": "town", "shop": "town",
-         "guest": "town"}
-MEMBERS = [name for name in SITES if name != "guest"]
-SERVERS, CALLERS = ["store", "depot"], ["app", "shop"]
+RELEASE = "ef14ef45"
+AGENTS = ["agent@1", "agent@2"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}
 ROLES = {**dict.fromkeys(SERVERS, ["worker", "web"]), **dict.fromkeys(CALLERS, ["listener"])}
-LOADS = {**dict.fromkeys(CALLERS, ["messages", "connections"]), "second": ["outsider"]}
+LOADS = {**dict.fromkeys(CALLERS, ["messages", "connections", "farm"]), "second": ["outsider"]}
 MESH = """\
 access:
   db: {{call: [app, shop], offer: [store, depot]}}
   vault: {{call: [app, shop{more_callers}], offer: [store, depot]}}
   digest: {{call: [app, shop], offer: [store, depot]}}
   render: {{offer: [store, depot]}}
+{farm_rule}
 policy_authors: owners
 services:
+{farm_pool}
   - {{name: render, policy: pool}}
   - {{name: db, policy: round-robin}}
   - {{name: digest, policy: round-robin}}
@@ -41,6 +42,22 @@ services:
     timeout: {http_timeout}s
     retry: {{attempts: 2, on: [5xx, connect-failure]}}
 """
+FARM = {"farm_rule": '  train: {call: [app, shop], offer: ["role:gpu"]}',
+        "farm_pool": "  - {name: train, policy: pool, wait: 10m, reruns: 5}"}
+# The agent's folder ends with the unit, so each start makes a new member.
+AGENT = """\
+[Service]
+Environment=JETWAY_JOIN_TOKEN={token} XDG_STATE_HOME=/run/agent%i UNIT=%n
+RuntimeDirectory=agent%i
+ExecStart=/usr/bin/jetway agent -- /usr/bin/python3 /root/programs.py trainer
+KillMode=mixed
+"""
+# All systems share the host's clock, so libfaketime adds the offset in /etc/clock for the router alone.
+CLOCK = f"""\
+[Service]
+Environment=LD_PRELOAD={FAKETIME.with_name("libfaketimeMT.so.1")} FAKETIME_TIMESTAMP_FILE=/etc/clock
+Environment=FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0
+"""
 UNIT = """\
 [Service]
 ExecStart=/usr/bin/python3 /root/programs.py %i {seed} {job_seconds_max}
@@ -50,6 +67,7 @@ TimeoutStopSec=5min
 DATABASE = """
 pg_isready --quiet || systemctl restart postgresql
 runuser -u postgres -- psql --quiet --command "create user app password 'secret';
+    alter database postgres set rehearsal.machine = '$(hostname)';
     create table calls (name text primary key); grant all on calls to app"
 jetway register db tcp://127.0.0.1:5432
 jetway register web http://127.0.0.1:8080
@@ -62,22 +80,32 @@ def in_parallel(function, names):
         return dict(zip(names, pool.map(function, names), strict=True))
 
 
+def without_headers(packages: list[pathlib.Path]) -> list[pathlib.Path]:
+    return [path for path in packages if not path.name.startswith("libjetway-dev")]
+
+
 class Production:
-    def __init__(self, stack, seed, job_seconds_max, lifetime):
-        """With an odd seed, the town's NAT chooses random ports, so that the sites get no direct link."""
-        packages = jetway_packages()
-        router = router_package(packages)
-        self.internet = Internet()
+    def __init__(self, stack, seed, job_seconds_max, lifetime, packages, starts_old):
+        """With an odd seed, the town's NAT chooses random ports, so that the sites get no direct link.
+
+        The systems get copies of all packages and programs, so a later build doesn't affect them."""
+        first = jetway_packages(releases.source(RELEASE), releases.build(RELEASE)) if starts_old else packages
+        libraries = [*libraries_of(router_package(first)), *libraries_of(router_package(packages)), "libfaketime"]
+        self.lifetime, self.has_farm, self._read = lifetime, False, dict.fromkeys(SITES, 0)
+        self.internet = Internet(drops_unsolicited=True)
         stack.callback(self.internet.close)
 
         def install(name):
-            system = System("systemd", "python3", "python3-msgpack", *libraries_of(router), *PACKAGES.get(name, []),
-                            name=name)
+            system = System("systemd", "python3", "python3-msgpack", *libraries, *PACKAGES.get(name, []), name=name)
             stack.callback(system.close)
-            wanted = [path for path in packages if path == router or path.name.startswith("python3")]
             system.copy(pathlib.Path(__file__).with_name("programs.py"))
             system.write("/etc/systemd/system/role@.service", UNIT.format(seed=seed, job_seconds_max=job_seconds_max))
-            system.run("dpkg", "--install", *system.copy(*wanted))
+            if name in RESTARTING:
+                system.write("/etc/clock", "+0\n")
+                system.write("/etc/systemd/system/jetway.service.d/clock.conf", CLOCK)
+            system.copy(*without_headers(first if name in MEMBERS else packages))
+            system.shell("dpkg --install /root/*.deb; rm /root/*.deb")
+            system.copy(*without_headers(packages))
             return system
         self.systems = {name: install(name) for name in SITES}
         self.hub = self.systems["hub"]
@@ -97,17 +125,53 @@ class Production:
             self.control("start", name, *roles)
         self.await_whole()
 
+    def start_farm(self) -> None:
+        """Roles and ephemeral members need upgraded routers."""
+        self.has_farm = True
+        self.apply()
+        token = self.hub.shell("jetway invite 'gpu-*' --role gpu --ephemeral --uses 10000 --expires 30d").split()[-1]
+        self.systems["rented"].write("/etc/systemd/system/agent@.service", AGENT.format(token=token))
+        self.systems["rented"].run("systemctl", "disable", "--now", "jetway.socket", "jetway")
+        self.start_programs("rented")
+        self.control_loads("start")
+
+    def start_programs(self, name: str) -> None:
+        if name == "rented":
+            self.systems[name].run("systemctl", "start", *AGENTS)
+        elif roles := ROLES.get(name, []) + LOADS.get(name, []):
+            self.control("start", name, *roles)
+
+    def power_off(self, name: str) -> None:
+        self.internet.detach(self.numbers[name])
+        self.systems[name].power_off()
+
+    def power_on(self, name: str) -> None:
+        """The network comes after the router has started, as with a slow DHCP server."""
+        self.systems[name].boot()
+        self.internet.attach(self.systems[name].pid, self.numbers[name])
+        self.start_programs(name)
+
+    def set_clock(self, name: str, offset: int) -> None:
+        def has_stepped():
+            certificate = self.ask(name, "status")["certificate"]
+            left = max(0, certificate["expiresUnixMs"] / 1000 - time.time() - offset)
+            return abs(left - certificate["expiresInMs"] / 1000) < 3
+        self.systems[name].shell(f"cd /etc; umask 022; echo {offset:+} >clock.new; mv clock.new clock")
+        until(has_stepped, 30, "a router with the new time", every=0.2)
+
     def join(self, name, options="", machine=None):
         token = self.hub.shell(f"jetway invite {machine or name}").split()[-1]
         self.systems[name].shell(f"jetway join {token} {options}")
 
     def apply(self, policy="round-robin", more_callers="", http_timeout=40):
+        farm = FARM if self.has_farm else dict.fromkeys(FARM, "")
         self.hub.write("/root/mesh.yml", MESH.format(policy=policy, more_callers=more_callers,
-                                                     http_timeout=http_timeout))
+                                                     http_timeout=http_timeout, **farm))
         self.hub.shell("jetway apply /root/mesh.yml --yes")
 
     def control(self, verb, name, *roles):
-        self.systems[name].run("systemctl", verb, *(f"role@{role}" for role in roles))
+        units = [f"role@{role}" for role in roles if self.has_farm or role != "farm"]
+        self.systems[name].run("systemctl", verb, *units)
 
     def control_loads(self, verb):
         in_parallel(lambda name: self.control(verb, name, *LOADS[name]), list(LOADS))
@@ -117,8 +181,19 @@ class Production:
         return json.loads(done.stdout or "{}")
 
     def await_machines(self):
-        until(lambda: all(self.ask(name, "status").get("machines") == len(MEMBERS) for name in MEMBERS), 60,
+        count = len(MEMBERS) + (len(AGENTS) if self.has_farm else 0)
+        until(lambda: all(self.ask(name, "status").get("machines") == count for name in MEMBERS), 90,
               "a mesh of all members", every=0.3)
+
+    def await_echoes(self) -> None:
+        """Waits until both public machines get an answer from every machine."""
+        names = [row["machineId"] for row in self.ask("hub", "members")["members"] if row["state"] == "up"]
+        pings = "\n".join(f"jetway request echo@{name} hello --timeout 30s" for name in names)
+        in_parallel(lambda name: self.systems[name].shell(pings), PUBLIC)
+
+    def has_link_between_sites(self) -> bool:
+        return any(SITES.get(row["machineId"]) == "town" and row["state"] == "up"
+                   for name in site_of("store") for row in self.ask(name, "neighbours")["direct"])
 
     def await_whole(self):
         """Waits until the callers see every instance up, and each site has a link to both public machines."""
@@ -131,7 +206,9 @@ class Production:
                 rows = self.ask(name, "services").get("services", [])
                 up = {(row["name"], row["machineId"]) for row in rows if row["health"] == "up" and row["reachable"]}
                 yield from ((name, *instance) for instance in wanted - up)
-            for name in ("hub", "second"):
+                if self.has_farm and sum(service == "train" for service, _ in up) != len(AGENTS):
+                    yield name, "train"
+            for name in PUBLIC:
                 rows = self.ask(name, "neighbours").get("neighbours", [])
                 sites = {SITES.get(row["machineId"]) for row in rows if row["state"] == "up"}
                 yield from ((name, site) for site in {"office", "town"} - sites)
@@ -141,10 +218,21 @@ class Production:
         except AssertionError as error:
             raise AssertionError(f"{error}: missing {sorted(missing())}") from None
 
-    def journal_lines(self):
-        for system in self.systems.values():
+    def new_journal_lines(self):
+        for name, system in self.systems.items():
             if (journal := system.root / "var/log/rehearsal").exists():
-                yield from map(json.loads, journal.read_text().splitlines())
+                with journal.open("rb") as file:
+                    file.seek(self._read[name])
+                    lines = [line for line in file.read().splitlines(keepends=True) if line.endswith(b"\n")]
+                self._read[name] += sum(map(len, lines))
+                yield from map(json.loads, lines)
+
+    def keep_logs(self, folder: pathlib.Path) -> None:
+        for name, system in self.systems.items():
+            log = system.run("journalctl", "--output", "short-monotonic", check=False).stdout
+            (folder / f"{name}.log").write_text(log)
+            if (journal := system.root / "var/log/rehearsal").exists():
+                shutil.copy(journal, folder / f"{name}.calls")
 
     def stored_rows(self):
         query = "runuser -u postgres -- psql --tuples-only --no-align --command 'select name from calls'"

@@ -10,18 +10,22 @@ import itertools
 import json
 import os
 import random
+import re
 import signal
 import socket
 import sys
 import threading
 import time
+import urllib.error
 import urllib.request
 
 from jetway.blocking import Client, JetwayError
 
 MACHINE = socket.gethostname()
+SINK = "sink@shop" if MACHINE == "app" else "sink@app"
 JOURNAL = os.open("/var/log/rehearsal", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
-TIMEOUT = 40  # outlasts every fault
+TIMEOUT = 40
+FARM_TIMEOUT = 280  # outlasts several faults in a row
 PART = bytes(range(256)) * 256
 
 
@@ -29,8 +33,17 @@ def note(what, call, **more):
     os.write(JOURNAL, json.dumps({"what": what, "call": call, "at": time.monotonic(), **more}).encode() + b"\n")
 
 
-def note_run(envelope, call):
-    note("run", call, machine=MACHINE, duplicate=bool(envelope.duplicate))
+def note_run(envelope, call, **more):
+    note("run", call, machine=MACHINE, duplicate=bool(envelope.duplicate), **more)
+
+
+def code_of(error: Exception) -> str:
+    """The error in the words of docs/reliability.md."""
+    if isinstance(error, (JetwayError, urllib.error.HTTPError)):
+        return str(error.code)
+    patterns = {"reset": "reset by peer|closed (the )?connection|Broken pipe", "refusal": "Connection refused",
+                "failed lookup": "name resolution|Name or service not known", "timeout": "timed out|timeout expired"}
+    return next((code for code, pattern in patterns.items() if re.search(pattern, str(error))), "other")
 
 
 def expect(got, wanted):
@@ -62,11 +75,33 @@ def worker():
         client.run()
 
 
+def trainer() -> None:
+    def train(envelope):
+        call, seconds = envelope.data
+        note_run(envelope, call, seconds=seconds)
+        if call == "doomed" and envelope.attempt == 1:  # it lasts until this worker is killed
+            with open("/run/doomed", "w") as file:
+                file.write(os.environ["UNIT"])
+            seconds = FARM_TIMEOUT
+        time.sleep(seconds)
+        return 2 * call
+
+    with Client() as client:
+        client.serve("train", train, concurrency=8)
+        client.run()
+
+
+def doomed() -> None:
+    with Client() as client:
+        expect(client.request("train", ["doomed", 0], timeout=90).data, 2 * "doomed")
+
+
 def web_servers():
     class Page(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
         def do_GET(self):  # noqa: N802
+            note("run", self.path.rpartition("/")[2], machine=MACHINE, duplicate=False)
             body = f"{self.server.server_port} {self.path}".encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(body)))
@@ -102,7 +137,7 @@ class Caller:
                     getattr(self, kind)(call)
                     note("end", call)
                 except Exception as error:  # noqa: BLE001
-                    note("end", call, error=f"{type(error).__name__}: {error}".strip())
+                    note("end", call, code=code_of(error), error=f"{type(error).__name__}: {error}".strip())
         threads = [threading.Thread(target=loop, args=(kind.rstrip("_"), pause)) for kind, pause in pauses.items()]
         for thread in threads:
             thread.start()
@@ -119,7 +154,9 @@ class Caller:
         try:
             self.client.request("vault", call)
         except JetwayError as error:
-            return expect(error.code, "forbidden")
+            if error.code == "forbidden":
+                return
+            raise
         raise AssertionError("wrong answer: a forbidden call was served")
 
     def job(self, call):
@@ -127,7 +164,14 @@ class Caller:
         expect(self.client.request("render", job, timeout=TIMEOUT + 3 * self.seconds_max).data, call)
 
     def hairpin(self, call):
-        self.client.send("open", call, reply_to=f"sink@{'shop' if MACHINE == 'app' else 'app'}")
+        self.client.send("open", call, reply_to=SINK)
+
+    def training(self, call: str) -> None:
+        job = [call, self.draw.uniform(0, self.seconds_max)]
+        expect(self.client.request("train", job, timeout=FARM_TIMEOUT).data, 2 * call)
+
+    def batch(self, call: str) -> None:
+        self.client.send("train", [call, self.draw.uniform(0, 2)], reply_to=SINK, id=call)
 
     def event(self, call):
         self.client.send("news@**", call)
@@ -150,19 +194,26 @@ class Caller:
         import psycopg2
         with contextlib.closing(psycopg2.connect(host="db", user="app", password="secret", dbname="postgres",
                                                  sslmode="disable", connect_timeout=TIMEOUT)) as session:
-            with session, session.cursor() as cursor:
+            with session.cursor() as cursor:
+                cursor.execute("show rehearsal.machine")
+                note("run", call, machine=cursor.fetchone()[0], duplicate=False)
                 cursor.execute("insert into calls values (%s)", [call])
                 time.sleep(self.draw.uniform(0, self.seconds_max / 3))  # in an open transaction
                 cursor.execute("select name, repeat('x', 300000) from calls where name = %s", [call])
                 expect(cursor.fetchall(), [(call, "x" * 300_000)])
+            session.commit()
 
 
 def listener():
     def sink(envelope):
-        if envelope.error:
+        if envelope.error and envelope.in_reply_to:
+            note("arrival", envelope.in_reply_to, machine=MACHINE, duplicate=bool(envelope.duplicate),
+                 code=envelope.error.code, error=str(envelope.error))
+        elif envelope.error:
             note("refusal", "", error=str(envelope.error))
         else:
-            note("arrival", envelope.data[:len(envelope.data) // 2], machine=MACHINE)
+            call = envelope.data[:len(envelope.data) // 2]
+            note("arrival", call, machine=MACHINE, duplicate=bool(envelope.duplicate))
 
     def news(envelope):
         note("arrival", envelope.data, machine=MACHINE, duplicate=bool(envelope.duplicate))
@@ -175,10 +226,13 @@ def listener():
 
 ROLES = {
     "worker": worker,
+    "trainer": trainer,
+    "doomed": doomed,
     "web": web_servers,
     "listener": listener,
     "messages": lambda: Caller().keep_calling(request=0.2, protected=0.2, hairpin=0.5, event=0.5, job=1, job_=1),
     "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1),
+    "farm": lambda: Caller().keep_calling(training=1, batch=2),
     "outsider": lambda: Caller().keep_calling(forbidden=2),
 }
 

@@ -1,23 +1,26 @@
 """Rehearses production: an installed mesh carries every kind of call, while it is maintained and while parts fail.
 
-It fails if a call fails outside a fault, if a call is unaccounted for, or if a router's needs keep growing.
+It begins with the last release, and upgrades each machine. It fails if a call fails that docs/reliability.md doesn't
+predict, if a call is unaccounted for, or if a router crashes or its needs keep growing.
 """
 
 import argparse
 import contextlib
-import json
+import pathlib
 import random
 import signal
 import subprocess
 import sys
 import time
 import unittest
+from collections.abc import Iterable, Iterator
 
 from growth import Growth
-from ledger import Ledger, Span
-from operations import STEADY, Operations
-from production import MEMBERS, Production
-from system import ROOT
+from layout import MEMBERS
+from ledger import Call, Ledger
+from operations import NAMES, UPGRADES, Operations
+from production import Production
+from system import ROOT, jetway_packages, until
 
 TROUBLES_SHOWN_MAX = 40
 
@@ -29,51 +32,92 @@ def print_table(rows):
         print("  ".join(str(cell).ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
 
 
-def operate(mesh, operations, draw, growth, seconds, spans):
-    """Runs all operations in a random order, again and again, and each of them at least once."""
-    began, order = time.monotonic(), []
-    while len(spans) < len(operations) or time.monotonic() < began + seconds:
-        order = order or draw.sample(operations, len(operations))
-        name, operation, may_fail_calls = order.pop()
-        spans.append(span := Span(name, time.monotonic(), float("inf"), may_fail_calls))
-        span.name += f": {details}" if (details := operation()) else ""
-        mesh.await_whole()
-        span.ended = time.monotonic()
-        print(f"{span.began - began:6.0f} s  {span.name}; whole after {span.ended - span.began:.1f} s", flush=True)
-        time.sleep(draw.uniform(0, max(2, seconds / 300)))  # undisturbed load
-        growth.sample()
+class Report:
+    """Prints operations and troubles as they occur. Its times are those of the kept logs, less `began`."""
+
+    def __init__(self) -> None:
+        self.began = time.monotonic()
+        self.operations = [(0.0, "the start")]
+        self._shown: set[str] = set()
+
+    def say(self, text: str, at: float) -> None:
+        print(f"{at - self.began:6.0f} s  {text}", flush=True)
+
+    def describe(self, troubles: Iterable[tuple[Call, str]]) -> Iterator[str]:
+        for call, why in troubles:
+            last = [name for at, name in self.operations if at <= (call.ended or call.began)][-1]
+            lasted = f" for {call.ended - call.began:.1f} s" if call.error else ""
+            places = "".join(f", run at {run['machine']}" for run in call.runs)
+            yield f"{call.name} at {call.began - self.began:.1f} s{lasted}{places}, after `{last}`: {why}"
+
+    def show(self, troubles: Iterable[str]) -> None:
+        new = [trouble for trouble in troubles if trouble not in self._shown]
+        self._shown.update(new)
+        for trouble in new[:TROUBLES_SHOWN_MAX]:
+            self.say(f"TROUBLE: {' '.join(trouble.split())}", time.monotonic())
 
 
-def rehearse(stack, seconds, seed):
+def schedule(draw: random.Random, only: list[str], end: float) -> Iterator[str]:
+    """The upgrades, and then rounds of operations. The first round is complete, even after the end."""
+    def one_round() -> list[str]:
+        return [name for name in only if name != "upgrade"] if only else draw.sample(NAMES, len(NAMES))
+    if not only or "upgrade" in only:
+        yield from draw.sample(UPGRADES, len(UPGRADES))
+    yield "start-farm"
+    yield from one_round()
+    while time.monotonic() < end and (names := one_round()):
+        yield from (name for name in names if time.monotonic() < end)
+
+
+def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=None):
     """Returns the troubles."""
-    outage_seconds_max = min(60, max(8, seconds / 30))
+    outage_seconds_max = outage_seconds_max or min(60, max(8, seconds / 30))
     # A router renews after a third of the lifetime, so the rest outlasts every outage of the hub.
     lifetime = round(4 * outage_seconds_max + 60)
-    mesh = Production(stack, seed, job_seconds_max=outage_seconds_max / 2, lifetime=lifetime)
-    draw, growth, spans, troubles = random.Random(seed), Growth(mesh, MEMBERS), [], []
-    first = {name: mesh.ask(name, "status")["incarnation"] for name in STEADY}
+    mesh = Production(stack, seed, job_seconds_max=outage_seconds_max / 2, lifetime=lifetime,
+                      packages=packages or jetway_packages(), starts_old=not only or "upgrade" in only)
+    draw, growth, troubles = random.Random(seed), Growth(mesh, MEMBERS), []
+    operations = Operations(mesh, draw, outage_seconds_max)
+    ledger = Ledger(operations.faults)
+    operations.crashed_routers()
     mesh.control_loads("start")
-    began = time.monotonic()
+    report = Report()
+    report.say(f"the load begins, at {report.began:.1f} in the logs", report.began)
+
+    def is_settled():
+        ledger.add(mesh.new_journal_lines())
+        return not any(call.may_still_succeed(time.monotonic()) for call, _ in ledger.troubles())
     try:
-        operate(mesh, Operations(mesh, draw, outage_seconds_max).all, draw, growth, seconds, spans)
+        for name in schedule(draw, only, report.began + seconds):
+            report.operations.append((began := time.monotonic(), name))
+            details = operations.run(name)
+            report.say(f"{name} {details or ''}".strip() + f"; whole after {time.monotonic() - began:.1f} s", began)
+            time.sleep(draw.uniform(0, max(2, seconds / 300)))  # undisturbed load
+            troubles += [f"{name}: the router of {machine} has restarted" for machine in operations.crashed_routers()]
+            ledger.add(mesh.new_journal_lines())
+            report.show([*troubles, *report.describe(ledger.troubles(time.monotonic()))])
+            if mesh.has_farm:
+                growth.sample()
     except (AssertionError, RuntimeError, subprocess.SubprocessError) as error:
-        troubles.append(f"{spans[-1].name}: {error}")
+        troubles.append(f"{report.operations[-1][1]}: {error}")
+        report.show(troubles)
     mesh.control_loads("stop")
+    with contextlib.suppress(AssertionError):  # the ledger names the calls
+        until(is_settled, 60, "the last answers", every=0.5)
     growth.sample()
-    minutes = (time.monotonic() - began) / 60
-    troubles += [f"the router of {name} has restarted" for name in STEADY
-                 if mesh.ask(name, "status").get("incarnation") != first[name]]
-    rows, lines = mesh.stored_rows(), list(mesh.journal_lines())
-    ledger = Ledger(lines, rows, spans)
-    print(f"\n{len(spans)} operations in {minutes:.1f} minutes, with certificates of {lifetime} s")
+    minutes = (time.monotonic() - report.began) / 60
+    print(f"\n{len(report.operations) - 1} operations in {minutes:.1f} minutes, with certificates of {lifetime} s")
     print_table(ledger.table())
     print_table(growth.table(minutes))
-    troubles += [*ledger.troubles(began), *growth.troubles(minutes)]
+    troubles += [*report.describe([*ledger.troubles(), *ledger.lost_commits(mesh.stored_rows())]),
+                 *(f"no call of the kind {kind} has succeeded" for kind in ledger.kinds_without_success()),
+                 *(f"the router of {name} has restarted" for name in operations.crashed_routers()),
+                 *growth.troubles(minutes)]
     if troubles:
         (folder := ROOT / f"build/test-logs/rehearsal-{seed}").mkdir(parents=True, exist_ok=True)
-        growth.keep_logs(folder)
-        (folder / "calls.json").write_text(json.dumps({"began": began, "epoch": time.time() - time.monotonic(),
-                                                       "lines": lines, "troubles": troubles}, indent=0))
+        mesh.keep_logs(folder)
+        (folder / "troubles").write_text("\n".join(troubles))
+        (folder / "faults").write_text("\n".join(map(repr, operations.faults)))
         print(f"\nThe logs are in {folder}")
     return troubles
 
@@ -82,12 +126,22 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("minutes", type=float, help="with 0, each operation runs once")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
+    parser.add_argument("--only", nargs="+", default=[], metavar="NAME[:MACHINE]",
+                        help=f"runs these operations, in this order: upgrade, {', '.join(NAMES)}")
+    parser.add_argument("--outage", type=float, metavar="SECONDS", help="the longest outage")
+    parser.add_argument("--packages", type=pathlib.Path, metavar="FOLDER", help="the result of scripts/package")
     options = parser.parse_args()
+    for name in options.only:
+        if not {name, name.partition(":")[0]} & {"upgrade", *NAMES}:
+            parser.error(f"there is no operation {name}; choose from upgrade, {', '.join(NAMES)}")
+    packages = options.packages and sorted(options.packages.glob("*.deb"))
+    if packages == []:
+        parser.error(f"{options.packages} has no packages; make them with scripts/package")
     print(f"seed {options.seed}", flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the systems are removed
     try:
         with contextlib.ExitStack() as stack:
-            troubles = rehearse(stack, 60 * options.minutes, options.seed)
+            troubles = rehearse(stack, 60 * options.minutes, options.seed, options.only, options.outage, packages)
     except unittest.SkipTest as reason:
         sys.exit(f"soak: {reason}")
     for trouble in troubles[:TROUBLES_SHOWN_MAX]:
