@@ -35,7 +35,10 @@ const char* token_state(const enrollment::Invitation& invitation) {
     if (invitation.uses_left == 0) {
         return "used";
     }
-    return daemon::unix_seconds() >= invitation.expires ? "expired" : "open";
+    if (daemon::unix_seconds() >= invitation.expires) {
+        return "expired";
+    }
+    return invitation.is_restored ? "restored" : "open";
 }
 
 int list_tokens(const daemon::CaFolder& folder, bool as_json, bool colour) {

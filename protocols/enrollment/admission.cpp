@@ -114,7 +114,7 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
     if (!invitation.is_ephemeral) {  // a former machine of this name may have lost one of them
         verdict.member.claims.roles = invitation.roles;
     }
-    if (is_repeated && !invitation.is_cancelled) {
+    if (is_repeated && !invitation.is_cancelled && !invitation.is_restored) {
         return verdict;
     }
     if (const base::Result<void> open = check_is_open(invitation, facts.now); !open) {
@@ -159,7 +159,7 @@ base::Result<Verdict> join_as_permanent(const JoinRequest& request, const Invita
     if (!free) {
         return free.error();
     }
-    if (facts.is_settling && invitation.is_pattern()) {
+    if (facts.is_settling && (invitation.is_pattern() || facts.is_restored)) {
         return base::Error{undecided, "the issuer waits for its members to reconnect"};
     }
     if (!request.listen_ip.empty() && !holder_of(request.listen_ip, facts)) {

@@ -46,6 +46,7 @@ struct Facts {
     std::int64_t settled_seconds = 0;  // how long it has run since then, by a monotonic clock
     bool is_mesh_file_large = false;
     bool is_mesh_file_damaged = false;
+    bool is_restored = false;  // the folder is from a backup, so it may lack members
 
     // The stored certificates: the latest one of a name, and all that have a key or a host.
     Lookup<std::optional<Member>> member_named = none<std::optional<Member>>;

@@ -143,6 +143,11 @@ base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now)
     if (now >= invitation.expires) {
         return base::Error{"forbidden", "the token has expired" + remedy};
     }
+    if (invitation.is_restored) {
+        return base::Error{
+            "forbidden",
+            "the issuer was restored from a backup, so the token may have been used" + remedy};
+    }
     return {};
 }
 

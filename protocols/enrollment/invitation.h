@@ -31,6 +31,8 @@ struct Invitation {
     bool is_cancelled = false;
     std::int64_t last_renewal = 0;  // of an ephemeral member after `expires`, exact to a day
     std::vector<Use> recent_uses{};
+    // Its file is from a backup, so it may lack uses or a cancellation. This field isn't stored.
+    bool is_restored = false;
 
     bool is_pattern() const { return name.find('*') != std::string::npos; }
 
@@ -50,7 +52,7 @@ base::Result<void> check_machine_name(std::string_view name);
 // Sorts the roles and drops repeated ones. Fails with `usage` unless a machine can have them.
 base::Result<std::vector<std::string>> checked_roles(std::vector<std::string> roles);
 
-// Fails with `forbidden` if the invitation is cancelled, used up or expired.
+// Fails with `forbidden` if the invitation is cancelled, used up, expired or restored.
 base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now);
 // The name that the new machine gets. `asked` is the one that it wants, or empty. Errors have the
 // code `forbidden`.

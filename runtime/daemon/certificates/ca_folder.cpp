@@ -1,7 +1,11 @@
 #include "runtime/daemon/certificates/ca_folder.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 
 #include "base/plain_text.h"
 #include "base/spelling.h"
@@ -30,6 +34,16 @@ std::vector<std::filesystem::path> files_in(const std::string& folder) {
         files.push_back(entry->path());
     }
     return files;
+}
+
+// Backup programs restore a file's modification time, but they can't set its birth time.
+bool is_restored_file(const std::string& path) {
+    constexpr unsigned times = STATX_BTIME | STATX_MTIME;
+    struct statx found {};
+    return ::statx(AT_FDCWD, path.c_str(), 0, times, &found) == 0 &&
+           (found.stx_mask & times) == times &&
+           std::pair(found.stx_mtime.tv_sec, found.stx_mtime.tv_nsec) <
+               std::pair(found.stx_btime.tv_sec, found.stx_btime.tv_nsec);
 }
 
 }  // namespace
@@ -85,6 +99,10 @@ base::Result<io::Issuer> CaFolder::issuer() const {
         return base::Error{"certificate", path("ca.pem") + " and ca.key: " + loaded.error().detail};
     }
     return loaded;
+}
+
+bool CaFolder::is_restored() const {
+    return is_restored_file(path("ca.key"));
 }
 
 std::vector<std::string> CaFolder::machines() const {
@@ -197,7 +215,12 @@ base::Result<enrollment::Invitation> CaFolder::invitation_of(const std::string& 
         return base::Error{"forbidden", "the issuer doesn't know this token"};
     }
     const base::Result<std::string> text = io::read_regular_file(file, ca_file_bytes_max);
-    return text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
+    auto found = text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
+    // A fleet's token, and any from before 0.3.0, must survive a move of the issuer.
+    if (found && found->uses == 1) {
+        found->is_restored = is_restored_file(file);
+    }
+    return found;
 }
 
 base::Result<void> CaFolder::store_invitation_of(const std::string& token,

@@ -40,6 +40,8 @@ public:
     std::string path(const std::string& file) const { return folder_ + "/" + file; }
     base::Result<std::string> ca_text() const;
     base::Result<io::Issuer> issuer() const;
+    // True if the CA's key was restored from a backup. A snapshot of a disk goes unnoticed.
+    bool is_restored() const;
     // While a process holds this lock, no other one issues a certificate or changes an invitation.
     base::Result<io::FileLock> lock(base::Duration timeout) const;
 

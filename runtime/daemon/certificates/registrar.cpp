@@ -67,7 +67,8 @@ void Registrar::configure(base::Duration lifetime) {
         return;
     }
     ca_made_unix_ms_ = ca_made_unix_ms(issuer->certificate(), members_.folder().path("ca.key"));
-    if (unswept_.size() == 1 && io::wall_clock_ms() < ca_made_unix_ms_ + new_mesh_ms) {
+    if (unswept_.size() == 1 && !members_.folder().is_restored() &&
+        io::wall_clock_ms() < ca_made_unix_ms_ + new_mesh_ms) {
         settled_at_ = std::min(settled_at_, carriers_.loop().now());
     }
 }
@@ -152,6 +153,7 @@ enrollment::Facts Registrar::facts() {
     enrollment::Facts known = members_.facts();
     known.lifetime = lifetime_;
     known.is_indexed = is_indexed_;
+    known.is_restored = members_.folder().is_restored();
     known.is_settling = carriers_.loop().now() < settled_at_;
     known.settled_seconds = (carriers_.loop().now() - settled_at_) / std::chrono::seconds(1);
     known.is_mesh_file_large =
