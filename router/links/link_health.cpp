@@ -14,6 +14,14 @@ constexpr std::uint16_t ipv6_safe_segment_bytes = 1'220;  // fits the least MTU 
 constexpr std::uint16_t ipv4_safe_segment_bytes = 536;
 constexpr std::chrono::seconds watched_keepalive{5};
 constexpr base::Duration keepalive_timer_slack = std::chrono::milliseconds(600);  // the kernel's
+constexpr base::Duration direct_jitter_max = std::chrono::milliseconds(12);
+
+// LinkQuality ignores loss under load when the round trip rises, so that routes don't flap. A direct
+// link has a backoff against flapping, so mere jitter needn't hide its loss.
+base::TcpStatistics without_jitter(base::TcpStatistics tcp) {
+    tcp.round_trip -= std::min(tcp.round_trip_min, direct_jitter_max);
+    return tcp;
+}
 
 }  // namespace
 
@@ -112,7 +120,8 @@ void Peering::measure(Neighbour& neighbour, Connection& connection, base::Instan
         neighbour.quality.on_round_trip(round_trip.last(),
                                         connection.is_unproxied ? tcp : base::TcpStatistics{});
     }
-    neighbour.quality.on_tcp(connection.tcp.value_or(tcp), tcp);
+    neighbour.quality.on_tcp(connection.tcp.value_or(tcp),
+                             connection.kind == LinkKind::direct ? without_jitter(tcp) : tcp);
     connection.tcp = tcp;
 }
 

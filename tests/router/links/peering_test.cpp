@@ -159,6 +159,30 @@ TEST_SUITE("router.peering") {
         CHECK(failure->why.cause.machine == "c");
     }
 
+    TEST_CASE("a loaded direct link counts its loss despite jitter, but not behind a queue") {
+        const auto is_lossy = [](LinkKind kind, milliseconds round_trip) {
+            LinkedPair t;
+            t.connect();
+            base::TcpStatistics tcp{.round_trip = round_trip, .round_trip_min = milliseconds(20)};
+            t.a.peering->set_tcp_sampler([&tcp](TerminalId) { return tcp; });
+            Neighbour& link = *t.a.peering->neighbours().to("b");
+            Connection& connection = *t.a.connections.find(t.at_a);
+            connection.kind = kind;
+            for (int second = 0; second < 5; ++second) {
+                tcp.segments += 100;
+                tcp.retransmitted += 8;
+                connection.terminal.counters().bytes_out += 100'000;
+                connection.terminal.probe(t.a.now);
+                t.wait(std::chrono::seconds(1));
+                t.a.peering->measure(link, connection, t.a.now);
+            }
+            return link.quality.loss_penalty() > 0;
+        };
+        CHECK(is_lossy(LinkKind::direct, milliseconds(28)));
+        CHECK_FALSE(is_lossy(LinkKind::direct, milliseconds(60)));
+        CHECK_FALSE(is_lossy(LinkKind::ordinary, milliseconds(28)));
+    }
+
     TEST_CASE("a configured link is dialled, and both ends learn that it is up") {
         LinkedPair t;
         CHECK(t.a.peering->take_dials(t.a.now) == std::vector<std::size_t>{0});
