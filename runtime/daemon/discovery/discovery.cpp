@@ -27,13 +27,29 @@ std::vector<router::ConfiguredLink> Discovery::all_links(
     return membership_.all_links(std::move(fixed));
 }
 
+// True if the file names no other way into the mesh. Discovery never goes on with less encryption.
+bool Discovery::must_go_on(const config::MachineConfig& machine) const {
+    return is_running_ && machine.links.empty() && machine.router.neighbours.empty() &&
+           !machine.refuse_unknown_neighbours && (tls_ != nullptr || !is_encrypted_only_);
+}
+
 void Discovery::update(const config::MachineConfig& machine) {
     const base::Instant now = carriers_.loop().now();
     follow_etcd(machine);
     lookups_.clear();
     listed_.clear();
     membership_.set_listed({});
-    if (machine.seeds.empty() && etcd_ == nullptr) {
+    const bool is_configured = !machine.seeds.empty() || etcd_ != nullptr;
+    is_running_ = is_configured || must_go_on(machine);
+    is_encrypted_only_ = tls_ != nullptr;
+    if (is_running_ && !is_configured) {
+        carriers_.report(
+            {base::Report::Level::warning,
+             "no seeds",
+             {{"why", "the router keeps its chosen links, but won't find the mesh after a restart"},
+              {"do", "write `seeds` again, or restart the router to end discovery"}}});
+    }
+    if (!is_running_) {
         timer_.cancel();
         probes_.clear();
         listen_.clear();
@@ -46,7 +62,7 @@ void Discovery::update(const config::MachineConfig& machine) {
     }
     discovery::Options options{.neighbours = machine.neighbours,
                                .fixed = machine.router.links,
-                               .encrypted_only = tls_ != nullptr,
+                               .encrypted_only = is_encrypted_only_,
                                .relays = machine.router.relays};
     for (const config::Address& seed : machine.seeds) {
         options.seeds.push_back(seed.text());

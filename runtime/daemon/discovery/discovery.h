@@ -44,6 +44,7 @@ public:
 
 private:
     void follow_etcd(const config::MachineConfig& machine);
+    bool must_go_on(const config::MachineConfig& machine) const;
     void on_time();
     void announce();
     std::set<std::string> handshaking() const;
@@ -69,6 +70,8 @@ private:
     std::vector<std::string> announced_;
     std::vector<config::Address> seeds_;
     bool is_issuer_ = false;
+    bool is_running_ = false;
+    bool is_encrypted_only_ = false;
     router::OwnAddresses offered_;
     base::Instant next_interface_check_{};
     std::vector<std::string> etcd_members_;
