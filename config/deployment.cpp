@@ -296,18 +296,21 @@ private:
             const bool listens =
                 std::any_of(machine.listen.begin(), machine.listen.end(),
                             [](const Address& at) { return at.scheme == Scheme::ws; });
-            if (!listens || !machine.security.complete() || is_dialled(Scheme::ws)) {
+            const bool wants_tls = is_dialled(Scheme::wss) || machine.security.network_tls;
+            const bool can_require_tls = machine.security.complete() && !is_dialled(Scheme::ws);
+            machine.security.behind_reverse_proxy = listens && wants_tls && can_require_tls;
+            if (!listens || machine.insecure || wants_tls == can_require_tls) {
                 continue;
             }
-            machine.security.behind_reverse_proxy =
-                is_dialled(Scheme::wss) || machine.security.network_tls;
-            if (!machine.security.behind_reverse_proxy && !machine.insecure) {
-                problems_.warn(
-                    machine.place,
-                    in_quotes(machine.name) +
-                        " lets routers without a certificate in at its ws:// listener: write "
-                        "`security.network: tls` if that is behind a reverse proxy");
+            std::string remedy = "write `security.network: tls`";
+            if (wants_tls) {
+                remedy = machine.security.complete() ? "change its ws:// links and seeds to wss://"
+                                                     : "give it `security.certificates`";
             }
+            problems_.warn(machine.place,
+                           in_quotes(machine.name) +
+                               " lets routers without a certificate in at its ws:// listener: " +
+                               remedy + " if that is behind a reverse proxy");
         }
     }
 

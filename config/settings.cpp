@@ -171,7 +171,8 @@ std::vector<Setting> make_settings() {
         setting(
             "state", Text{"the path of a folder"}, FIELD(state),
             "Where the router keeps its persistent state: [decisions](services.md#decisions-last), "
-            "revocations, the virtual IPs of services, and the last good rules of the `ingress`."),
+            "revocations, `mesh.yml`, the members, DNS domains, virtual IPs, and the last good "
+            "rules of the `ingress`."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "

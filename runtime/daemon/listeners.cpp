@@ -28,7 +28,8 @@ bool has_host_name(const io::Endpoint& at) {
 }
 
 base::Report could_not(const WantedListener& wanted, const base::Error& why) {
-    return {base::Report::Level::warning,
+    const bool is_routine = wanted.may_be_taken && why.code == "EADDRINUSE";
+    return {is_routine ? base::Report::Level::info : base::Report::Level::warning,
             base::event::no_metrics,
             {{"at", wanted.target.text()},
              {"why", why.detail},
@@ -107,13 +108,16 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
         wanted.push_back(
             {.serves = Serves::debug, .target = debug.address, .terminal = debug.name});
     }
+    // `init --file` and `join --file` set up further routers, with their state beside the file.
+    const bool is_further_router = !machine.security.issuer.empty() && machine.state == "state";
     for (const config::Listener& http : machine.admin.listen) {
         if (machine.admin.configured || admin) {
             wanted.push_back({.serves = Serves::admin,
                               .target = http.address,
                               .write = http.write,
                               .may_fail = !machine.admin.configured,
-                              .entrance = entrance_of(http, machine.name)});
+                              .entrance = entrance_of(http, machine.name),
+                              .may_be_taken = is_further_router});
         }
     }
     for (WantedListener& one : wanted) {

@@ -39,6 +39,7 @@ struct WantedListener {
     bool may_fail = false;      // a failure to open it is only reported
     http::Entrance entrance{};  // admin
     std::string service{};      // forwards: where its connections lead
+    bool may_be_taken = false;  // admin: another router on this host probably has the port
 
     std::string key() const;  // "neighbours 10.0.0.1:9001"
 };

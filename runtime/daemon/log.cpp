@@ -92,6 +92,7 @@ void Log::write(const base::Report& report, base::Instant now) {
         for (const auto& [key, value] : fields) {
             line[key] = value;
         }
+        line["router"] = machine_;  // an event about another machine has replaced `machine`
         const std::string object =
             line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
         write_line(report.level,
