@@ -64,8 +64,8 @@ std::map<std::string, std::string> limits() {
         {"files that show events", count(owner.events.most)},
         {"the list of its services", "1MB/s"},
         {"that begin here", count(streams.most) + " " + count(streams.most / 4)},
-        {"`http://` addresses", count(HttpServices::most / 2) + " " + count(HttpServices::most) +
-                                    " " + size(HttpServices::longest)},
+        {"`http://` addresses", count(HttpServices::most / 2) + " " + count(HttpServices::most)},
+        {"message or its answer", size(HttpServices::longest)},
         {"streams to services here", count(streams.most / 2)},
         {"doesn't read its byte stream", size(streams.window)},
         {"new catalogs", "100ms 200ms 10s"},
@@ -76,8 +76,8 @@ std::map<std::string, std::string> limits() {
         {"HTTP connections", count(AdminServer::client_limit) + " " +
                                  count(config::MachineConfig{}.debug_sessions) + " " +
                                  count(NinepServer::client_limit)},
-        {"DNS connections",
-         count(NameServer::client_limit) + " " + count(DnsForwarder::pending_max)},
+        {"DNS connections", count(NameServer::client_limit)},
+        {"upstream queries", count(DnsForwarder::pending_max)},
         {"virtual IP", count(names::AddressBook::most)},
         {"file descriptors", count(kept_for_neighbours)},
         {"unfinished before HELLO",
@@ -91,11 +91,11 @@ std::map<std::string, std::string> limits() {
         {"announcements that wait", "64KiB"},
         {"failed attempts to join", count(enrollment::Throttle::failures_max)},
         {"connections that join or renew", count(Issuing::sessions_max)},
-        {"their unfinished handshakes",
-         count(router::Tunnels::per_machine_max) + " " + count(EndToEnd::accepted_handshakes_max)},
+        {"Another machine may have", count(router::Tunnels::per_machine_max)},
+        {"unfinished handshakes", count(EndToEnd::accepted_handshakes_max)},
         {"policies that were set by command", count(services::PolicySettings::records_max)},
-        {"known members",
-         size(envelope::MeshDocument::text_bytes_max) + " " + count(router::Roster::size_max)},
+        {"`mesh.yml` may have", size(envelope::MeshDocument::text_bytes_max)},
+        {"known members", count(router::Roster::size_max)},
         {"messages in flight", size(owner.memory.most)},
         {"requests without an answer", count(owner.conversations.most) + " " +
                                            count(owner.requests.most) + " " +
