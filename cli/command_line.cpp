@@ -23,10 +23,13 @@ namespace {
 
 const char* const main_footer =
     "Exit codes: 0 yes, 1 no (no route, refused), 2 wrong usage, 3 invalid deployment file,\n"
-    "4 no router, 5 timeout, 6 not permitted, 7 only some answered.\n"
+    "4 no router or link lost, 5 timeout, 6 not permitted, 7 only some answered.\n"
     "Environment: JETWAY_SOCKET names the router. JETWAY_TOKEN, JETWAY_CA, JETWAY_CERT,\n"
     "JETWAY_KEY and JETWAY_TLS_NAME are for connecting to it. NO_COLOR turns colours off.\n\n"
     "Examples:\n"
+    "  sudo jetway init --address hub.example:9001\n"
+    "  sudo jetway invite laptop\n"
+    "  sudo jetway join TOKEN\n"
     "  jetway up deployment.yml\n"
     "  jetway request gpu-server 'hello'\n"
     "  jetway help request";
@@ -64,7 +67,8 @@ void add_subcommands(CLI::App& app, Context& context, std::string_view group) {
 int run_command_line(int argc, char** argv, const char* commit) {
     open_standard_descriptors();
     Context context = make_context();
-    CLI::App app("Jetway passes messages between services on many machines.", "jetway");
+    CLI::App app("Jetway carries messages and TCP connections to services on any machine, by name.",
+                 "jetway");
     app.formatter(help_formatter());
     app.set_version_flag("--version", "jetway " JETWAY_VERSION " (" + std::string(commit) + ")");
     app.require_subcommand(1);
