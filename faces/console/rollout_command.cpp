@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -41,6 +42,16 @@ struct Counts {
     std::uint64_t failures = 0;
 };
 
+// The split in an answer to `policy`.
+std::optional<services::Split> split_in(const Json& answer) {
+    for (const Json& service : list_at(answer, "services")) {
+        if (const auto policy = services::parse_policy(text_at(service, "policy"))) {
+            return policy->split;
+        }
+    }
+    return std::nullopt;
+}
+
 class RolloutCommand final : public Command {
 public:
     explicit RolloutCommand(RolloutOptions options) : options_(std::move(options)) {}
@@ -54,6 +65,10 @@ public:
             }
             asked_.erase(asked);
             ask_more(host);
+            return;
+        }
+        if (state_ == State::checking) {
+            check_split(host, answer ? *answer : Json::object());
             return;
         }
         if (!answer && state_ == State::watching) {
@@ -77,6 +92,7 @@ public:
                 read_split(host, *answer);
                 break;
             case State::setting:
+                expected_ = split_in(*answer);
                 state_ = State::watching;
                 began_ = host.now();
                 next_ = began_ + interval();
@@ -86,6 +102,8 @@ public:
                 break;
             case State::watching:
                 read_machines(host, *answer);
+                break;
+            case State::checking:
                 break;
             case State::going_back:
                 host.fail("rollout of " + options_.service,
@@ -101,7 +119,7 @@ public:
     base::Instant wake_at() const override { return next_; }
 
 private:
-    enum class State : std::uint8_t { lookup, policy, setting, watching, going_back };
+    enum class State : std::uint8_t { lookup, policy, setting, watching, checking, going_back };
 
     std::uint64_t ask(Host& host, const std::string& name, const std::string& machine) {
         return host.ask(
@@ -131,11 +149,8 @@ private:
     }
 
     void read_split(Host& host, const Json& answer) {
-        for (const Json& service : list_at(answer, "services")) {
-            if (const auto policy = services::parse_policy(text_at(service, "policy"))) {
-                before_ = policy->split;
-            }
-        }
+        expected_ = split_in(answer);
+        before_ = expected_.value_or(services::Split());
         std::uint64_t sum = 0;
         std::uint64_t share = 0;
         if (!before_.empty()) {
@@ -212,7 +227,7 @@ private:
     void read_machines(Host& host, const Json& graph) {
         machines_.clear();
         for (const Json& machine : list_at(graph, "machines")) {
-            if (flag_at(machine, "reachable")) {
+            if (flag_at(machine, "reachable") && text_at(machine, "machineId") != host.machine()) {
                 machines_.push_back(text_at(machine, "machineId"));
             }
         }
@@ -226,8 +241,23 @@ private:
             machines_.pop_back();
         }
         if (asked_.empty()) {
-            judge(host);
+            state_ = State::checking;
+            ask(host, "policy", host.machine());
         }
+    }
+
+    // Our own router is asked last, so that its split is fresh when the next step replaces it.
+    void check_split(Host& host, const Json& answer) {
+        state_ = State::watching;
+        if (const std::optional<services::Split> split = split_in(answer);
+            split && expected_ && split->text() != expected_->text()) {
+            host.fail(
+                "rollout of " + options_.service,
+                {"cancelled", "a file or another command has changed the split, which stays"});
+            return;
+        }
+        read_counts(host.machine(), answer);
+        judge(host);
     }
 
     void read_counts(const std::string& machine, const Json& answer) {
@@ -284,6 +314,7 @@ private:
     RolloutOptions options_;
     State state_ = State::lookup;
     services::Split before_;
+    std::optional<services::Split> expected_;      // unless somebody else changes it
     std::map<std::string, std::uint64_t> others_;  // the weights of the other versions
     std::size_t step_ = 0;
     std::size_t first_step_ = 0;
