@@ -20,10 +20,12 @@ std::string hexadecimal(std::uint64_t number) {
 
 Answer answer_streams(const RouterState& router, const ControlRequest& /*request*/) {
     Rows rows;
-    const StreamUse without_program;
+    using Label = streams::Stream::Label;
     for (const streams::Streams::View& one : router.stream_ends->list()) {
         const StreamUse* known = router.stream_ends->use_of(one.id);
-        const StreamUse& use = known != nullptr ? *known : without_program;
+        const Label use = known != nullptr       ? Label{known->service, known->owner}
+                          : one.label != nullptr ? *one.label
+                                                 : Label{};
         const Neighbour* next = router.paths.for_stream(one.machine, false);
         rows.add("id", hexadecimal(one.name), "service", use.service, "from", use.owner,
                  "machineId", one.machine, "via", next != nullptr ? next->machine : std::string(),

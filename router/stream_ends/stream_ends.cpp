@@ -455,6 +455,7 @@ void StreamEnds::on_gone(StreamEnd& end, const base::Error* why, base::Instant n
     if (use.opened_here && use.purpose != Purpose::router) {
         places_.give_back(use.owner);
     }
+    of_.transport.of(use.is_protected).set_label(end.id(), use.service, use.owner);
     ends_.erase(end.id());
 }
 

@@ -87,6 +87,13 @@ struct Stream {
     };
     std::unique_ptr<PendingReset> pending_reset{};
 
+    // What the stream was for. It is set when the program leaves, and only shown.
+    struct Label {
+        std::string service;
+        std::string owner;
+    };
+    std::unique_ptr<Label> label{};
+
     // Its part of Peer::under_way, and of the memory of all streams.
     std::size_t under_way = 0;
     std::size_t held = 0;

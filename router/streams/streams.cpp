@@ -131,6 +131,12 @@ void Streams::set_outage_timeout(StreamId id, base::Duration outage_timeout) {
     }
 }
 
+void Streams::set_label(StreamId id, const std::string& service, const std::string& owner) {
+    if (Stream* stream = find(id)) {
+        stream->label = std::make_unique<Stream::Label>(Stream::Label{service, owner});
+    }
+}
+
 void Streams::send(StreamId id, base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner) {
     Stream* stream = find(id);
     if (stream != nullptr && !stream->broken) {
@@ -409,7 +415,8 @@ std::vector<Streams::View> Streams::list() const {
                  .sent = end.out().size(),
                  .received = end.in().size(),
                  .kept = end.out().kept(),
-                 .unread = end.in().unread()});
+                 .unread = end.in().unread(),
+                 .label = stream.label.get()});
         }
     }
     return views;

@@ -151,6 +151,7 @@ public:
     // While the stream is open, it waits this long for a machine that doesn't answer. Zero means
     // Options::patience.
     void set_outage_timeout(StreamId stream, base::Duration outage_timeout);
+    void set_label(StreamId stream, const std::string& service, const std::string& owner);
     // Sends bytes of the program; also before on_opened(). `owner` owns them, or is null.
     void send(StreamId stream, base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner);
     // How many bytes the stream takes now. send() always takes all, but read nothing more from the
@@ -207,6 +208,7 @@ public:
         std::uint64_t received = 0;  // bytes that came for this program
         std::size_t kept = 0;        // bytes that the other end has not received yet
         std::size_t unread = 0;      // bytes that this program has not taken yet
+        const Stream::Label* label = nullptr;
     };
     // All streams, in the order of their machines.
     std::vector<View> list() const;

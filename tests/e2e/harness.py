@@ -216,7 +216,7 @@ class Router(Process):
     def streams(self):
         """The byte streams that end here, without those that carry the tunnels of JETWAY_MESH=joined."""
         return [row for row in self.ask("streams")["streams"]
-                if not (self.world.joined and row["service"] in ("router", ""))]  # an ended tunnel has no service
+                if not (self.world.joined and row["service"] == "router")]
 
     def refused(self, code):
         return self.ask("status")["counters"]["refused"].get(code, 0)
