@@ -55,7 +55,7 @@ void ExecPool::cancel(std::uint64_t number, const base::Error& why) {
     const auto found = running_.find(number);
     if (found != running_.end() && !found->second.ended_by) {
         found->second.ended_by = why;
-        found->second.process->kill(SIGTERM);
+        found->second.process->terminate();
         found->second.limit->set(loop_.now() + kill_timeout);
     }
 }
@@ -65,10 +65,6 @@ void ExecPool::finished(std::uint64_t number, int status, int signal) {
     // Removed first, because on_done may start the next job.
     const Running job = std::move(found->second);
     running_.erase(found);
-    if (job.ended_by) {
-        ::kill(-job.process->pid(),
-               SIGKILL);  // its children must not take the end of stdin for success
-    }
     job.on_done(outcome(job, status, signal));
 }
 

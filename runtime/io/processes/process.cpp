@@ -13,6 +13,7 @@
 #include "base/ensure.h"
 #include "runtime/io/loop/handle.h"
 #include "runtime/io/loop/loop_state.h"
+#include "runtime/io/loop/timer.h"
 
 extern char** environ;
 
@@ -23,6 +24,7 @@ using Stdio = SpawnOptions::Stdio;
 using From = SpawnOptions::From;
 
 constexpr std::size_t longest_line = std::size_t{64} << 10U;
+constexpr base::Duration group_poll_interval = std::chrono::milliseconds(10);
 
 std::vector<std::string> environment_with(
     const std::vector<std::pair<std::string, std::string>>& additions) {
@@ -118,7 +120,13 @@ public:
         return {};
     }
 
+    void terminate() {
+        awaits_group_ = options_.own_group;
+        kill(SIGTERM);
+    }
+
     void kill(int signal) {
+        awaits_group_ = awaits_group_ && signal != SIGKILL;
         if (running_) {
             ::kill(options_.own_group ? -pid_ : pid_, signal);
         }
@@ -289,7 +297,18 @@ private:
         }
     }
 
+    bool is_group_alive() const {
+        ::waitpid(-pid_, nullptr, WNOHANG);  // the first process of a container inherits orphans
+        return ::kill(-pid_, 0) == 0;
+    }
+
     void ended(int status, int signal) {
+        if (awaits_group_ && is_group_alive()) {
+            group_poll_ =
+                std::make_unique<Timer>(loop_, [this, status, signal] { ended(status, signal); });
+            group_poll_->set(loop_.now() + group_poll_interval);
+            return;
+        }
         running_ = false;
         const auto alive = alive_;
         in_.reset();
@@ -318,6 +337,8 @@ private:
     Handle<uv_pipe_s> out_;
     Handle<uv_pipe_s> err_;
     Handle<uv_process_s> process_;
+    bool awaits_group_ = false;
+    std::unique_ptr<Timer> group_poll_;
 };
 
 base::Result<std::unique_ptr<Process>> Process::spawn(Loop& loop, SpawnOptions options,
@@ -341,6 +362,9 @@ Process::~Process() = default;
 
 void Process::kill(int signal) {
     child_->kill(signal);
+}
+void Process::terminate() {
+    child_->terminate();
 }
 bool Process::running() const {
     return child_->running_;

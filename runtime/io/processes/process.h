@@ -59,6 +59,9 @@ public:
 
     // Does nothing if the child has ended.
     void kill(int signal);
+    // Sends SIGTERM. With `own_group`, the child then counts as running, and keeps its pipes, until
+    // its whole group has ended or has got SIGKILL.
+    void terminate();
     bool running() const;
     pid_t pid() const;
 
