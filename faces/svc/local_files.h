@@ -105,6 +105,10 @@ public:
     };
 
     void add(std::uint32_t count, const Reply<base::Bytes>& reply) {
+        if (owes_empty_read_) {
+            owes_empty_read_ = false;
+            return reply(base::Bytes{});
+        }
         std::erase_if(reads_, [](const Read& read) { return !read.reply.wanted(); });
         reads_.push_back({count, reply});
     }
@@ -123,6 +127,13 @@ public:
         reads_.pop_front();
         return first;
     }
+    // Answers the first read. See OpenMode for `fills_buffer`.
+    void answer(base::Result<base::Bytes> part, bool fills_buffer) {
+        if (const std::optional<Read> read = take()) {
+            owes_empty_read_ = fills_buffer && part && !part->empty() && part->size() < read->count;
+            read->reply(std::move(part));
+        }
+    }
     void fail_all(const base::Error& why) {
         while (const std::optional<Read> read = take()) {
             read->reply(why);
@@ -131,6 +142,7 @@ public:
 
 private:
     std::deque<Read> reads_;
+    bool owes_empty_read_ = false;
 };
 
 }  // namespace jetway::svc

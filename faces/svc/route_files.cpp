@@ -134,7 +134,7 @@ void EventFile::answer_reads() {
         base::Bytes part = part_of(rest_, 0, count);
         rest_.erase(0, part.size());
         at_end_ = with_end_ && rest_.empty();
-        reads_.take()->reply(std::move(part));
+        reads_.answer(std::move(part), mode().fills_buffer && !at_end_);
     }
 }
 

@@ -192,7 +192,7 @@ void DataFile::answer_reads() {
         if (!answer) {
             return;
         }
-        reads_.take()->reply(std::move(*answer));
+        reads_.answer(std::move(*answer), mode().fills_buffer);
     }
 }
 

@@ -88,6 +88,8 @@ struct OpenMode {
     bool truncate = false;         // OTRUNC, O_TRUNC
     bool remove_on_clunk = false;  // ORCLOSE
     bool append = false;           // O_APPEND
+    // The client repeats a short read until it gets an empty one, as the Linux kernel does.
+    bool fills_buffer = false;
 };
 
 struct Opened {

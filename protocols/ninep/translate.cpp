@@ -20,6 +20,8 @@ constexpr std::uint8_t o_rclose = 0x40;
 constexpr std::uint32_t l_access = 03;
 constexpr std::uint32_t l_trunc = 01000;
 constexpr std::uint32_t l_append = 02000;
+constexpr std::uint32_t l_nonblock = 04000;
+constexpr std::uint32_t l_largefile = 0100000;  // the kernel adds it by itself
 constexpr std::uint32_t l_known = 017777703;  // all flags up to O_TMPFILE
 
 std::uint32_t number_or(std::string_view text, std::uint32_t otherwise) {
@@ -67,6 +69,7 @@ std::optional<OpenMode> read_linux_open(std::uint32_t flags) {
     OpenMode mode = access(flags & l_access);
     mode.truncate = (flags & l_trunc) != 0;
     mode.append = (flags & l_append) != 0;
+    mode.fills_buffer = (flags & (l_largefile | l_nonblock)) == l_largefile;
     return mode;
 }
 

@@ -100,6 +100,20 @@ class Mounted(WithServices):
         self.assertIn("upper sticky source", said["cached"])
         self.assertTrue(said["cached"].endswith("\n0"), self.said)
 
+    def test_the_kernel_gets_each_answer_and_event_at_once(self):
+        if reason := kernel.why_not():
+            self.skipTest(reason)
+        said = self.mounted("9p2000.L", """
+            cd /mnt
+            exec 4<>upper/clone; read n <&4; exec 5<>upper/$n/data 6<route/events
+            echo "== data"
+            for word in one two; do echo -n $word >&5; dd bs=256k count=1 <&5 2>/dev/null; echo; done
+            echo three >&5; echo four >&5; head -n 2 <&5
+            echo "== events"
+            for policy in random weighted; do echo "upper $policy" >route/policy; grep -m 1 -o $policy <&6; done
+            """)
+        self.assertEqual(said, {"data": "ONE\nTWO\nTHREE\nFOUR", "events": "random\nweighted"})
+
     def test_a_shell_session_on_a_mount_by_the_kernel_in_9p2000(self):
         self.session("9p2000")
 
