@@ -259,12 +259,13 @@ void Gossip::own_catalog_changed() {
     note_changed(*own_);
 }
 
-void Gossip::set_transit(bool carries, base::Instant now) {
+void Gossip::set_transit(bool carries, base::Instant now, bool is_drained) {
     begin_call(now);
-    if (transit_ == carries) {
+    if (transit_ == carries && is_drained_ == is_drained) {
         return;
     }
     transit_ = carries;
+    is_drained_ = is_drained;
     for (Record& record : machines_) {
         if (&record != own_) {
             offer_changed(record);

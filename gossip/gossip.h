@@ -123,7 +123,8 @@ public:
     void set_options(const Options& options, base::Instant now);
     // Sets whether this router forwards envelopes between other machines. If not, it announces only
     // its own machine, and each neighbour to itself.
-    void set_transit(bool carries, base::Instant now);
+    // A drained router announces the other machines as a last resort.
+    void set_transit(bool carries, base::Instant now, bool is_drained = false);
     // For shutdown: our catalog says from now on that this router stops.
     void set_stopping(base::Instant now);
     // Our catalog says from now on that this router has taken over the jobs of that incarnation.
@@ -337,6 +338,7 @@ private:
     bool name_lost_ = false;
     bool withdrawn_ = false;
     bool transit_ = true;
+    bool is_drained_ = false;
     bool too_large_ = false;  // our catalog is longer than max_catalog, and that was reported
 };
 

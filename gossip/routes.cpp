@@ -51,7 +51,7 @@ bool MachineRoutes::starves() const {
 
 bool MachineRoutes::starves_badly() const {
     return selected() == nullptr ||
-           (is_suspect(offer_.cost) &&
+           (offer_.cost > drained_cost &&
             std::any_of(routes_.begin(), routes_.end(), [this](const LearnedRoute& route) {
                 return worth_asking(route) && !is_suspect(route.cost);
             }));

@@ -41,6 +41,9 @@ constexpr bool crosses_backup(std::uint16_t cost) {
     return cost > backup_cost && !is_suspect(cost);
 }
 
+// A route through a drained router costs more than this, so even a backup link is better.
+inline constexpr std::uint16_t drained_cost = 0xe800;
+
 enum class RouteState : std::uint8_t { selected, alternative, unfeasible };
 
 // A route by way of one neighbour. Its cost and hops include the link to that neighbour.
@@ -83,7 +86,7 @@ public:
 
     // True if a route is worth asking for.
     bool starves() const;
-    // True if there is no route, or only a suspect one while a sound one is worth asking for.
+    // True if there is no route, or only a last resort while a sound one is worth asking for.
     bool starves_badly() const;
     // True if the route is unfeasible, but would be better than the selected one, or none is
     // selected. A newer sequence number would make it feasible.

@@ -109,7 +109,11 @@ Offer Gossip::offer_of(const Record& record, const Link& to) const {
     const bool is_offered = !to.backup ? transit_ || record.first == to.neighbour
                             : record.first == to.neighbour ? to.backup->is_needed
                                                            : transit_ && to.backup->is_open;
-    return is_offered ? record.second.routes.offer() : Offer{};
+    Offer offer = is_offered ? record.second.routes.offer() : Offer{};
+    if (is_drained_ && record.first != to.neighbour) {
+        offer.cost = std::max(offer.cost, drained_cost);
+    }
+    return offer;
 }
 
 std::vector<Gossip::Outgoing> Gossip::take_outgoing(const std::function<bool(LinkId)>& takes_more) {

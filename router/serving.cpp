@@ -190,6 +190,13 @@ void Router::check_drains() {
             activity.has_queued |= terminal.output().size() > 0;
         }
     });
+    // Traffic that has no other way never ends, so the drain can't wait for it.
+    if (const Drains& drains = services_.drains();
+        options_.relays && drains.keeps_relaying() && !drains.is_ending() &&
+        group_neighbours(gossip_, neighbours(), true).size() > 1) {
+        activity.has_queued = tunnels_.has_unacknowledged() || pools.waiting_without_session() > 0;
+        activity.last_transit = {};
+    }
     services_.check_drains(activity, now_);
     record_services();
 }
@@ -209,7 +216,8 @@ bool Router::drained_all() const {
 
 // Passes on the changes that a command may have made to the services.
 void Router::services_commanded() {
-    gossip_.set_transit(options_.relays && services_.drains().all() == nullptr, now_);
+    gossip_.set_transit(options_.relays && !services_.drains().stops_transit(), now_,
+                        services_.drains().all() != nullptr);
     record({Event::drain, {}, {}});
     record_services();
     records_.spread_policies();
@@ -262,7 +270,11 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
          .now = now_,
          .work = [this] { return work_in_progress(); },
          .outgoing_streams = [this] { return count_outgoing(stream_ends_.uses()); },
-         .neighbour_groups = [this] { return group_neighbours(gossip_, neighbours()); },
+         .neighbour_groups =
+             [this] {
+                 return group_neighbours(gossip_, neighbours(),
+                                         services_.drains().keeps_relaying());
+             },
          .waiting_jobs = calls_.pools().waiting() + calls_.jobs().answers().all().size()});
 }
 

@@ -65,7 +65,10 @@ std::vector<std::string> warnings_of(const Json& answer, const std::string& mach
     }
     if (!between.empty()) {
         warnings.push_back(machine + " is the only relay between " + between +
-                           ", which can't reach each other until `jetway undrain all`");
+                           (flag_at(answer, "keepsRelaying")
+                                ? ": it still relays for them, and a stop would separate them"
+                                : ", which can't reach each other until `jetway undrain all` or "
+                                  "`jetway drain all --keep-relaying`"));
     }
     if (const std::uint64_t streams = number_at(answer, "outgoingStreams"); streams > 0) {
         warnings.push_back("programs at " + machine + " have " +
@@ -105,6 +108,7 @@ struct DrainOptions {
     std::optional<base::Duration> close_idle{};
     bool undo = false;
     bool json = false;
+    bool keeps_relaying = false;
 };
 
 class DrainCommand final : public Command {
@@ -124,6 +128,9 @@ public:
         }
         if (options_.close_idle && !options_.undo) {
             args["closeIdleMs"] = base::to_microseconds(*options_.close_idle) / 1'000;
+        }
+        if (options_.keeps_relaying) {
+            args["keepRelaying"] = true;
         }
         ask(host, std::move(args));
     }
@@ -203,9 +210,13 @@ Made make_drain(const Words& words) {
     const bool all = words.has("--all") || words.word(0) == "all";
     DrainOptions options{.service = all ? std::string() : words.word(0),
                          .undo = words.has("--undo") || words.verb == "undrain",
-                         .json = words.has("--json")};
+                         .json = words.has("--json"),
+                         .keeps_relaying = words.has("--keep-relaying")};
     if (all ? !words.plain.empty() && words.word(0) != "all" : words.plain.empty()) {
         return usage("expected a SERVICE, or `all` for the whole router");
+    }
+    if (options.keeps_relaying && (!all || options.undo)) {
+        return usage("--keep-relaying is only for `drain all`");
     }
     if (const auto read = read_duration(words.value("--quiet"), options.quiet); !read) {
         return read.error();

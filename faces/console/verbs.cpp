@@ -206,6 +206,7 @@ const std::vector<Verb>& own_verbs() {
                       "wait until the service was idle for this time, 1s by default"},
                      {"--close-idle", "DURATION",
                       "close connections that have carried nothing for this time"},
+                     {"--keep-relaying", "", "with --all: relay for machines without another path"},
                      json_option},
          .timeout = std::chrono::seconds(30),
          .make = make_drain},

@@ -58,6 +58,9 @@ Result<void> drain(LocalServices& services, const ControlRequest& request, bool 
         }
         services.drain_all(quiet, false, now);
         services.set_idle_timeout({}, idle_timeout);
+        if (request.flag("keepRelaying")) {
+            services.keep_relaying();
+        }
         return {};
     }
     if (!request.texts.contains("service")) {
@@ -240,6 +243,7 @@ Json drain_state(const ServicesNow& here) {
             {"services", std::move(rows)},
             {"outgoingStreams", here.outgoing_streams()},
             {"waitingJobs", here.waiting_jobs},
+            {"keepsRelaying", drains.keeps_relaying()},
             {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }
 

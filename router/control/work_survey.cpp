@@ -83,7 +83,8 @@ std::size_t count_outgoing(const std::vector<const StreamUse*>& streams) {
 }
 
 std::vector<std::vector<std::string>> group_neighbours(const gossip::Gossip& gossip,
-                                                       const NeighbourTable& neighbours) {
+                                                       const NeighbourTable& neighbours,
+                                                       bool keeps_relaying) {
     std::map<LinkId, LinkId> parents;  // a union-find
     const auto root_of = [&parents](LinkId link) {
         while (parents.at(link) != link) {
@@ -106,7 +107,8 @@ std::vector<std::vector<std::string>> group_neighbours(const gossip::Gossip& gos
     for (const auto& [link, parent] : parents) {
         for (const gossip::LearnedRoute& route :
              gossip.find(neighbours.find(link)->machine)->routes) {
-            if (parents.contains(route.link)) {
+            if (parents.contains(route.link) &&
+                (route.announced_cost <= gossip::drained_cost || !keeps_relaying)) {
                 const LinkId root = root_of(link);
                 parents.at(root_of(route.link)) = root;
             }

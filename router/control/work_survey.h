@@ -23,8 +23,9 @@ services::WorkInProgress survey_work(const ConnectionTable& connections,
 std::size_t count_outgoing(const std::vector<const StreamUse*>& streams);
 
 // The neighbours, in groups that reach each other without this router. The result is right once
-// this router has stopped its transit, and the neighbours have found their other routes.
+// this router is drained, and the neighbours have found their other routes.
 std::vector<std::vector<std::string>> group_neighbours(const gossip::Gossip& gossip,
-                                                       const NeighbourTable& neighbours);
+                                                       const NeighbourTable& neighbours,
+                                                       bool keeps_relaying = false);
 
 }  // namespace jetway::router

@@ -7,7 +7,8 @@ namespace jetway::services {
 
 Decisions LocalServices::decisions() const {
     Decisions all{.file_policies = policies_.deployed_texts(),
-                  .drains_all = drains_.all() != nullptr};
+                  .drains_all = drains_.all() != nullptr,
+                  .keeps_relaying = drains_.keeps_relaying()};
     for (const auto& [service, record] : policies_.records()) {
         all.policies.push_back(record);
     }
@@ -50,6 +51,7 @@ void LocalServices::restore(const Decisions& decisions, base::Instant now) {
     if (decisions.drains_all) {
         drain_all(std::chrono::seconds(1), false, now);
         drains_.all()->is_restored = true;
+        drains_.all()->keeps_relaying = decisions.keeps_relaying;
         report(base::event::router_starts_drained,
                {{"why", "`jetway drain --all` was in force when it stopped"},
                 {"do", "run `jetway undrain all` to put it back into use"}},

@@ -33,6 +33,7 @@ struct Decisions {
     std::vector<Instance> instances{};
     bool drains_all = false;
     bool are_file_policies_lost = false;  // then no policy of the file counts as changed
+    bool keeps_relaying = false;          // despite `drains_all`
 
     friend bool operator==(const Decisions&, const Decisions&) = default;
 };

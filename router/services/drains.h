@@ -34,14 +34,18 @@ public:
         base::Instant done_at{};
         bool serves_locally = false;  // only other machines stop choosing the services
         std::optional<base::Duration> idle_timeout{};  // closes connections that are idle so long
+        bool keeps_relaying = false;                   // for machines that have no other path
     };
 
     void begin(const std::string& service, base::Duration quiet, base::Instant now) {
         services_.insert_or_assign(service, Drain{.since = now, .quiet = quiet});
     }
     void begin_all(base::Duration quiet, bool ending, base::Instant now) {
-        all_ = Drain{
-            .since = now, .quiet = quiet, .ending = ending, .serves_locally = ending && !all_};
+        all_ = Drain{.since = now,
+                     .quiet = quiet,
+                     .ending = ending,
+                     .serves_locally = ending && !all_,
+                     .keeps_relaying = keeps_relaying()};
     }
     // Both return false if nothing was draining.
     bool undo(std::string_view service);
@@ -53,6 +57,9 @@ public:
     std::optional<base::Duration> idle_timeout(std::string_view service) const;
     Drain* all() { return all_ ? &*all_ : nullptr; }
     const Drain* all() const { return all_ ? &*all_ : nullptr; }
+    bool is_ending() const { return all_ && all_->ending; }
+    bool keeps_relaying() const { return all_ && all_->keeps_relaying; }
+    bool stops_transit() const { return is_ending() || (all_ && !all_->keeps_relaying); }
     // Drains of single services, finished ones included.
     std::map<std::string, Drain, std::less<>>& services() { return services_; }
     const std::map<std::string, Drain, std::less<>>& services() const { return services_; }

@@ -129,6 +129,7 @@ public:
     void set_idle_timeout(const std::string& service, std::optional<base::Duration> timeout) {
         (service.empty() ? *drains_.all() : drains_.services().at(service)).idle_timeout = timeout;
     }
+    void keep_relaying() { drains_.all()->keeps_relaying = true; }  // call it after drain_all()
 
     // The state of the router's connections. check_drains() needs it.
     struct Activity {

@@ -140,6 +140,27 @@ TEST_SUITE("router.draining") {
         CHECK(web.envelopes().size() == 1);
     }
 
+    TEST_CASE("routes take a drained router that keeps relaying only as a last resort") {
+        Mesh mesh;
+        mesh.add("a", {"b", "x"});
+        mesh.add("b", {"c"});
+        mesh.add("x", {"y"});
+        mesh.add("y", {"c"});
+        mesh.add("c");
+        mesh.wait(seconds(2));
+        Peer& chief = operator_at(mesh, "b");
+        drain(chief, {{"all", true}, {"quietMs", 100}, {"keepRelaying", true}});
+        mesh.wait(seconds(1));
+        REQUIRE(mesh["a"].gossip().selected("c") != nullptr);
+        CHECK(mesh["a"].gossip().selected("c")->hops == 3);
+        CHECK(drain(chief).json()["separated"].empty());
+        mesh.cut("x", "y");
+        mesh.wait(seconds(3));
+        REQUIRE(mesh["a"].gossip().selected("c") != nullptr);
+        CHECK(mesh["a"].gossip().selected("c")->hops == 2);
+        CHECK(drain(chief).json()["separated"].size() == 2);
+    }
+
     TEST_CASE("nobody drains who may not, here or at another machine") {
         Two t;
         Arrival somebody = root();
