@@ -10,6 +10,9 @@ constexpr base::Duration reroute_timeout = std::chrono::seconds(6);
 constexpr base::Duration fast_round_trip_max = std::chrono::milliseconds(50);
 constexpr base::Duration slow_link_delay_max = std::chrono::seconds(5);
 constexpr std::size_t quick_relink_machines_max = 32;
+// A router that has just started expects every destination, until shortly after its first route.
+constexpr std::string_view every_name = "*";
+constexpr base::Duration first_routes_timeout = std::chrono::milliseconds(500);
 
 // A route to a failed machine becomes suspect before it goes, so a sound one has gone with a spare
 // link. A large mesh drops many of those together, and then needs seconds for its new routes.
@@ -39,6 +42,9 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
             continue;
         }
         const auto after = gossip.find(name, gossip::RouteOrder::selected_first);
+        if (after && after->selected != nullptr && until(every_name) > now + first_routes_timeout) {
+            names_[std::string(every_name)] = now + first_routes_timeout;
+        }
         const bool is_lost = before != nullptr && before->reachable() &&
                              before->catalog != nullptr && (!after || after->selected == nullptr);
         if (is_lost && before->stopping) {
@@ -78,7 +84,7 @@ void Returning::renew_all(base::Instant now, base::Duration timeout) {
     }
     for (Names* names : {&names_, &listeners_}) {
         for (auto& [name, until] : *names) {
-            until = until > now ? std::max(until, now + timeout) : until;
+            until = until > now && name != every_name ? std::max(until, now + timeout) : until;
         }
     }
 }
@@ -120,7 +126,9 @@ void Returning::note(const std::string& name, base::Instant now, base::Duration 
             std::erase_if(*names, [now](const auto& one) { return one.second <= now; });
         }
     }
-    if (timeout == patience) {
+    if (name == every_name) {
+        timeout = relink_timeout;
+    } else if (timeout == patience) {
         timeout += slow_link_delay_;
         restart_ends_ = now + timeout;
     }
@@ -145,7 +153,8 @@ base::Instant Returning::until(const envelope::Address& destination, std::string
         return std::max(found != listeners_.end() ? found->second : base::Instant::min(),
                         machines_.expected_until(pin));
     }
-    return std::max(until(destination.service), machines_.expected_until(destination.machine));
+    return std::max({until(destination.service), until(every_name),
+                     machines_.expected_until(destination.machine)});
 }
 
 base::Instant Returning::until(std::string_view name) const {

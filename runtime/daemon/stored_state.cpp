@@ -100,6 +100,9 @@ void StoredState::restore_members(const std::string& path) {
     // This router saw no member while it was off, so that time doesn't count as missing.
     const base::Instant now = carriers_.loop().now();
     carriers_.router().records(now).restore(stored->members, now);
+    if (!stored->members.empty()) {
+        carriers_.router().expect({"*"}, now);  // their services are unknown until a link is up
+    }
     std::vector<KnownMachine> reached;
     for (const auto& [machine, address] : stored->addresses) {
         reached.push_back({machine, address});
