@@ -278,11 +278,13 @@ std::string Reachability::explain(std::string_view message, std::string_view mac
     const auto seconds = (now - known.since) / std::chrono::seconds(1);
     const std::string age =
         seconds < 120 ? std::to_string(seconds) + " s" : std::to_string(seconds / 60) + " min";
-    return std::string(message) + " (" +
-           (state == State::revoked   ? name + " is revoked"
-            : state == State::stopped ? "the router of " + name + " stopped " + age + " ago"
-                                      : name + " has been unreachable for " + age) +
-           ")";
+    const std::string suffix =
+        " (" +
+        (state == State::revoked   ? name + " is revoked"
+         : state == State::stopped ? "the router of " + name + " stopped " + age + " ago"
+                                   : name + " has been unreachable for " + age) +
+        ")";
+    return std::string(message) + (message.ends_with(suffix) ? "" : suffix);
 }
 
 std::string Reachability::explain_address(std::string_view message, std::string_view address,
