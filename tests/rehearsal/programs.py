@@ -126,15 +126,18 @@ class Caller:
         self.client = Client(timeout=TIMEOUT, on_error=lambda error: note("refusal", "", error=str(error)))
 
     def keep_calling(self, **pauses):
-        """Makes calls of each kind, with about that pause in seconds between them, until SIGTERM."""
+        """Makes calls of each kind, with about that pause in seconds between them, until SIGTERM.
+
+        Calls of `short_KIND` end at once, so that new ones begin during each fault."""
         numbers = itertools.count(int(time.monotonic() * 1000))  # a successor continues above them
 
-        def loop(kind, pause):
+        def loop(name, pause):
+            kind, length = name.removeprefix("short_"), [0] if name.startswith("short_") else []
             while not self.ended.wait(self.draw.uniform(0, 2 * pause)):
                 call = f"{kind}-{MACHINE}-{next(numbers)}"
                 note("begin", call)
                 try:
-                    getattr(self, kind)(call)
+                    getattr(self, kind)(call, *length)
                     note("end", call)
                 except Exception as error:  # noqa: BLE001
                     note("end", call, code=code_of(error), error=f"{type(error).__name__}: {error}".strip())
@@ -159,8 +162,8 @@ class Caller:
             raise
         raise AssertionError("wrong answer: a forbidden call was served")
 
-    def job(self, call):
-        job = [call, self.draw.uniform(0, self.seconds_max)]
+    def job(self, call, length=1):
+        job = [call, self.draw.uniform(0, length * self.seconds_max)]
         expect(self.client.request("render", job, timeout=TIMEOUT + 3 * self.seconds_max).data, call)
 
     def hairpin(self, call):
@@ -176,12 +179,12 @@ class Caller:
     def event(self, call):
         self.client.send("news@**", call)
 
-    def stream(self, call):
+    def stream(self, call, length=1):
         def parts():
             for number in range(count):
                 yield PART[number:]
                 time.sleep(0.2)
-        count = self.draw.randrange(1, 2 + int(self.seconds_max))
+        count = self.draw.randrange(1, 2 + int(length * self.seconds_max))
         expect(list(self.client.stream("digest", call, parts=parts())),
                [hashlib.sha256(PART[number:]).hexdigest() for number in range(count)])
 
@@ -190,7 +193,7 @@ class Caller:
         with urllib.request.urlopen(f"http://web{path}", timeout=TIMEOUT) as response:
             expect(response.read().decode(), f"{port} {path}")
 
-    def sql(self, call):
+    def sql(self, call, length=1):
         import psycopg2
         with contextlib.closing(psycopg2.connect(host="db", user="app", password="secret", dbname="postgres",
                                                  sslmode="disable", connect_timeout=TIMEOUT)) as session:
@@ -198,7 +201,7 @@ class Caller:
                 cursor.execute("show rehearsal.machine")
                 note("run", call, machine=cursor.fetchone()[0], duplicate=False)
                 cursor.execute("insert into calls values (%s)", [call])
-                time.sleep(self.draw.uniform(0, self.seconds_max / 3))  # in an open transaction
+                time.sleep(self.draw.uniform(0, length * self.seconds_max / 3))  # in an open transaction
                 cursor.execute("select name, repeat('x', 300000) from calls where name = %s", [call])
                 expect(cursor.fetchall(), [(call, "x" * 300_000)])
             session.commit()
@@ -230,8 +233,9 @@ ROLES = {
     "doomed": doomed,
     "web": web_servers,
     "listener": listener,
-    "messages": lambda: Caller().keep_calling(request=0.2, protected=0.2, hairpin=0.5, event=0.5, job=1, job_=1),
-    "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1),
+    "messages": lambda: Caller().keep_calling(request=0.2, protected=0.2, hairpin=0.5, event=0.5, job=1, job_=1,
+                                              short_job=1),
+    "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1, short_stream=1, short_sql=1),
     "farm": lambda: Caller().keep_calling(training=1, batch=2),
     "outsider": lambda: Caller().keep_calling(forbidden=2),
 }
