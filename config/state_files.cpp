@@ -107,7 +107,8 @@ const Json::array_t& rows_at(const Json& state, const char* key) {
 
 base::Result<services::Decisions> decisions_of(const Json& state) {
     services::Decisions all{.file_policies = state.at("filePolicies"),
-                            .drains_all = state.at("drainsAll")};
+                            .drains_all = state.at("drainsAll"),
+                            .keeps_relaying = state.value("keepsRelaying", false)};
     for (const Json& row : rows_at(state, "policies")) {
         base::Bytes proof = envelope::from_base64(row.value("proof", row.value("longProof", "")))
                                 .value_or(base::Bytes());
@@ -223,7 +224,8 @@ std::string decisions_text(const services::Decisions& decisions) {
                        {"policies", std::move(policies)},
                        {"filePolicies", decisions.file_policies},
                        {"instances", std::move(instances)},
-                       {"drainsAll", decisions.drains_all}});
+                       {"drainsAll", decisions.drains_all},
+                       {"keepsRelaying", decisions.keeps_relaying}});
 }
 
 base::Result<services::Decisions> parse_decisions(std::string_view text) {

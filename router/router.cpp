@@ -139,7 +139,8 @@ void Router::apply_roles() {
 // Tells gossip whether this router makes direct links, and whether it relays.
 void Router::apply_mesh_role() {
     gossip_.set_direct(options_.direct_links, now_);
-    gossip_.set_transit(options_.relays && services_.drains().all() == nullptr, now_);
+    gossip_.set_transit(options_.relays && !services_.drains().stops_transit(), now_,
+                        services_.drains().all() != nullptr);
     direct_paths_.reconfigure();
 }
 
@@ -395,6 +396,17 @@ std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& h
         return std::nullopt;
     }
     return neighbours().find(known->routes.front().link)->machine;
+}
+
+bool Router::is_name_held(const envelope::Hello& hello) const {
+    const auto known = gossip_.find(hello.machine_id);
+    if (known && !known->routes.empty() && known->catalog != nullptr) {
+        const envelope::Catalog& catalog = *known->catalog;
+        return (catalog.started != 0 ? catalog.started : catalog.incarnation) !=
+                   hello.incarnation &&
+               !gossip::is_suspect(known->routes.front().cost);
+    }
+    return restart_.returning().after_restart(hello.machine_id) > now_;
 }
 
 // --- Frames

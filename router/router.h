@@ -372,6 +372,7 @@ private:
     void on_streams_replaced(const Neighbour& neighbour) override;
     void on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) override;
     std::optional<std::string> next_hop_to_namesake(const envelope::Hello& hello) const override;
+    bool is_name_held(const envelope::Hello& hello) const override;
 
     void excuse_silence();
     void on_envelope(Connection& connection, const envelope::Frame& frame);

@@ -23,7 +23,9 @@ constexpr base::Duration other_end_delay = std::chrono::milliseconds(50);
 constexpr base::Duration resume_timeout_min = std::chrono::milliseconds(500);
 constexpr base::Duration resume_dial_interval_max = std::chrono::milliseconds(250);
 
+// Released routers recognise a routine GOODBYE by the first text. Users see the second one.
 constexpr std::string_view deployment_changed = "the deployment has changed";
+constexpr std::string_view link_dropped = "discovery or a reload has dropped the link";
 
 // True if the link can stay. A change of what the neighbour may announce needs no new connection.
 bool same_link(const ConfiguredLink& a, const ConfiguredLink& b) {
@@ -284,7 +286,7 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         refuse(connection, "silent", "the link that it goes on with is dead here");
         return;
     }
-    if (neighbour == nullptr && ours == nullptr && listener_.next_hop_to_namesake(hello)) {
+    if (neighbour == nullptr && ours == nullptr && why_name_is_taken(hello)) {
         settle_with_namesake({.newcomer = connection.terminal.id(), .since = now, .hello = hello},
                              connection, now);
         return;
@@ -499,13 +501,17 @@ void Peering::end_link(Neighbour& neighbour, const std::string& code, const std:
         dials_.expect_restart(neighbour.machine, now + Returning::patience);
     }
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
-    dials_.note_failure(neighbour.machine, {code, why}, now);
+    const bool is_dropped = code == "shutdown" && why == deployment_changed;
+    const std::string reason = is_dropped ? std::string(link_dropped) : why;
+    dials_.note_failure(neighbour.machine, {code, reason}, now);
     // Discovery replaces links as machines come and go.
-    const bool is_routine = neighbour.certificate.claims.is_ephemeral || code == "duplicate" ||
-                            (code == "shutdown" && why == deployment_changed);
-    report(
-        is_routine ? Level::info : Level::warning, base::event::link_down,
-        {{"peer", neighbour.machine}, {"terminal", neighbour.name}, {"code", code}, {"why", why}});
+    const bool is_routine =
+        neighbour.certificate.claims.is_ephemeral || code == "duplicate" || is_dropped;
+    report(is_routine ? Level::info : Level::warning, base::event::link_down,
+           {{"peer", neighbour.machine},
+            {"terminal", neighbour.name},
+            {"code", code},
+            {"why", reason}});
     std::erase(suspended_, neighbour.id);
     to_review_.erase(neighbour.id);
     suspects_.erase(neighbour.id);

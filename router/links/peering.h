@@ -69,6 +69,8 @@ public:
         virtual std::optional<std::string> next_hop_to_namesake(const envelope::Hello&) const {
             return std::nullopt;
         }
+        // True if another router with that name is reachable, or is expected back from a restart.
+        virtual bool is_name_held(const envelope::Hello&) const { return false; }
     };
 
     // The parts of the router that Peering uses. They must outlive it.
@@ -238,6 +240,8 @@ private:
     bool judge_suspect(Neighbour& neighbour, base::Instant now);
     std::uint16_t penalty_of(const Neighbour& neighbour) const;
     // contests.cpp
+    std::optional<std::string> why_name_is_taken(const envelope::Hello& hello) const;
+    void refuse_clone(Connection& connection, const envelope::Hello& hello, const std::string& why);
     void settle_with_namesake(Contest contest, Connection& newcomer, base::Instant now);
     // stream_connections.cpp
     bool lacks_streams(const Neighbour& neighbour) const;
@@ -260,6 +264,7 @@ private:
     NeighbourTable neighbours_;
     std::map<TerminalId, Dialled> dialled_;
     std::vector<Contest> contests_;
+    std::set<std::pair<std::uint64_t, std::string>> refused_clones_;  // incarnation and name
     std::vector<LinkId> suspended_;
     std::set<LinkId> to_review_;  // links with a `review_at`
     std::set<LinkId> suspects_;

@@ -58,6 +58,22 @@ TEST_SUITE("sim.clone") {
         CHECK(mesh.m0_at(1) == clone_start);
     }
 
+    TEST_CASE("a clone stays out while the original restarts") {
+        for (const HostId dialled : {HostId{1}, HostId{3}}) {
+            ClonedLine mesh;
+            mesh.world.start(mesh.world.add_twin(0, dialled), clone_start);
+            mesh.pass_seconds(20);
+            mesh.world.shut_down(0, std::chrono::seconds(1));
+            mesh.pass_seconds(5);
+            mesh.world.start(0, clone_start + 1'000);
+            mesh.pass_seconds(60);
+            CHECK(mesh.m0_at(3) == clone_start + 1'000);
+            mesh.world.shut_down(0, std::chrono::seconds(1));
+            mesh.pass_seconds(20);
+            CHECK(mesh.m0_at(3) == clone_start);
+        }
+    }
+
     TEST_CASE("a clone whose clock is behind leaves again") {
         ClonedLine mesh;
         mesh.world.start(mesh.world.add_twin(0, 3), 1);
