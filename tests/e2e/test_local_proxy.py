@@ -145,6 +145,13 @@ machines:
         self.assertRegex(read_all(self.send(GET.replace(b"web", b"nobody"))),
                          rb"(?s)503.*has just started|502.*no service has the name nobody")
 
+    def test_each_refusal_is_logged_once(self) -> None:
+        for host in "down", "shop.invalid":
+            self.status(self.send(f"CONNECT {host}:80 HTTP/1.1\r\n\r\n".encode()))
+        self.reload()  # its line follows those of the refusals
+        refusals = [line for line in self.a.text().splitlines() if ' refused"' in line and '"from"' in line]
+        self.assertEqual(len(refusals), 2, refusals)
+
     def test_malformed_requests_and_those_of_web_pages_reach_nothing(self) -> None:
         post = b"POST http://web/ HTTP/1.1\r\n"
         for request, status in (

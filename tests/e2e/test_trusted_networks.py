@@ -40,6 +40,12 @@ class Settings(TestCase):
             self.assertNotEqual(done.returncode, 0, text)
             self.assertIn(problem, done.stdout + done.stderr)
 
+    def test_a_missing_interface_gets_a_warning(self) -> None:
+        text = 'trusted_networks: [lo, "br-*", 10.0.0.0/8, 10.0.0.1, dokcer0]\nmachines: {a: {listen: []}}\n'
+        router = self.world.router(self.world.write("a.yml", text), "a").ready()
+        until(lambda: "names dokcer0" in router.text(), what="the warning")
+        self.assertEqual(router.text().count("unknown interface"), 1)
+
 
 @unittest.skipIf(Netns.why_not(), Netns.why_not())
 class Bridge(TestCase):

@@ -63,7 +63,7 @@ private:
     }
 
     void refuse(const base::Error& why) {
-        proxy_.note_refused(owner_, why);
+        proxy_.note_refused(owner_, why, false);
         refuse_client(*session_, *socket_, why);
         finish();
     }
@@ -118,8 +118,11 @@ base::Result<std::string> LocalProxy::destination_of(const http::ProxyTarget& ta
     return has_no_port ? *name : *name + ":" + std::to_string(target.port);
 }
 
-void LocalProxy::note_refused(const std::string& owner, const base::Error& why) {
+void LocalProxy::note_refused(const std::string& owner, const base::Error& why, bool is_logged) {
     handshakes_.count_refused();
+    if (is_logged) {
+        return;
+    }
     const base::Report report{base::Report::Level::info,
                               "proxy request refused",
                               {{"from", owner}, {"code", why.code}, {"why", why.detail}}};

@@ -31,7 +31,7 @@ private:
     class Handshake;
 
     base::Result<std::string> destination_of(const http::ProxyTarget& target);
-    void note_refused(const std::string& owner, const base::Error& why);
+    void note_refused(const std::string& owner, const base::Error& why, bool is_logged);
 
     Carriers& carriers_;
     ByteStreams& streams_;

@@ -1,7 +1,12 @@
 #include "runtime/daemon/streams/network_guard.h"
 
+#include <net/if.h>
+
+#include <utility>
+
 #include "base/address.h"
 #include "config/trusted_networks.h"
+#include "protocols/http/proxy.h"
 #include "protocols/http/query.h"
 
 namespace jetway::daemon {
@@ -14,6 +19,24 @@ io::HostPair host_pair_of(const io::Stream& client) {
 }
 
 }  // namespace
+
+// A pattern gets no warning, since it is meant for interfaces that come and go.
+bool NetworkGuard::set_networks(const std::vector<std::string>& networks) {
+    if (std::exchange(networks_, networks) == networks) {
+        return false;
+    }
+    for (const std::string& entry : networks) {
+        if (!http::is_address_range(entry) && entry.find('*') == std::string::npos &&
+            ::if_nametoindex(entry.c_str()) == 0) {
+            carriers_.report({base::Report::Level::warning,
+                              "unknown interface",
+                              {{"why", "`trusted_networks` names " + entry +
+                                           ", which this machine doesn't have"},
+                               {"do", "compare it with `ip link`, unless it is created later"}}});
+        }
+    }
+    return true;
+}
 
 bool NetworkGuard::trusts(const io::Stream& client) const {
     return client.peer_credentials().known || trusts(host_pair_of(client));

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "runtime/daemon/carriers.h"
@@ -18,10 +17,8 @@ class NetworkGuard {
 public:
     explicit NetworkGuard(Carriers& carriers) : carriers_(carriers) {}
 
-    // Returns true if they have changed.
-    bool set_networks(const std::vector<std::string>& networks) {
-        return std::exchange(networks_, networks) != networks;
-    }
+    // Returns true if they have changed. Warns of interfaces that don't exist.
+    bool set_networks(const std::vector<std::string>& networks);
     // Both count and report a refusal. Without networks, they admit everybody: then the listeners
     // are on loopback, or the file says `insecure`.
     bool admits(const io::HostPair& hosts);

@@ -66,11 +66,16 @@ void ProxiedStream::end_writing() {
     below_->end_writing();
 }
 
+// The router logs why it ends a stream, unless an errno name says that a program has broken it.
 void ProxiedStream::reset(const base::Error& why) {
+    refuse(why, !why.code.starts_with('E'));
+}
+
+void ProxiedStream::refuse(const base::Error& why, bool is_logged) {
     if (session_->is_answered() || !is_open()) {
         return below_->reset(why);
     }
-    on_refused_(why);
+    on_refused_(why, is_logged);
     refuse_client(*session_, *below_, why);
 }
 
@@ -80,7 +85,7 @@ void ProxiedStream::reset_after(base::ByteView last_words, const base::Error& wh
 
 void ProxiedStream::fail(const base::Error& why) {
     if (is_open()) {
-        reset(why);
+        refuse(why, false);
         failure_ = why;
         failure_timer_.set(loop_.now());
     }

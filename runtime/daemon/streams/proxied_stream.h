@@ -21,7 +21,8 @@ void refuse_client(http::ProxySession& session, io::Stream& client, const base::
 
 class ProxiedStream final : public io::Stream, private io::StreamHandler {
 public:
-    using OnRefused = std::function<void(const base::Error&)>;
+    // `is_logged` is true if the router has logged the refusal already.
+    using OnRefused = std::function<void(const base::Error& why, bool is_logged)>;
     ProxiedStream(io::Loop& loop, std::unique_ptr<io::Stream> below,
                   std::unique_ptr<http::ProxySession> session, OnRefused on_refused);
 
@@ -55,6 +56,7 @@ private:
     bool on_end() override { return handler()->on_end(); }
     bool takes_last_bytes() const override { return handler()->takes_last_bytes(); }
     void on_closed(const base::Error& why) override { handler()->on_closed(why); }
+    void refuse(const base::Error& why, bool is_logged);
     void fail(const base::Error& why);
 
     io::Loop& loop_;
