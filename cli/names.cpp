@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "cli/deployment_file.h"
+#include "cli/machine_watch.h"
 #include "cli/names_probe.h"
 #include "cli/output.h"
 #include "cli/systemd.h"
@@ -286,12 +287,11 @@ int activate(const Asker& asker, const config::NamesConfig& names, const DnsSamp
     const bool is_active = is_first || is_running(asker, "");
     if (!is_active) {
         advise_restart(asker);
-    } else if (is_first) {
-        restart_dns_unit(watcher_unit);  // without the package, there is none
-    } else if (const std::string unit(asker.unit); !restart_dns_unit(unit)) {
+    } else if (const std::string unit(asker.unit); !is_first && !restart_dns_unit(unit)) {
         return fail_and_take_back(unit + " didn't start again: `journalctl -u " + unit +
                                   "` says why");
     }
+    restart_dns_unit(watcher_unit);  // without the package, there is none
     if (const std::string lost = find_lost_name(before); !lost.empty()) {
         return fail_and_take_back(
             "with this change, the machine's DNS no longer answers for " + lost + ": " +
@@ -337,34 +337,96 @@ std::optional<config::MachineConfig> read_names_machine(const NamesOptions& opti
     return daemon::with_stored_mesh_file(*machine, io::folder_of(options.file));
 }
 
-// Runs until the takeover is undone. Only one without a record needs the deployment file.
-int watch_resolv_conf(const NamesOptions& options) {
+std::string drop_in_text(const Asker& asker, config::NamesConfig names) {
+    names.listen.front() = daemon::local_dns_address(names);
+    return asker.text(names);
+}
+
+// The router takes a new domain from its file only at a reload.
+bool is_domain_served(const config::NamesConfig& names) {
+    return !names.listen.empty() && probe_router_dns(names, RouterDns::silent) != RouterDns::silent;
+}
+
+// The settings that a drop-in was written for. Returns nothing if more than the domain differs from
+// `names`, as after an edit by hand.
+std::optional<config::NamesConfig> drop_in_settings(const Asker& asker, config::NamesConfig names) {
+    const base::Result<std::string> text = io::read_file(std::string(asker.path), longest_file);
+    if (!text || names.listen.empty()) {
+        return std::nullopt;
+    }
+    const auto expected = [&] {
+        return std::string(names::setup_mark) + drop_in_text(asker, names);
+    };
+    names.domain = "*";
+    const std::size_t start = std::min(expected().find('*'), text->size());
+    names.domain = text->substr(start, text->find_first_of("/\"\n", start) - start);
+    return expected() == *text ? std::optional(names) : std::nullopt;
+}
+
+// If the DNS server doesn't start with the new domain, it gets the old one back.
+base::Result<void> update_drop_in(const Asker& asker, const config::NamesConfig& names) {
+    const std::optional<config::NamesConfig> old = drop_in_settings(asker, names);
+    if (!old || old->domain == names.domain || !is_domain_served(names)) {
+        return {};
+    }
+    const daemon::SetupLock lock;
+    if (!lock.try_lock() || !drop_in_settings(asker, names)) {
+        return {};
+    }
+    const std::string path(asker.path);
+    const std::string unit(asker.unit);
+    if (base::Result<void> written = write_setup(path, drop_in_text(asker, names)); !written) {
+        return written;
+    }
+    if (!is_running(asker, "")) {
+        advise_restart(asker);
+    } else if (!restart_dns_unit(unit)) {
+        static_cast<void>(write_setup(path, drop_in_text(asker, *old)));
+        restart_dns_unit(unit);
+        return base::Error{"failed", unit + " didn't start: `journalctl -u " + unit + "` says why"};
+    }
+    complain(path + " now has the domain " + names.domain);
+    return {};
+}
+
+// Runs until the setup is undone. Only a takeover without a record needs a valid deployment file.
+int watch_setup(const NamesOptions& options) {
     client::Runtime runtime;
     daemon::ResolvWatcher watcher(runtime.loop(), [](const base::Report& report) {
         complain(report.event + ": " + report.fields.front().second);
     });
+    MachineWatch settings({.file = options.file, .machine = options.machine});
+    config::NamesConfig wanted;
     for (int exit_code = exit_yes;;) {
+        if (const std::optional<config::MachineConfig> changed = settings.poll()) {
+            wanted = changed->names;
+        }
         const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read();
         if (!resolv) {
             return fail("names", resolv.error());
         }
+        const auto* const server = std::ranges::find_if(askers, [](const Asker& asker) {
+            return asker.text != nullptr && is_ours(std::string(asker.path));
+        });
         if (const std::optional<names::Takeover>& record = resolv->record()) {
-            watcher.on_poll(*resolv, *record);
+            const bool is_new = resolv->needs_domain(wanted.domain) &&
+                                resolv->is_taken_over_for(wanted) && is_domain_served(wanted);
+            watcher.on_poll(*resolv, is_new ? resolv->plan(wanted) : *record);
+        } else if (server != askers.end()) {
+            if (const base::Result<void> updated = update_drop_in(*server, wanted); !updated) {
+                complain("can't set the domain " + wanted.domain + ": " + updated.error().detail);
+                wanted = {};  // each try interrupts DNS, so the next one waits for new settings
+            }
         } else if (const auto machine = read_names_machine(options, exit_code);
                    machine && resolv->is_taken_over_for(machine->names)) {
             watcher.on_poll(*resolv, resolv->plan(machine->names));
         } else {
-            print("The router isn't set up in /etc/resolv.conf, so there is nothing to watch.\n");
+            print("The router isn't set up in this machine's DNS, so there is nothing to watch.\n");
             return exit_code;
         }
         runtime.wait_until([] { return false; },
                            runtime.now() + daemon::ResolvWatcher::poll_interval);
     }
-}
-
-std::string drop_in_text(const Asker& asker, config::NamesConfig names) {
-    names.listen.front() = daemon::local_dns_address(names);
-    return asker.text(names);
 }
 
 // A first attempt that fails leaves no record for a watcher to act on.
@@ -495,13 +557,13 @@ void add_names(CLI::App& verb, Context& context) {
     verb.add_flag("--force", options->force, "keep the change even if other names stop resolving")
         ->needs(apply);
     verb.add_flag("--watch", options->watch,
-                  "keep the router in /etc/resolv.conf, if the router itself can't write there")
+                  "keep the router in /etc/resolv.conf, and give the resolver a new domain")
         ->excludes(apply, undo, verb.get_option("--root"));
     verb.callback([options, file, undo, &context] {
         if (file->empty() && undo->empty()) {
             throw CLI::RequiredError("FILE");
         }
-        context.exit_code = options->watch ? watch_resolv_conf(*options) : set_up(*options);
+        context.exit_code = options->watch ? watch_setup(*options) : set_up(*options);
     });
 }
 

@@ -43,6 +43,7 @@ base::Bytes address_query(const std::string& name) {
 
 RouterDns ask_router_dns(const config::NamesConfig& config) {
     constexpr std::uint8_t recursion_available = 0x80;  // in the fourth byte
+    constexpr std::uint8_t authoritative = 0x04;        // in the third
     const base::Bytes message = address_query("ns." + config.domain);
     const std::optional<names::Query> query = names::read_query(message);
     if (!query) {
@@ -55,7 +56,8 @@ RouterDns ask_router_dns(const config::NamesConfig& config) {
                                        {.query = *query, .message = message},
                                        [&reply](daemon::DnsReply got) { reply = std::move(got); });
     runtime.wait_until([&reply] { return reply.has_value(); }, runtime.now() + names_probe_timeout);
-    if (!reply || reply->code != names::Code::ok || reply->message.size() < message.size()) {
+    if (!reply || reply->code != names::Code::ok || reply->message.size() < message.size() ||
+        (reply->message[2] & authoritative) == 0) {
         return RouterDns::silent;
     }
     return (reply->message[3] & recursion_available) != 0 ? RouterDns::forwards

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -102,6 +103,18 @@ class ResolvConf(TestCase):
         until(lambda: FIRST in self.shell("cat /etc/resolv.conf.before-jetway"), what="the backup", every=0.1)
         self.names("--undo")
         self.assertEqual(self.shell("grep nameserver /etc/resolv.conf"), FIRST)
+
+    def test_the_search_list_follows_a_new_domain(self) -> None:
+        self.resolv.write_text(FIRST)
+        self.start()
+        self.names("--apply")
+        self.file.write_text(self.file.read_text().replace("names: {", "names: {domain: corp.internal, "))
+        self.router.signal(signal.SIGHUP)
+        until(lambda: "search corp.internal\n" in self.resolv.read_text(), what="the new domain", every=0.1)
+        self.resolv.write_text(SECOND)
+        self.await_server(2)
+        self.names("--undo")
+        self.assert_files(SECOND)
 
     def test_names_follow_an_edit_of_the_backup(self) -> None:
         self.resolv.write_text(FIRST)

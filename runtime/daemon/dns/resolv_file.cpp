@@ -181,6 +181,10 @@ bool ResolvFile::is_outdated() const {
     return is_backup_newer_ && current_ != std::string(names::setup_mark) + text_for(*record_);
 }
 
+bool ResolvFile::needs_domain(const std::string& domain) const {
+    return record_ && record_->domain != domain && is_ours();
+}
+
 // A symbolic link is normally replaced, and its target goes on showing the machine's own servers.
 // But NetworkManager starts to overwrite a regular file. And systemd-resolved reads servers from
 // one, and would list them in the target for ever. That is needed only if programs ask it by NSS.
@@ -245,6 +249,17 @@ base::Result<void> ResolvFile::take_over(const names::Takeover& takeover) const 
     done = done ? write_record(takeover) : done;
     done = done && !is_ours() ? back_up() : done;
     return done ? replace(std::string(names::setup_mark) + text_for(takeover)) : done;
+}
+
+// The record comes last, so that a change that was cut off is still due.
+base::Result<void> ResolvFile::set_domain(const std::string& domain) const {
+    if (!record_) {
+        return {};
+    }
+    names::Takeover takeover = *record_;
+    takeover.domain = domain;
+    const base::Result<void> done = replace(std::string(names::setup_mark) + text_for(takeover));
+    return done ? write_record(takeover) : done;
 }
 
 base::Result<bool> ResolvFile::give_back() const {

@@ -51,10 +51,13 @@ public:
     std::string text_for(const names::Takeover& takeover) const;
     // True if the machine's own settings have changed since /etc/resolv.conf was written.
     bool is_outdated() const;
+    // True if the takeover is in effect, but for another domain.
+    bool needs_domain(const std::string& domain) const;
 
     base::Result<void> write_record(const names::Takeover& takeover) const;
     // Fails with EAGAIN if another program has rewritten the file since this snapshot.
     base::Result<void> take_over(const names::Takeover& takeover) const;
+    base::Result<void> set_domain(const std::string& domain) const;
     // Returns whether there was a takeover.
     base::Result<bool> give_back() const;
 

@@ -16,7 +16,10 @@ base::Result<bool> repair_resolv_file(const ResolvFile& seen, const names::Takeo
         return false;
     }
     const std::optional<names::Takeover>& record = seen.record();
-    const base::Result<void> done = record ? seen.take_over(*record) : seen.write_record(takeover);
+    const base::Result<void> done = seen.needs_domain(takeover.domain)
+                                        ? seen.set_domain(takeover.domain)
+                                    : record ? seen.take_over(*record)
+                                             : seen.write_record(takeover);
     return done ? base::Result<bool>(record.has_value()) : done.error();
 }
 
@@ -28,7 +31,7 @@ ResolvWatcher::ResolvWatcher(io::Loop& loop, OnReport on_report)
 void ResolvWatcher::on_poll(const ResolvFile& file, const names::Takeover& takeover) {
     const bool is_settled = std::exchange(previous_, file) == file;
     if (!is_settled || repair_ || loop_.now() < retry_at_ ||
-        (file.record() && !file.is_outdated())) {
+        (file.record() && !file.is_outdated() && !file.needs_domain(takeover.domain))) {
         return;
     }
     repair_ = std::make_unique<io::Background<bool>>(
@@ -42,7 +45,7 @@ void ResolvWatcher::on_repaired(const base::Result<bool>& rewritten) {
     if (rewritten && *rewritten) {
         on_report_({base::Report::Level::info,
                     "resolv.conf updated",
-                    {{"why", "the machine's own DNS settings were rewritten"}}});
+                    {{"why", "the machine's own DNS settings or `names.domain` have changed"}}});
     } else if (!rewritten && rewritten.error().code != "EAGAIN") {
         retry_at_ = loop_.now() + retry_interval;
         on_report_({base::Report::Level::warning,

@@ -24,6 +24,7 @@ public:
     ResolvWatcher(io::Loop& loop, OnReport on_report);
 
     // Call it each `poll_interval`. A takeover without a record gets `takeover` as its record.
+    // One with a record takes only the domain from it.
     void on_poll(const ResolvFile& file, const names::Takeover& takeover);
 
 private:
