@@ -10,6 +10,7 @@
 #include "cli/find_router.h"
 #include "cli/ingress_options.h"
 #include "cli/ingress_questions.h"
+#include "cli/machine_watch.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
@@ -38,6 +39,15 @@ int serve_ingress(const IngressOptions& options, ingress::RunOptions run) {
     run.has_router = [&options] {
         return choose_router(options.router.socket, read_environment()).has_value();
     };
+    MachineWatch settings({.file = options.deployment_file,
+                           .machine = options.machine,
+                           .map_loopback = options.map_loopback});
+    if (!options.deployment_file.empty()) {
+        run.poll_tracing = [&settings] {
+            const std::optional<config::MachineConfig> machine = settings.poll();
+            return machine ? std::optional(machine->router.tracing) : std::nullopt;
+        };
+    }
     client::Runtime runtime;
     const QueuedOutput output(runtime.loop());
     const ingress::Ending ending = ingress::run(runtime, run, {print, complain, fail});

@@ -32,7 +32,7 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
         exit_code = exit_invalid;
         return false;
     }
-    const std::string deployment_file = options.file;
+    options.deployment_file = options.file;
     const std::filesystem::path folder = std::filesystem::path(options.file).parent_path();
     const auto in_folder = [&folder](const std::string& path) {
         return path.empty() ? path : (folder / path).string();
@@ -61,7 +61,7 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
         options.router.socket = machine->socket->path;
     } else if (options.router.socket.empty() &&
                (!io::is_missing(usual_socket) ||
-                (!options.is_own_machine && !is_packaged(deployment_file)))) {
+                (!options.is_own_machine && !is_packaged(options.deployment_file)))) {
         options.router.socket = usual_socket;
     }
     const io::TlsFiles files = daemon::certificate_files(*machine, folder.string());

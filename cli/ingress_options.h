@@ -21,6 +21,7 @@ inline std::string ingress_address_file(const std::string& folder) {
 
 struct IngressOptions {
     std::string file;  // the routing file, or the deployment file if there is a `machine`
+    std::string deployment_file;  // set by read_ingress()
     std::string machine;
     bool is_own_machine = false;  // `machine` is the one that `jetway run` takes
     std::vector<std::string> listen{"http://127.0.0.1:8080"};

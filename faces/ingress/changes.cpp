@@ -85,6 +85,10 @@ std::vector<std::string> changes(const Routing& before, const Routing& after) {
         lines.push_back(some_of(names) + (names.size() == 1 ? " moves" : " move") + " from " +
                         way.first + " to " + way.second);
     }
+    if (before.is_via_router != after.is_via_router) {
+        lines.emplace_back(after.is_via_router ? "via_router is turned on"
+                                               : "via_router is turned off");
+    }
     if (before.otherwise != after.otherwise) {
         lines.push_back("all other keys move from " + default_of(before) + " to " +
                         default_of(after));

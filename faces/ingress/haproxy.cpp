@@ -246,7 +246,7 @@ std::string service_rules_of(const std::string& name, const Placement& placement
     }
     std::string text;
     std::size_t count = 0;
-    for (const Detour& detour : detours_of(placement.services.front(), *policy)) {
+    for (const Detour& detour : detours_of(policy_service(placement), *policy)) {
         const std::string suffix = ":" + std::to_string(++count);
         const std::string acl = "service-" + name + suffix;
         text += "    acl " + acl + " " + detour.acl +

@@ -142,6 +142,7 @@ std::string settings_of(const std::string& name, const Placement& placement,
         text += placement.limit.rate > 0 ? limit_of(placement.limit) : "";
         text += placement.breaker.errors > 0 ? breaker_of(placement.breaker) : "";
     }
+    text += policy != nullptr ? pending_rule(policy->breaker) : "";
     return text + tries_of(placement, policy) + quiet_stream_settings();
 }
 
@@ -190,10 +191,14 @@ std::string backend_of(const std::string& placement) {
     return "to:" + placement;
 }
 
+std::string policy_service(const Placement& placement) {
+    return placement.endpoints.empty() && placement.services.size() == 1
+               ? placement.services.front()
+               : placement.policy_from;
+}
+
 const services::Policy* sole_policy(const Placement& placement, const Services& services) {
-    const auto service = placement.endpoints.empty() && placement.services.size() == 1
-                             ? services.find(placement.services.front())
-                             : services.end();
+    const auto service = services.find(policy_service(placement));
     return service != services.end() ? &service->second.policy : nullptr;
 }
 
@@ -211,7 +216,7 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
         return;
     }
     std::size_t number = 0;
-    for (const Detour& detour : detours_of(placement.services.front(), *policy)) {
+    for (const Detour& detour : detours_of(policy_service(placement), *policy)) {
         const auto target = services.find(detour.service);
         std::vector<Server> chosen;
         const std::string lines = add_instances(chosen, detour.service, detour.wanted, services);

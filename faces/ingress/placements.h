@@ -8,7 +8,9 @@
 
 namespace jetway::ingress {
 
-// The policy of a placement that is nothing but one service of the mesh; else nullptr.
+// The service whose policy applies to a placement: its `policy_from`, or its only endpoint. May be empty.
+std::string policy_service(const Placement& placement);
+// The policy of that service, or nullptr.
 const services::Policy* sole_policy(const Placement& placement, const Services& services);
 
 void add_placement(ConfigWriter& writer, const std::string& name, const Placement& placement,

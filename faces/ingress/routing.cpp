@@ -76,6 +76,17 @@ void read_endpoints(const Section& section, Placement& placement) {
     }
 }
 
+void read_policy_from(const Section& section, Placement& placement) {
+    const auto service = section.read_text("policy_from", "the name of a service");
+    if (service && std::ranges::count(placement.services, *service) == 0) {
+        section.problems().add(
+            section.place_of("policy_from"),
+            "policy_from: expected the name of a service in `endpoints`, without `mesh:`, not " +
+                in_quotes(*service));
+    }
+    placement.policy_from = service.value_or("");
+}
+
 // A route may match every request, and a rule of a placement may not.
 std::vector<Rule> read_rules(const Section& section, std::string_view key, DeadRules dead_rules) {
     constexpr std::size_t compared_max = 1'000;
@@ -179,12 +190,13 @@ void read_canary(const Section& section, Placement& placement) {
 Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dead_rules) {
     const Section section(node, "a placement, a map with `endpoints`", problems);
     section.check_keys({"kind", "endpoints", "check", "rules", "canary", "limit", "breaker",
-                        "retries", "retry_on", "timeout"});
+                        "retries", "retry_on", "timeout", "policy_from"});
     Placement placement;
     placement.kind = static_cast<Placement::Kind>(
         section.read_choice("kind", {"dedicated", "tier"})
             .value_or(static_cast<std::size_t>(Placement::Kind::tier)));
     read_endpoints(section, placement);
+    read_policy_from(section, placement);
     const YamlNode* check = section.find("check");
     placement.is_checked = check == nullptr || base::parse_bool(check->text).value_or(true);
     placement.check = placement.is_checked ? read_path(section, "check") : "";
@@ -235,8 +247,9 @@ public:
         : section_(section), routing_(routing), dead_rules_(dead_rules) {}
 
     void read() {
-        section_.check_keys(
-            {"version", "routes", "key_from", "keys", "default", "placements", "services"});
+        section_.check_keys({"version", "routes", "key_from", "keys", "default", "placements",
+                             "services", "via_router"});
+        routing_.is_via_router = section_.read_bool("via_router").value_or(false);
         routing_.version = section_.read_text("version", "a version").value_or("");
         if (!routing_.version.empty() && !is_name(routing_.version)) {
             problems().add(section_.place_of("version"),

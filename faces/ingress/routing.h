@@ -75,6 +75,7 @@ struct Placement {
     bool has_timeout = false;
     std::optional<services::Retry::On> retry_on;
     bool retries_timeouts = false;
+    std::string policy_from;  // one of `services`, whose policy applies to all endpoints
 
     friend bool operator==(const Placement&, const Placement&) = default;
 };
@@ -97,6 +98,7 @@ struct Routing {
     std::string otherwise;                    // the placement of all other keys; may be empty
     std::map<std::string, Placement> placements;
     std::set<std::string> services;  // that can be asked by POST /svc/SERVICE, without a key
+    bool is_via_router = false;  // requests to instances on this machine pass through its router
 
     // True if a request without a key is refused.
     bool needs_key() const { return routes.empty() && key_sources.empty(); }

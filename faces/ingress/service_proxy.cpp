@@ -31,12 +31,14 @@ defaults usual
 
 // Returns nothing if HAProxy's own `leastconn` is enough. `leastconn` ignores weights while servers
 // are idle, and prefers a failing server for a retry, since that one has the fewest requests.
+// But it avoids the previous server, and only it can compare loads while some servers are full.
 std::optional<ChoiceRules> choice_of(const services::Policy& policy) {
     using Kind = services::Policy::Kind;
     using Key = services::Policy::Key;
     using Order = ChoiceRules::Order;
     const bool by_load = policy.kind == Kind::least_conn || policy.kind == Kind::fastest;
-    if (by_load && policy.split.empty() && !policy.retry.repeats_requests()) {
+    const bool prefers_leastconn = policy.retry.attempts <= 2 || requests_max(policy.breaker) > 0;
+    if (by_load && prefers_leastconn && policy.split.empty() && !policy.retry.repeats_requests()) {
         return std::nullopt;
     }
     ChoiceRules rules{.order = by_load                       ? Order::least_loaded
@@ -57,15 +59,10 @@ void add_service_backend(ConfigWriter& writer, const std::string& name, const Se
     const services::BreakerRules& limits = service.policy.breaker;
     const std::optional<ChoiceRules> choice = choice_of(service.policy);
     // The comment makes HAProxy reload when the options of its servers change.
-    std::string settings =
-        "    #" + limit_options(limits) + (choice ? "\n" : "\n    balance leastconn\n") +
-        retry_settings(service.policy.retry, service.policy.timeout) + quiet_stream_settings();
-    if (limits.pending > 0) {
-        settings +=
-            "    http-request return status 503 hdr X-Error overloaded hdr Retry-After 1 "
-            "content-type text/plain string \"too many requests are waiting\\n\" if { queue ge " +
-            std::to_string(limits.pending) + " }\n";
-    }
+    std::string settings = "    #" + limit_options(limits) +
+                           (choice ? "\n" : "\n    balance leastconn\n") + pending_rule(limits) +
+                           retry_settings(service.policy.retry, service.policy.timeout) +
+                           quiet_stream_settings();
     std::vector<Server> servers = servers_of(service, wanted, Weighting::by_policy);
     for (Server& server : servers) {
         server.options += " send-proxy";

@@ -90,6 +90,15 @@ std::string limit_options(const services::BreakerRules& limits) {
     return requests_max(limits) == 0 ? "" : " maxconn " + std::to_string(requests_max(limits));
 }
 
+std::string pending_rule(const services::BreakerRules& limits) {
+    if (limits.pending == 0) {
+        return {};
+    }
+    return "    http-request return status 503 hdr X-Error overloaded hdr Retry-After 1 "
+           "content-type text/plain string \"too many requests are waiting\\n\" if { queue ge " +
+           std::to_string(limits.pending) + " }\n";
+}
+
 std::vector<Server> servers_of(const Service& service, services::Wanted wanted,
                                Weighting weighting) {
     using Kind = services::Policy::Kind;

@@ -54,6 +54,8 @@ std::vector<Server> servers_of(const Service& service, services::Wanted wanted,
 std::uint32_t requests_max(const services::BreakerRules& limits);
 // The part of their options that the policy decides.
 std::string limit_options(const services::BreakerRules& limits);
+// A line of a backend that refuses a request while `pending` others wait. Empty without that limit.
+std::string pending_rule(const services::BreakerRules& limits);
 
 // Where a rule of a service leads.
 struct Detour {

@@ -40,10 +40,18 @@ struct Rules {
     std::string certificates{};  // FileWatch::state()
 };
 
+// True if a part of the policy can only apply to a whole placement.
+bool has_placement_settings(const services::Policy& policy) {
+    return policy.needs_http() || policy.retry != services::Retry() ||
+           policy.timeout > base::Duration{} || policy.key == services::Policy::Key::header ||
+           policy.breaker.pending > 0;
+}
+
 class Ingress {
 public:
     Ingress(client::Runtime& runtime, const RunOptions& options, const Output& output)
         : options_(options),
+          site_(options.site),
           folder_(options.site.folder),
           runtime_(runtime),
           output_(output),
@@ -64,9 +72,7 @@ public:
                                  io::StateFile::Options{.path = file, .durable = durable},
                                  [this](const base::Error& why) { output_.complain(why.detail); });
         }
-        if (options.site.tracing.is_on()) {
-            spans_.emplace(runtime_.loop(), options.site, options.machine, output_);
-        }
+        set_tracing(options.site.tracing);
     }
 
     // Ends after a signal, or at once if there are no rules that can be used.
@@ -119,6 +125,22 @@ private:
         }
         if (const auto text = options_.file.empty() ? std::nullopt : file_.read_if_changed()) {
             take(*text, options_.file);
+        }
+        if (const auto settings = options_.poll_tracing ? options_.poll_tracing() : std::nullopt;
+            settings && (settings->endpoint != site_.tracing.endpoint ||
+                         settings->sampled_per_million != site_.tracing.sampled_per_million)) {
+            set_tracing(*settings);
+            apply();
+        }
+    }
+
+    // The relay stays when tracing is turned off, because an old HAProxy process still writes to it.
+    void set_tracing(const tracing::Options& settings) {
+        site_.tracing = settings;
+        if (spans_) {
+            spans_->set_endpoint(settings.endpoint);
+        } else if (settings.is_on()) {
+            spans_.emplace(runtime_.loop(), site_, options_.machine, output_);
         }
     }
 
@@ -204,6 +226,7 @@ private:
         if (mesh_ != nullptr) {
             services.merge(local_access_.services());
             mesh_->follow(services);
+            mesh_->set_via_router(routing.is_via_router);
         }
     }
 
@@ -225,7 +248,7 @@ private:
             return;
         }
         applying_ = true;
-        Site site = options_.site;
+        Site site = site_;
         site.certificate_state = wanted_->certificates;
         HaproxyConfig config =
             haproxy_config(wanted_->routing, site,
@@ -306,11 +329,12 @@ private:
         for (const auto& [name, placement] : routing.placements) {
             for (const std::string& service : placement.services) {
                 const auto known = mesh_->services().find(service);
-                if (known != mesh_->services().end() && known->second.policy.needs_http() &&
-                    sole_policy(placement, mesh_->services()) == nullptr &&
-                    warned_.emplace(name, service).second) {
-                    output_.complain("warning: the rules and retries of " + service +
-                                     " don't hold in " + name + ", which has other endpoints, too");
+                if (known != mesh_->services().end() &&
+                    has_placement_settings(known->second.policy) &&
+                    policy_service(placement).empty() && warned_.emplace(name, service).second) {
+                    output_.complain(
+                        "warning: the rules and retries of " + service + " don't hold in " + name +
+                        ", which has other endpoints, too: give it `policy_from: " + service + "`");
                 }
             }
         }
@@ -344,6 +368,7 @@ private:
     }
 
     const RunOptions& options_;
+    Site site_;  // with the current tracing settings
     const std::string folder_;
     client::Runtime& runtime_;
     const Output& output_;

@@ -30,6 +30,8 @@ struct RunOptions {
     // Tells the user why, if it finds none. Then it is called again once has_router() is true.
     std::function<std::optional<client::RouterAccess>()> find_router;
     std::function<bool()> has_router;
+    // Called each second, if it is set. Returns the settings if they may have changed.
+    std::function<std::optional<tracing::Options>()> poll_tracing;
 };
 
 enum class Ending : std::uint8_t {

@@ -48,8 +48,17 @@ void MeshServices::follow(const std::set<std::string>& in_placements) {
     }
     services_ = services;
     std::erase_if(known_, [&](const auto& one) { return !services_.contains(one.first); });
+    std::erase_if(answers_, [&](const auto& one) { return !services_.contains(one.first); });
     std::erase_if(revisions_, [&](const auto& one) { return !services_.contains(one.first); });
     tend_.set(runtime_.loop().now());
+}
+
+void MeshServices::set_via_router(bool is_on) {
+    if (std::exchange(is_via_router_, is_on) != is_on) {
+        for (const auto& [service, answer] : answers_) {
+            known_[service] = service_of(service, answer);
+        }
+    }
 }
 
 bool MeshServices::is_ready() const {
@@ -100,14 +109,8 @@ void MeshServices::on_answer(const std::string& service, const Json& answer) {
         return;
     }
     known->second = revision;
-    const auto policy = services::parse_policy(console::text_at(answer, "policy"));
-    Service now{.policy = policy ? *policy : services::Policy(),
-                .is_via_router = console::flag_at(answer, "viaRouter"),
-                .is_local_forbidden = console::flag_at(answer, "localForbidden")};
-    for (const Json& instance : console::list_at(answer, "instances")) {
-        now.instances.push_back(instance_of(service, instance, now.is_via_router));
-    }
-    known_[service] = std::move(now);
+    answers_[service] = answer;
+    known_[service] = service_of(service, answer);
     const bool has_failed = !revisions_.contains(service);
     follow(std::set(in_placements_));
     if (has_failed) {
@@ -130,6 +133,17 @@ void MeshServices::close_unused_ways() {
     std::erase_if(ways_, [now](const auto& way) {
         return way.second.needed_at + way_lifetime < now && way.second.forwards->empty();
     });
+}
+
+Service MeshServices::service_of(const std::string& service, const Json& answer) {
+    const auto policy = services::parse_policy(console::text_at(answer, "policy"));
+    Service now{.policy = policy ? *policy : services::Policy(),
+                .is_via_router = is_via_router_ || console::flag_at(answer, "viaRouter"),
+                .is_local_forbidden = console::flag_at(answer, "localForbidden")};
+    for (const Json& instance : console::list_at(answer, "instances")) {
+        now.instances.push_back(instance_of(service, instance, now.is_via_router));
+    }
+    return now;
 }
 
 Instance MeshServices::instance_of(const std::string& service, const Json& row, bool via_router) {

@@ -10,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
 #include <string>
@@ -31,6 +32,8 @@ public:
 
     // Follows these services and those that their rules lead to, and no others.
     void follow(const std::set<std::string>& services);
+    // Leads to all instances through the router. It changes services() without `on_change`.
+    void set_via_router(bool is_on);
     // Of each service that the router has told about.
     const Services& services() const { return known_; }
     // True if it knows all of them, or has waited long enough for the router.
@@ -48,6 +51,7 @@ private:
     void close_unused_ways();
     void ask(const std::string& service);
     void on_answer(const std::string& service, const envelope::Json& answer);
+    Service service_of(const std::string& service, const envelope::Json& answer);
     Instance instance_of(const std::string& service, const envelope::Json& instance,
                          bool via_router);
 
@@ -61,6 +65,8 @@ private:
     std::set<std::string> in_placements_;
     std::set<std::string> services_;  // all that it follows
     Services known_;
+    std::map<std::string, envelope::Json> answers_;  // from which known_ was made
+    bool is_via_router_ = false;
     std::map<std::string, std::uint64_t> revisions_;
     std::set<std::string> asked_;      // whose answer hasn't come yet
     std::map<std::string, Way> ways_;  // by Instance::address

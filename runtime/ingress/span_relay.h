@@ -17,6 +17,9 @@ public:
     // `output` is borrowed.
     SpanRelay(io::Loop& loop, const Site& site, const std::string& machine, const Output& output);
 
+    // An empty URL ends the export.
+    void set_endpoint(const std::string& url) { exporter_.set_endpoint(url); }
+
 private:
     // There is one for each process of HAProxy.
     struct Reader final : io::StreamHandler {

@@ -98,6 +98,14 @@ class IngressTraces(ObservedLine):
         self.assertEqual([(f"00-{span.trace}-{span.id}-01", span.parent) for span in collector.spans], [(seen, caller)])
         self.assertEqual(collector.spans[0].attributes["http.request.method"], "PATCH")
 
+    def test_the_ingress_follows_new_settings(self) -> None:
+        first, second = Collector(self.world), Collector(self.world)
+        self.start_all(first.url, "100%")
+        self.write({})
+        until(lambda: self.ask("/").endswith("-00"), 30, "the end of sampling", every=0.1)
+        self.write({"tracing": {"endpoint": second.url, "sample": "100%"}})
+        until(lambda: self.ask("/").endswith("-01") and second.spans, 30, "spans at the new collector", every=0.1)
+
     @time_limit(280)
     def test_a_real_collector_shows_the_trace(self):
         program = otel_tui()

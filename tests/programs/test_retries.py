@@ -35,6 +35,13 @@ class OtherInstances(Proxied):
             with self.subTest(policy):
                 self.assert_no_instance_is_tried_twice(f"web{number}")
 
+    def test_least_conn_with_the_default_retry_on_while_the_good_instance_is_busy(self) -> None:
+        self.start_router({"name": "web", "address": [self.server("a", None), self.server("b", None), self.server("c")],
+                           "policy": "least-conn", "timeout": "1m", "retry": {"budget": "100%"}})
+        self.connect("web").sendall(self.head("/held"))
+        self.held.get(timeout=20 * SLOW)
+        self.assert_no_instance_is_tried_twice("web")
+
     def test_with_a_split_and_instances_that_come_later(self):
         a, b, c, d = self.three_of_four_fail()
         self.start_router({"name": "web", "address": a, "version": "v1", "policy": "sticky cookie:session",
