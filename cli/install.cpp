@@ -128,6 +128,12 @@ base::Result<void> start_installed_router() {
                            std::string("jetway.service doesn't run ") + installed::program +
                                ": `systemctl cat jetway` shows the file that overrides it"};
     }
+    for (const char* unit : {"jetway-ingress.service", "jetway-names.service"}) {
+        if (run_systemctl({"is-active", unit}) && !run_systemctl({"restart", unit})) {
+            return base::Error{"failed",
+                               std::string("the router runs, but ") + unit + " didn't start again"};
+        }
+    }
     return {};
 }
 

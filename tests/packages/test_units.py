@@ -205,6 +205,43 @@ machines:
         self.shell(f"systemctl stop {UNITS}; echo nameserver 127.0.0.11 >/etc/resolv.conf; systemctl start jetway")
         self.wait_for("getent ahostsv4 ns; getent ahostsv4 www.example.com | grep 192.0.2.1")
 
+    def apply(self, text: str) -> None:
+        self.system.write("/root/mesh.yml", text)
+        self.shell("jetway apply /root/mesh.yml")
+
+    def assert_names_follow_a_new_domain(self) -> None:
+        self.addCleanup(self.shell, "jetway names --undo")
+        self.shell(f"jetway init --address {ADDRESS}:9001 --names")
+        for domain in "corp.internal", "other.internal":
+            self.apply(f"names: {{domain: {domain}}}\n")
+            self.wait_for(f"getent ahostsv4 ns | grep ns.{domain}")
+            self.shell(f"systemctl stop {UNITS}; systemctl start jetway")
+
+    def test_resolv_conf_follows_a_new_domain(self) -> None:
+        self.start_dns("127.0.0.11", "192.0.2.1")
+        self.shell("rm -f /etc/resolv.conf; echo nameserver 127.0.0.11 >/etc/resolv.conf")
+        self.assert_names_follow_a_new_domain()
+
+    def test_resolved_follows_a_new_domain(self) -> None:
+        self.start_dns(ADDRESS, "192.0.2.1")
+        self.system.write("/etc/systemd/resolved.conf", f"[Resolve]\nDNS={ADDRESS}\n")
+        self.shell("ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf; systemctl restart systemd-resolved")
+        self.assert_names_follow_a_new_domain()
+
+    def test_the_ingress_follows_shared_tracing_and_an_upgrade(self) -> None:
+        self.system.write("/etc/jetway/routing.yml", ROUTING)
+        self.shell(f"""jetway init --address {ADDRESS}:9001
+                       echo 'ingress: {{routes: routing.yml, listen: ["http://127.0.0.1:80"]}}' >>{FILE}
+                       systemctl start jetway-ingress""")
+        self.wait_for("curl --fail http://127.0.0.1/")
+        self.apply('tracing: {endpoint: "http://127.0.0.1:3000", sample: 100%}\n')
+        self.wait_for("curl --fail http://127.0.0.1/; journalctl | grep 'POST /v1/traces'")
+        pid = "systemctl show --value --property MainPID"
+        haproxy = self.shell(f"{pid} jetway-haproxy")
+        self.shell("dpkg --install /root/jetway_*.deb; curl --fail http://127.0.0.1/")
+        self.wait_for(f"test /proc/$({pid} jetway-ingress)/exe -ef /usr/bin/jetway")
+        self.assertEqual(self.shell(f"{pid} jetway-haproxy"), haproxy)
+
     def test_names_leave_a_resolved_alone_that_lives_on_its_fallback(self) -> None:
         self.start_dns(ADDRESS, "192.0.2.1")
         self.system.write("/etc/systemd/resolved.conf", f"[Resolve]\nFallbackDNS={ADDRESS}\n")
