@@ -93,7 +93,7 @@ def trainer() -> None:
 
 def doomed() -> None:
     with Client() as client:
-        expect(client.request("train", ["doomed", 0], timeout=90).data, 2 * "doomed")
+        expect(client.request("train", ["doomed", 0], timeout=FARM_TIMEOUT / 2).data, 2 * "doomed")
 
 
 def web_servers():
