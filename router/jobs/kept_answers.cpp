@@ -134,6 +134,10 @@ bool KeptAnswers::has_receiver(KeptAnswer& answer, Transit& transit, base::Insta
     } else {
         answer.cut_off_since = std::min(answer.cut_off_since, now);
         answer.release_deadline = base::never;
+        // That router may have crashed, and a copy can reach its successor before this one knows.
+        if (answer.may_have_arrived && answer.tries > 0) {
+            transit.flags = answer.flags |= envelope::flag::possible_duplicate;
+        }
         const bool has_other = envelope::split_address(transit.view.destination).machine.empty() &&
                                !peers_.is_cut_off_from(transit.view.destination);
         if (has_other && answer.may_have_arrived &&
