@@ -28,6 +28,7 @@ envelope::Hello hello_to_client(const Options& options) {
 void LocalClients::apply_rules(Connection& connection) const {
     connection.rules = rules_for(of_.options.locals, connection.arrival);
     connection.forwarding.allowed_destination.clear();
+    connection.forwarding.own_source.clear();
 }
 
 Refused LocalClients::why_not_connect(const Arrival& who, std::string_view token,

@@ -9,6 +9,7 @@ namespace jetway::router {
 namespace {
 
 constexpr std::string_view cancelled_code = "cancelled";
+constexpr std::string_view answered_code = "answered";
 
 }  // namespace
 
@@ -50,15 +51,26 @@ void Calls::on_request(const envelope::EnvelopeView& view, const Destination& to
         late = InFlight::Late::given_up;
     }
     const services::Candidate* chosen = decision.chosen();
-    in_flight_.began(view.answer_to(), view.id, now + timeout,
-                     {.service = to.service->balancing,
-                      .machine = first ? decision.machine->name : std::string(),
-                      .terminal = decision.terminal,
-                      .caller = comes_back && !is_pool ? services::caller_number(view.source) : 0,
-                      .began = now,
-                      .late = late,
-                      .version = chosen != nullptr ? chosen->version : 0,
-                      .is_streamed = !view.stream.empty()});
+    InFlight::Request request{
+        .service = to.service->balancing,
+        .machine = first ? decision.machine->name : std::string(),
+        .terminal = decision.terminal,
+        .caller = comes_back && !is_pool ? services::caller_number(view.source) : 0,
+        .began = now,
+        .late = late,
+        .version = chosen != nullptr ? chosen->version : 0,
+        .is_streamed = !view.stream.empty()};
+    if (!view.reply_to.empty() && !tells &&
+        (policy.kind == services::Policy::Kind::least_conn ||
+         policy.kind == services::Policy::Kind::fastest)) {
+        const std::string_view sender = envelope::split_address(view.source).machine;
+        request.is_hairpin = envelope::split_address(view.reply_to).machine != sender;
+        if (request.is_hairpin && decision.terminal != 0 && sender != options_.machine &&
+            table().machine(sender) != nullptr) {
+            request.sender = std::make_shared<const std::string>(sender);
+        }
+    }
+    in_flight_.began(view.answer_to(), view.id, now + timeout, std::move(request));
 }
 
 std::uint32_t Calls::answer_timeout_ms(const ServiceEntry* service, std::uint32_t of_caller) {
@@ -93,12 +105,24 @@ void Calls::on_refused(const envelope::EnvelopeView& view, Refusal refusal) {
     }
 }
 
-void Calls::on_forbidden_answer(const Transit& answer, std::string_view why, base::Instant now) {
+bool Calls::on_forbidden_answer(const Transit& answer, std::string_view why, base::Instant now) {
     if (const std::optional<PoolJob> job = pools_.running().withdraw(
             {answer.view.destination, answer.view.in_reply_to}, answer.from)) {
         fail_job(*job, "its worker may not send the answer: " + std::string(why), now);
         pools_.on_table_changed();  // a slot is free
+        return true;
     }
+    return false;
+}
+
+void Calls::on_offer_removed(const envelope::EnvelopeView& answer, std::string_view machine,
+                             base::Instant now) {
+    send_job_error(
+        {.answer_to = std::string(answer.destination),
+         .id = {answer.in_reply_to.begin(), answer.in_reply_to.end()},
+         .is_protected = true},
+        Refusal::link_lost,
+        std::string(machine) + " may no longer offer the service; the request may have run", now);
 }
 
 void Calls::on_forbidden_notice(const envelope::EnvelopeView& view, base::Instant now) {
@@ -114,7 +138,7 @@ void Calls::on_forbidden_notice(const envelope::EnvelopeView& view, base::Instan
 // A request has its meter and its span at the router that delivered it, where its answer begins.
 void Calls::on_answer(Transit& answer, base::Instant now) {
     const envelope::EnvelopeView& view = answer.view;
-    in_flight_.note_answer(view, now);
+    in_flight_.note_answer(view, now, answer.from);
     pools_.note_answer(answer, now);
     if (answer.origin == Origin::router) {
         return;
@@ -135,6 +159,21 @@ void Calls::end_span_of(std::uint64_t request, base::ByteView error, base::Insta
 void Calls::on_deadline(base::Instant now) {
     pools_.expire_copies(now);
     protected_copies_.expire(now);
+    for (InFlight::Answered& one : in_flight_.take_answered()) {
+        if (const MachineEntry* sender = table().machine(one.sender);
+            sender != nullptr && sender->reachable()) {
+            const bool is_protected =
+                options_.access.protects(one.service) ||
+                options_.access.protects(envelope::split_address(one.answer_to).service);
+            send_notice(JobNotice{.code = answered_code,
+                                  .job = {.answer_to = std::move(one.answer_to),
+                                          .id = std::move(one.id),
+                                          .service = one.service,
+                                          .machine = one.sender,
+                                          .is_protected = is_protected}},
+                        now);
+        }
+    }
     for (const InFlight::Expired& one : in_flight_.on_deadline(now)) {
         jobs().on_timed_out({one.answer_to, one.id});
         envelope::EnvelopeFields fields;
@@ -265,6 +304,12 @@ void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields&
     }
     data.read_unsigned(notice.job.job_id);
     const bool is_trusted = transit.trust == Trust::tunnel;
+    if (notice.code == answered_code) {
+        if (is_trusted || !options_.access.protects(notice.job.service)) {
+            in_flight_.on_answered(notice.job.key(), notice.job.service, machine, now);
+        }
+        return;
+    }
     if (take_back(notice, is_trusted, now)) {
         return;
     }
@@ -438,7 +483,7 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
             cancel_here(error.destination, {view.source, view.in_reply_to}, transit.trust, now);
         }
     } else if (error.code == JobNotice::return_code || error.code == JobNotice::watch_code ||
-               error.code == JobNotice::envelope_return_code) {
+               error.code == JobNotice::envelope_return_code || error.code == answered_code) {
         if (from.service == "router" && !view.in_reply_to.empty()) {
             take_job_notice(transit, error, now);
         }

@@ -74,16 +74,19 @@ public:
     // For a sampled envelope that was delivered. The span of a request lasts until its answer.
     void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
     void on_refused(const envelope::EnvelopeView& view, Refusal refusal);
-    // A client may not send this answer. If it is for a job, the job is lost.
-    void on_forbidden_answer(const Transit& answer, std::string_view why, base::Instant now);
+    // A client may not send this answer. If it is for a job, the job is lost: returns true.
+    bool on_forbidden_answer(const Transit& answer, std::string_view why, base::Instant now);
+    // The answer was refused, because its machine may no longer offer the service. Tells its receiver.
+    void on_offer_removed(const envelope::EnvelopeView& answer, std::string_view machine,
+                          base::Instant now);
     // No error follows a refused notice. If it asks for a slot, this tells its router instead.
     void on_forbidden_notice(const envelope::EnvelopeView& view, base::Instant now);
 
     // Call it for each answer that begins or ends at this router.
     void on_answer(Transit& answer, base::Instant now);
     // While pools() is empty, these two do the same. The second is only for a service here.
-    void on_passing_answer(const envelope::EnvelopeView& view, base::Instant now) {
-        in_flight_.note_answer(view, now);
+    void on_passing_answer(const envelope::EnvelopeView& view, TerminalId from, base::Instant now) {
+        in_flight_.note_answer(view, now, from);
     }
     void on_plain_answer(std::uint64_t request, std::string_view source, base::ByteView error,
                          std::size_t size, base::Instant now) {
@@ -98,14 +101,14 @@ public:
     // For an envelope to this router. Returns false if it is no notice.
     bool take_notice(const Transit& transit, base::Instant now);
 
-    // Tells callers that the `timeout` of a policy is over.
+    // Tells callers that the `timeout` of a policy is over, and their routers of answered hairpins.
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
         return std::min({in_flight_.next_deadline(), pools_.next_deadline(),
                          protected_copies_.next_deadline()});
     }
     // True if nothing waits for the end of a turn.
-    bool is_idle() const { return pools_.empty() && !in_flight_.has_reports() && jobs().is_idle(); }
+    bool is_idle() const { return pools_.empty() && !in_flight_.has_news() && jobs().is_idle(); }
     std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
 
     const InFlight& in_flight() const { return in_flight_; }

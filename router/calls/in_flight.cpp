@@ -69,7 +69,7 @@ void InFlight::began(std::string_view answer_to, base::ByteView id, base::Instan
     }
     const envelope::RequestKey key(answer_to, id);
     const std::uint64_t hash = key.hash();
-    if (const Index before = find(key, hash); before != none) {
+    if (const Index before = find(key, hash); before != none && !request.is_hairpin) {
         Request& moved = entries_[before].request;
         if (moved.late == Late::told) {
             request.late = Late::told;
@@ -101,11 +101,53 @@ void InFlight::began(std::string_view answer_to, base::ByteView id, base::Instan
 }
 
 void InFlight::ended(std::string_view destination, base::ByteView in_reply_to, bool good,
-                     base::Instant now) {
+                     base::Instant now, std::string_view source, terminal::TerminalId from) {
     const envelope::RequestKey key(destination, in_reply_to);
-    if (const Index index = find(key, key.hash()); index != none) {
+    const Index index = find(key, key.hash());
+    if (index != none && entries_[index].request.is_hairpin) {
+        const Index own = oldest_hairpin(index, envelope::split_address(source).machine, from);
+        end_hairpin(own != none ? own : index, good, now);
+    } else if (index != none) {
         end(index, good, now);
     }
+}
+
+// Among the entries with the key of `first`, finds one that went to this machine or connection.
+InFlight::Index InFlight::oldest_hairpin(Index first, std::string_view machine,
+                                         terminal::TerminalId from) const {
+    Index oldest = none;
+    for (Index index = first; index != none; index = entries_[index].next) {
+        const Request& request = entries_[index].request;
+        if (entries_[index].hash == entries_[first].hash && request.is_hairpin &&
+            (request.terminal != 0 ? request.terminal == from : request.machine == machine) &&
+            (oldest == none || request.began <= entries_[oldest].request.began)) {
+            oldest = index;
+        }
+    }
+    return oldest;
+}
+
+void InFlight::end_hairpin(Index index, bool good, base::Instant now) {
+    const Entry& entry = entries_[index];
+    if (entry.request.sender != nullptr && answered_.size() < most) {
+        answered_.push_back(
+            {entry.answer_to, entry.id, entry.request.service->service, *entry.request.sender});
+        answered_at_ = std::min(answered_at_, now);
+    }
+    end(index, good, now);
+}
+
+void InFlight::on_answered(const envelope::RequestKey& key, std::string_view service,
+                           std::string_view machine, base::Instant now) {
+    const Index index = oldest_hairpin(find(key, key.hash()), machine, 0);
+    if (index == none || entries_[index].request.service->service != service) {
+        return;
+    }
+    const Request& request = entries_[index].request;
+    if (request.service->among.policy().kind == services::Policy::Kind::fastest) {
+        request.service->speeds.add(breaker_of(request.machine), now - request.began, now);
+    }
+    end(index, true, now);
 }
 
 void InFlight::judge(const Request& request, bool good, base::Instant now) {

@@ -69,6 +69,17 @@ bool AccessCheck::may_fail(const Transit& notice, std::string_view answer_to,
             !why_not_provider(options_.access, call->named, call->target, sender_of(notice)));
 }
 
+bool AccessCheck::is_from_former_provider(const Transit& answer, const Decision& decision) const {
+    const Connection* client = connections_.find(decision.terminal);
+    if (client == nullptr || answer.view.in_reply_to.empty() || answer.trust == Trust::link ||
+        answer.origin == Origin::self) {
+        return false;
+    }
+    const ProtectedCalls::Call* call = calls_.find(*client, answer.view.in_reply_to);
+    return call != nullptr && call->machine == sender_of(answer) &&
+           why_not_provider(options_.access, call->named, call->target, call->machine);
+}
+
 Refused AccessCheck::why_not_send(const Transit& transit, const Destination& to,
                                   const Decision& decision) const {
     const envelope::AccessRules& access = options_.access;
@@ -149,11 +160,14 @@ void AccessCheck::note_request(const Transit& transit, const Destination& to,
     if (options_.access.find(to.address.service) != nullptr ||
         options_.access.find(target_of(to)) != nullptr) {
         client->forwarding.has_called_protected = true;
+        const bool has_one_taker = decision.machine != nullptr && !to.address.everywhere() &&
+                                   transit.job_role == JobRole::none;
         calls_.add(*client, view.id,
                    {.named = std::string(to.address.service),
                     .target = std::string(target_of(to)),
                     .has_many_answers = to.address.everywhere(),
-                    .is_traced = transit.traced()});
+                    .is_traced = transit.traced(),
+                    .machine = has_one_taker ? decision.machine->name : std::string()});
     } else if (client->forwarding.has_called_protected) {
         calls_.erase(*client, view.id);  // the id is used again
     }

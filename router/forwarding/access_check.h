@@ -37,6 +37,9 @@ public:
     // False if an error that the notice's machine has sent itself would not end this request.
     bool may_fail(const Transit& notice, std::string_view answer_to, base::ByteView id) const;
 
+    // True if the answer is from the machine that got the request, which may no longer offer it.
+    bool is_from_former_provider(const Transit& answer, const Decision& decision) const;
+
     // The same as ForwardingState's, for what this router answers itself.
     ProtectedCallers& own_callers() { return own_callers_; }
     ProtectedCalls& calls() { return calls_; }

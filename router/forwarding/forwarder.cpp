@@ -84,10 +84,32 @@ bool Forwarder::pass(Transit& transit, const std::optional<AddressCheck::Wrong>&
     if (wrong) {
         refuser_.refuse(transit, wrong->refusal, wrong->why, now);
         if (transit.origin == Origin::service && !transit.view.in_reply_to.empty()) {
-            calls_.on_forbidden_answer(transit, wrong->why, now);
+            const std::string service(envelope::split_address(transit.view.source).service);
+            if (!calls_.on_forbidden_answer(transit, wrong->why, now) &&
+                !options_.access.may_offer(service, options_.machine) &&
+                attachments_.names(transit.from).contains(service)) {
+                replace_answer(*connections_.find(transit.from), transit, now);
+            }
         }
     }
     return !wrong;
+}
+
+// An error takes the place of the answer. It may only end a request that the service could answer.
+void Forwarder::replace_answer(Connection& from, const Transit& answer, base::Instant now) {
+    const envelope::Address to = envelope::split_address(answer.view.destination);
+    const Connection* client =
+        to.machine == options_.machine ? connections_.find_client(to.service) : nullptr;
+    const bool may_fail =
+        client == nullptr
+            ? access_.may_answer(answer, answer.view.destination)
+            : access_.may_fail(answer, answer.view.destination, answer.view.in_reply_to) ||
+                  access_.is_from_former_provider(
+                      answer, {.terminal = client->terminal.id(), .message = {}});
+    if (may_fail && (from.rules == nullptr || !addresses_.check_destination(from, answer))) {
+        from.forwarding.work.on_answer();
+        calls_.on_offer_removed(answer.view, options_.machine, now);
+    }
 }
 
 // Reads the body. If it is malformed, refuses the envelope and returns false. So call it before the
@@ -380,6 +402,10 @@ bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decis
     if (why) {
         transit.is_denied = true;
         refuser_.refuse(transit, Refusal::forbidden, *why, now);
+        if (access_.is_from_former_provider(transit, decision)) {
+            calls_.on_offer_removed(transit.view,
+                                    envelope::split_address(transit.view.source).machine, now);
+        }
     }
     return !why;
 }

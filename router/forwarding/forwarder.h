@@ -187,6 +187,7 @@ private:
     }
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
                      base::Instant now);
+    void replace_answer(Connection& from, const Transit& answer, base::Instant now);
     void forward(Transit& transit, LinkId to, base::Instant now);
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
     void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
@@ -222,8 +223,8 @@ private:
                          const Way& way);
     bool follow_call(const envelope::EnvelopeView& view, const Destinations::Slot& to,
                      const Way& way);
-    void note_passed(const envelope::EnvelopeView& view, const Destinations::Slot& to,
-                     base::Instant now);
+    void note_passed(const Connection& from, const envelope::EnvelopeView& view,
+                     const Destinations::Slot& to, base::Instant now);
     bool forward_quickly(Shortcut frame, const MachineEntry& machine, Neighbour* next,
                          base::Instant now);
     Connection* taker_for(const Destinations::Slot& to, bool has_policy, std::uint32_t turns);

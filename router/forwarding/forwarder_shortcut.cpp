@@ -90,9 +90,10 @@ struct Forwarder::Way {
            by_policy_.outcome == Decision::Outcome::forwarded;
 }
 
-[[gnu::noinline]] void Forwarder::note_passed(const envelope::EnvelopeView& view,
+[[gnu::noinline]] void Forwarder::note_passed(const Connection& from,
+                                              const envelope::EnvelopeView& view,
                                               const Destinations::Slot& to, base::Instant now) {
-    calls_.on_passing_answer(view, now);
+    calls_.on_passing_answer(view, from.terminal.id(), now);
     if (to.has_policy) {
         note_choice(view, to.destination(), by_policy_, false, now);
     }
@@ -304,7 +305,7 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         }
     }
     if (has_policy || (HasExtras && !view.in_reply_to.empty() && !calls_.in_flight().empty())) {
-        note_passed(with_source(view, source), to, now);
+        note_passed(from, with_source(view, source), to, now);
     }
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
@@ -334,7 +335,7 @@ inline bool Forwarder::shortcut_to_here(const Connection& from, const envelope::
         return false;
     }
     if (has_policy || (HasExtras && !view.in_reply_to.empty() && !calls_.in_flight().empty())) {
-        note_passed(with_source(view, view.source), to, now);
+        note_passed(from, with_source(view, view.source), to, now);
     }
     passage_.count_hops(options_.hop_limit, frame.hops);
     return true;

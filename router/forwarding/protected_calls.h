@@ -24,6 +24,7 @@ public:
         std::string target;  // the one that a rule or a capability has chosen
         bool has_many_answers = false;
         bool is_traced = false;
+        std::string machine{};  // where it went; empty for events and for a pool's jobs
     };
 
     // `id` is raw msgpack.

@@ -236,6 +236,42 @@ TEST_SUITE("router.policy") {
         CHECK(three.in_flight("c") == 0);
     }
 
+    TEST_CASE("least-conn and fastest learn from hairpins, also from those without an id") {
+        for (const std::string policy : {"least-conn", "fastest"}) {
+            for (const bool has_id : {true, false}) {
+                INFO(policy, has_id);
+                Three three(policy);
+                three.mesh.add("d", {"c"});
+                three.mesh.wait(seconds(1));
+                Peer& sink = three.mesh.service("d");
+                std::vector<Got> at_slow;
+                for (std::uint64_t i = 1; i <= 90; ++i) {
+                    const Bytes id = has_id ? number(i) : Bytes();
+                    envelope::EnvelopeFields hairpin = fields("gpu", {}, sink.address());
+                    hairpin.id = id;
+                    three.asker->send(hairpin);
+                    three.mesh.wait(milliseconds(5));
+                    for (const auto& [machine, server] : three.servers) {
+                        for (const Got& got : server->envelopes()) {
+                            if (machine == "c") {
+                                three.answer(machine, got);
+                                continue;
+                            }
+                            at_slow.push_back(got);
+                            if (policy == "fastest") {
+                                three.mesh.wait(milliseconds(200));
+                                three.answer(machine, got);
+                            }
+                        }
+                    }
+                    three.mesh.wait(milliseconds(5));
+                }
+                CHECK(at_slow.size() < 45);
+                CHECK(three.in_flight("a") == 90 - sink.envelopes().size());
+            }
+        }
+    }
+
     TEST_CASE("least-conn evens out requests that are never answered, until they are forgotten") {
         Three three("least-conn");
         std::map<std::string, double> shares = three.shares(300);
