@@ -169,7 +169,7 @@ export class BaseClient {
       const message = this.#protocol.call({
         kind: "request", destination, fields: { ...fields, stream }, timeout: Math.ceil(deadline - now),
         done: () => {},
-        failed: (error) => void (channel.joined || channel.close(error)),
+        failed: (error) => void (channel.joined || streams.isTicketUsed(error) || channel.close(error)),
       }, now);
       this.#turn();
       return {

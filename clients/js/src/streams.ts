@@ -86,6 +86,11 @@ export async function* call(dialer: Dialer, caller: Caller, parts: Parts, deadli
   }
 }
 
+/** True if another handler has got a copy of the request, and is joining. */
+export function isTicketUsed(error: unknown): boolean {
+  return error instanceof JetwayError && error.message.endsWith("the caller no longer waits");
+}
+
 // Waits for the handler. Resolves with false if the router restarts first.
 async function isJoined(channel: Channel): Promise<boolean> {
   await channel.until(() => channel.joined || channel.mayRetry);

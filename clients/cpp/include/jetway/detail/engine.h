@@ -272,7 +272,9 @@ private:
         std::optional<JetwayError> failure;
         call.done = [&](const Outcome& outcome) {
             failure = outcome.error ? outcome.error : outcome.answers.front().envelope.error;
-            if (failure) {
+            if (failure && failure->message == "the caller no longer waits") {
+                failure.reset();  // another handler has got a copy of the request, and is joining
+            } else if (failure) {
                 failed.raise();
             }
         };
