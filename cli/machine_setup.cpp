@@ -335,8 +335,14 @@ base::Result<void> check_writable(const std::string& folder) {
 
 base::Error setup_differs(const std::string& file, const std::string& option,
                           const std::string& key) {
+    const std::string further =
+        key == "names"
+            ? ". The usual value is {listen: [\"127.0.0.1:53\"]}. Then run `jetway names " + file +
+                  " --apply`"
+            : "";
     return {"EEXIST", "this machine is set up already, but not with " + option + ", and " + file +
-                          " stays as it is. Change `" + key + "` there, and reload the router"};
+                          " stays as it is. Change `" + key + "` there, and reload the router" +
+                          further};
 }
 
 base::Result<void> check_same_setup(const SetupOptions& options,

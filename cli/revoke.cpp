@@ -134,7 +134,12 @@ base::Result<void> settle_decisions(client::Client& router, const MeshFacts& bef
 
 int revoke_machine(const RevokeOptions& options) {
     if (const base::Result<void> valid = enrollment::check_machine_name(options.name); !valid) {
-        return fail_setup(valid.error());
+        base::Error why = valid.error();
+        if (options.name.find('*') != std::string::npos) {
+            why.detail +=
+                ". To revoke all machines of a token, see --lock-out in `jetway tokens --help`";
+        }
+        return fail_setup(why);
     }
     int exit_code = exit_yes;
     const std::optional<CaPlace> ca = find_ca(options.certs, options.file, exit_code);

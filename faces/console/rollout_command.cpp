@@ -179,7 +179,7 @@ private:
             host.fail("rollout of " + options_.service,
                       {"no-instance",
                        "a rollout needs 1 to 7 other versions that share the callers "
-                       "now: see jetway lookup " +
+                       "now: give the old instances a --version, and see jetway lookup " +
                            options_.service});
             return;
         }

@@ -32,7 +32,26 @@ struct View {
     std::function<base::Result<void>(envelope::Json& args, WallTime now)> prepare{};
     // Optional: the code to finish with.
     std::function<std::string_view(const envelope::Json& answer)> code{};
+    std::string warning{};  // optional: shown with the answer
+    // Optional: the split that the request sets. Its versions are then looked up.
+    services::Split split{};
 };
+
+// A version without an instance leaves its callers to the others, so a rollback to it does nothing.
+void warn_of_missing_versions(Host& host, const services::Split& split, const Json& lookup) {
+    const Json& instances = list_at(lookup, "instances");
+    for (const services::Split::Part& part : split.parts()) {
+        const auto has_it = [&](const Json& one) {
+            return text_at(one, "version") == part.version;
+        };
+        if (part.weight > 0 && !instances.empty() &&
+            std::none_of(instances.begin(), instances.end(), has_it)) {
+            host.complain("split",
+                          {"warning", "no instance that is up has the version " + part.version +
+                                          ", so other instances get its callers"});
+        }
+    }
+}
 
 class ViewCommand final : public Command {
 public:
@@ -49,16 +68,31 @@ public:
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
+        if (is_looking_up_) {
+            warn_of_missing_versions(host, view_.split, answer ? *answer : Json::object());
+            return host.finish();
+        }
         if (!answer) {
             host.fail(view_.request + " of router@" + host.machine(), answer.error());
             return;
         }
         host.print(view_.json ? json_line(*answer) + "\n" : view_.text(*answer, host.colour()));
+        if (!view_.warning.empty()) {
+            host.complain(view_.request, {"warning", view_.warning});
+        }
+        if (!view_.split.empty()) {
+            is_looking_up_ = true;
+            host.ask({.name = "lookup",
+                      .args = {{"service", text_at(view_.args, "service")}},
+                      .machine = host.machine()});
+            return;
+        }
         host.finish(view_.code ? view_.code(*answer) : std::string_view());
     }
 
 private:
     View view_;
+    bool is_looking_up_ = false;
 };
 
 Made make_view(View view) {
@@ -126,13 +160,18 @@ Made make_request(const RequestKind& kind, const Words& words) {
         args[name] = value;
     }
     const auto text = texts.find(kind.name);
+    const bool lacks_scheme =
+        kind.name == "register" && request.text("address").find("://") == std::string::npos;
     return make_view({.request = std::string(kind.name),
                       .args = std::move(args),
                       .text = text == texts.end() ? answer_text : text->second,
                       .json = words.has("--json"),
                       .code = [](const Json& answer) -> std::string_view {
                           return text_at(answer, "outcome") == "refused" ? "refused" : "";
-                      }});
+                      },
+                      .warning = lacks_scheme ? "an address without a scheme means a 9P server: "
+                                                "write tcp:// or http:// for others"
+                                              : ""});
 }
 
 std::string upper(std::string_view text) {
@@ -232,6 +271,7 @@ Made make_graph(const Words& words) {
 }
 
 Made make_policy(const Words& words) {
+    services::Split split;
     Json args = Json::object();
     if (!words.plain.empty()) {
         args["service"] = words.word(0);
@@ -242,17 +282,18 @@ Made make_policy(const Words& words) {
             text += (i > 1 ? " " : "") + words.plain[i];
         }
         // Only the router knows whether the service is a pool.
-        if (const auto policy =
-                services::parse_policy(text, {.kind = services::Policy::Kind::pool});
-            !policy) {
+        const auto policy = services::parse_policy(text, {.kind = services::Policy::Kind::pool});
+        if (!policy) {
             return usage(policy.error().detail);
         }
+        split = policy->split;
         args["policy"] = std::move(text);
     }
     return make_view({.request = "policy",
                       .args = std::move(args),
                       .text = policies_text,
-                      .json = words.has("--json")});
+                      .json = words.has("--json"),
+                      .split = std::move(split)});
 }
 
 Made make_decisions(const Words& words) {

@@ -124,7 +124,7 @@ const std::vector<RequestKind>& request_kinds() {
                         "9p://HOST:PORT/PATH for a 9P server",
                         true},
                        {"weight", Type::number, "share of the requests, for weighted policies"},
-                       {"version", Type::text, "shown to clients"},
+                       {"version", Type::text, "the version, for split and rollout"},
                        {"capabilities", Type::text, "comma-separated strings"},
                        {"lease", Type::text,
                         "register again within this time, such as 30s, or it is removed"},
