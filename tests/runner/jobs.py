@@ -12,6 +12,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
+CORES = len(os.sched_getaffinity(0))
 
 
 @dataclasses.dataclass
@@ -24,6 +25,8 @@ class Job:
     environment: dict = dataclasses.field(default_factory=dict)
     folder: Path = ROOT
     expected_seconds: float = 0
+    cores: float = 0.5  # how many it keeps busy, on average
+    in_background: bool = False  # it only computes, so it yields to the jobs that have deadlines
     alone: bool = False  # it checks a rate or a latency, so no other job runs beside it
     expected_failures: dict = dataclasses.field(default_factory=dict)  # the reason for each, by the test's name
 
@@ -41,6 +44,12 @@ def in_idle_time(job):
     """The job gets only the CPU time that nothing else wants. Linux may share time between sessions first."""
     script = '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec chrt --idle 0 "$@"'
     return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command])
+
+
+def in_background(job: Job) -> Job:
+    """The job yields to the other tests, but not to the builds that in_idle_time() runs."""
+    script = '[ ! -w /proc/self/autogroup ] || echo 10 >/proc/self/autogroup; exec nice "$@"'
+    return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command], in_background=True)
 
 
 def cpu_seconds_of_ended_children():
@@ -73,11 +82,13 @@ class Running:
             return Outcome(self.job, exit_code, self.log.read().decode(errors="replace"), seconds, cpu_seconds)
 
 
-def next_job(waiting, running, slots):
-    """The job to start now, or None."""
+def next_job(waiting, running, slots, cores=CORES):
+    """The job to start now, or None. Many jobs run at once if they mostly wait."""
     if len(running) >= slots or any(job.alone for job in running):
         return None
+    busy = sum(job.cores for job in running if not job.in_background)
     ready = [job for job in waiting if not (job.alone and running)]
+    ready = [job for job in ready if job.in_background or busy == 0 or busy + job.cores <= cores]
     return max(ready, key=lambda job: (job.alone, job.expected_seconds), default=None)
 
 

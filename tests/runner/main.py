@@ -7,11 +7,10 @@ import subprocess
 import sys
 import time
 
-from jobs import ROOT, in_idle_time, run_jobs
+from durations import Durations
+from jobs import CORES, ROOT, Outcome, in_idle_time, run_jobs
 from parts import BUILDS, DEFAULT, EXTRA, IN_CI, QUICK, SEPARATE_BUILDS
 from report import Report
-
-CORES = len(os.sched_getaffinity(0))
 
 
 def parse_arguments():
@@ -24,7 +23,8 @@ def parse_arguments():
     choice.add_argument("parts", nargs="*", default=[], metavar="PART", help="run only these parts")
     choice.add_argument("--quick", action="store_true", help="the unit tests and a short simulation")
     choice.add_argument("--all", action="store_true", help="all parts, with long outages; takes hours")
-    parser.add_argument("--jobs", type=int, default=min(2 * CORES, 8), help="test files at a time (%(default)s)")
+    parser.add_argument("--jobs", type=int, default=min(5 * CORES, 16), help="the most jobs at a time (%(default)s)")
+    parser.add_argument("--record", action="store_true", help="write each job's time to tests/runner/durations.json")
     parser.add_argument("--no-build", action="store_true", help="install and build nothing first")
     parser.add_argument(
         "--prepare",
@@ -41,7 +41,8 @@ def parse_arguments():
 
 
 class Run:
-    def __init__(self, skip_builds):
+    def __init__(self, skip_builds, records_durations=False):
+        self.durations, self.records_durations = Durations(), records_durations
         self.report = Report(ROOT / "build/test-logs", IN_CI)
         self.tried_builds = set(BUILDS) if skip_builds else set()
         self.test_seconds = 0
@@ -59,10 +60,15 @@ class Run:
         jobs = [job for name, job in SEPARATE_BUILDS.items() if any(name in part.builds for part in parts)]
         run_jobs(map(in_idle_time, jobs), 1, self.report.add)
 
+    def add(self, outcome: Outcome) -> None:
+        self.report.add(outcome)
+        if self.records_durations:
+            self.durations.record(outcome)
+
     def together(self, parts, slots):
         jobs = [job for part in parts if all(map(self.build, part.builds)) for job in part.jobs()]
         began = time.monotonic()
-        run_jobs(jobs, slots, self.report.add)
+        run_jobs(map(self.durations.applied_to, jobs), slots, self.add)
         self.test_seconds += time.monotonic() - began
 
 
@@ -77,7 +83,7 @@ def main():
     installs = not options.no_build and "JETWAY_IN_BUILD_ENV" not in os.environ  # scripts/build-env has installed
     if installs and (code := subprocess.call([ROOT / "scripts/setup", *([] if extra else ["--test"])])):
         return code
-    run = Run(options.no_build)
+    run = Run(options.no_build, options.record)
     if options.prepare:
         run.prepare(default + extra)
         return int(bool(run.report.failed_jobs))

@@ -9,7 +9,7 @@ import tomllib
 from collections.abc import Callable, Iterator
 
 import counts
-from jobs import HERE, ROOT, Job
+from jobs import HERE, ROOT, Job, in_background
 
 IN_CI = os.environ.get("CI", "").lower() in ("true", "1")
 JETWAY = "build/release/cli/jetway"
@@ -19,26 +19,6 @@ LAST_RELEASE = "ef14ef45"
 RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in one mesh with today's
 RELEASED_TESTS = ROOT / "build/released-tests"
 
-# Measured durations in seconds, with four jobs on two cores. They only decide the order.
-LONG_JOBS = {
-    "tests/e2e/test_websocket.py": 117,
-    "tests/e2e/test_calls.py": 104,
-    "tests/faults/test_direct_nat.py": 99,
-    "tests/e2e/test_apply.py": 93,
-    "tests/programs/test_ingress.py": 80,
-    "tests/programs/test_web_page.py": 78,
-    "tests/faults/test_outages.py": 78,
-    "tests/programs/test_programs.py": 63,
-    "tests/e2e/test_admin.py": 56,
-    "tests/clients/test_cpp.py": 54,
-    "tests/ninep/test_replicas.py": 44,
-    "tests/programs/test_http_rules.py": 42,
-    "tests/e2e/test_operations_faults.py": 40,
-    "tests/programs/test_sites.py": 35,
-    "tests/compat/test_surface.py": 33,
-    "tests/clients/test_restarts.py": 33,
-    "clients/python/tests/test_clients.py": 30,
-}
 ALONE = {"tests/attacks/test_all_at_once.py", "tests/faults/test_discovery.py"}  # each fills two cores
 ALONE_IN_LONG_RUN = {
     "tests/e2e/test_operations_faults.py",
@@ -71,6 +51,7 @@ def compat_build(name, script, *arguments):
     return build_job(name, [sys.executable, "-B", f"tests/compat/{script}", *arguments])
 
 
+IMPORTED_PYTHON = ("clients/python/jetway", "clients/conformance", "tests/e2e")
 NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
 # These share no folder with the default parts, so they can be made while those run.
 SEPARATE_BUILDS = {
@@ -84,6 +65,8 @@ BUILDS = {
     "static": build_job("static build", ["cmake", "--build", "--preset", "release", "--target", "jetway_static"]),
     "static-arm64": build_job("static build for arm64", ["scripts/build-arm64", "jetway_static"]),
     "released-tests": compat_build("build of the released tests", "released_tests.py", LAST_RELEASE, RELEASED_TESTS),
+    # Hundreds of short Python processes import these, and none of them writes bytecode.
+    "python": build_job("Python bytecode", [sys.executable, "-m", "compileall", "-q", *IMPORTED_PYTHON]),
     "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
 }
 
@@ -118,7 +101,6 @@ def python_job(folder, pattern="test*.py", limit=60, preset="release", **environ
         counts.python,
         timeout=15 * limit,
         environment={"JETWAY": str(ROOT / "build" / preset / "cli/jetway"), **environment},
-        expected_seconds=LONG_JOBS.get(name, 0),
         alone=name in ALONE or (is_long_run() and name in ALONE_IN_LONG_RUN),
     )
 
@@ -154,8 +136,15 @@ def conformance(root=ROOT):
 
 
 def simulation(seeds, *options):
-    command = ["nice", JETWAY, "sim", "--seeds", str(seeds), *options]
-    return Job("simulator", command, counts.seeds, "seeds", timeout=seeds, expected_seconds=seeds / 4)
+    command = [JETWAY, "sim", "--seeds", str(seeds), *options]
+    return in_background(Job("simulator", command, counts.seeds, "seeds", timeout=2 * seeds))
+
+
+def first_seeds() -> list[Job]:
+    """It takes about 800 seeds until every workload has met every fault."""
+    if IN_CI or is_long_run():
+        return [simulation(2000, "--first", "1", "--require-coverage")]
+    return [simulation(200, "--first", "1")]
 
 
 def sanitizers():
@@ -223,15 +212,15 @@ class Part:
 # These run together.
 DEFAULT = {
     "units": Part(units),
-    "sim": Part(lambda: [simulation(2000 if IN_CI else 800, "--first", "1", "--require-coverage")]),
-    "e2e": Part(lambda: python_files("tests/e2e"), ("release", "js")),
+    "sim": Part(first_seeds),
+    "e2e": Part(lambda: python_files("tests/e2e"), ("release", "js", "python")),
     "ninep": Part(lambda: python_files("tests/ninep")),
     "compat": Part(lambda: python_files("tests/compat"), ("release", "js")),
     "attacks": Part(lambda: python_files("tests/attacks")),
     "faults": Part(lambda: python_files("tests/faults")),
     "programs": Part(lambda: python_files("tests/programs")),
     "clients": Part(clients, ("release", "js")),
-    "conformance": Part(conformance, ("release", "js")),
+    "conformance": Part(conformance, ("release", "js", "python")),
     "runner": Part(lambda: python_files("tests/runner"), ()),
 }
 # These run one after the other.

@@ -247,6 +247,14 @@ class Bookkeeping(WithFolder):
         self.assertIsNone(next_job([short], [alone], 2))
         self.assertIsNone(next_job([short], [short, long], 2))
 
+    def test_jobs_that_wait_fill_the_time_that_busy_jobs_leave(self):
+        busy, waits = Job("busy", [], expected_seconds=9, cores=0.9), Job("waits", [], cores=0.1)
+        background = Job("background", [], cores=2, in_background=True)
+        self.assertIs(next_job([busy, waits], [busy, background], 9, cores=2), busy)
+        self.assertIs(next_job([busy, waits], [busy, busy], 9, cores=2), waits)
+        self.assertIsNone(next_job([busy], [busy, busy], 9, cores=2))
+        self.assertIs(next_job([busy], [], 9, cores=0.5), busy)
+
     def test_the_summary_repeats_the_first_failed_assertion(self):
         report = Report(self.folder, in_ci=False)
         output = "log\nFAILED test_a\nTraceback (most recent call last):\n  here\nKeyError: 1\n0 passed, 1 failed\n"
