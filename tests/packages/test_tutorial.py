@@ -1,4 +1,4 @@
-"""Pastes the commands of docs/tutorial.md into three installed machines, and compares what they print with the page."""
+"""Pastes the commands of the tutorials and the README into installed machines, and compares what they print."""
 
 import re
 import subprocess
@@ -7,13 +7,21 @@ import unittest
 from internet import Internet
 from system import ROOT, System, jetway_packages, libraries_of, router_package, until
 
-# The systems have no network for apt, so they get what the tutorial installs beforehand.
-PACKAGES = {"hub": [], "store": ["postgresql", "postgresql-client"], "app": ["postgresql", "postgresql-client"]}
+POSTGRES = ["postgresql", "postgresql-client"]
+# The README's first examples take this mesh for granted.
+JOINED = [
+    *((name, "sudo apt-get install --yes ./jetway_*.deb", "...") for name in ("hub", "store", "app", "rented")),
+    ("hub", "sudo jetway init --address 198.51.100.1:9001", "..."),
+    ("hub", "sudo jetway invite store", "..."),
+    ("store", "sudo jetway join TOKEN", "..."),
+    ("hub", "sudo jetway invite app", "..."),
+    ("app", "sudo jetway join TOKEN --names", "..."),
+]
 
 
-def steps():
+def steps(page):
     """Yields the machine, the command and the output of each step."""
-    for block in re.findall(r"^```console\n(.*?)^```", (ROOT / "docs/tutorial.md").read_text(), re.M | re.S):
+    for block in re.findall(r"^```console\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S):
         yield from re.findall(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", block, re.M)
 
 
@@ -25,19 +33,23 @@ def pattern_of(output):
 
 
 class Tutorial(unittest.TestCase):
-    def setUp(self):
-        package = router_package(jetway_packages())
+    def start_systems(self, **installed):
+        """The systems have no network for apt, so they get what the page installs beforehand."""
+        packages = jetway_packages()
+        package = router_package(packages)
         internet = Internet()
         self.addCleanup(internet.close)
         self.systems = {}
-        for number, (name, programs) in enumerate(PACKAGES.items(), 1):
+        for number, (name, programs) in enumerate(installed.items(), 1):
             system = self.systems[name] = System("systemd", "sudo", *programs, *libraries_of(package), name=name)
             self.addCleanup(system.close)
             internet.connect(system.pid, number, behind_nat=name != "hub")
             system.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
             system.write("/etc/resolv.conf", "nameserver 127.0.0.99\n")  # a server that knows nothing
             system.write("/etc/sudoers.d/user", "user ALL=(ALL) NOPASSWD: ALL\n")
-            system.shell(f"useradd --create-home user; install --owner user {system.copy(package)[0]} /home/user")
+            system.run("useradd", "--create-home", "user")
+            wanted = [path for path in packages if path == package or path.name.startswith("python3")]
+            system.run("install", "--owner", "user", *system.copy(*wanted), "/home/user")
 
     def paste(self, machine, command):
         return subprocess.run([*self.systems[machine].inside, "runuser", "--login", "user", "--command", command],
@@ -59,14 +71,32 @@ class Tutorial(unittest.TestCase):
             self.assertEqual(tries[-1].returncode, 0, f"{command}: {tries[-1].stdout}")
         return tries[-1].stdout
 
-    def test_each_command_prints_what_the_page_shows(self):
+    def follow(self, all_steps, count_min):
         token = ""
-        self.assertGreater(len(list(steps())), 25)
-        for machine, command, shown in steps():
+        self.assertGreaterEqual(len(all_steps), count_min)
+        for machine, command, shown in all_steps:
             # News cross the mesh faster than a reader types, but not faster than this test.
-            is_repeatable = not command.startswith(("sudo", "echo"))
-            output = self.check_step(machine, command.replace("TOKEN", token), shown, 40 if is_repeatable else 0)
-            token = output.split()[-1] if "invite" in command else token
+            is_repeatable = not command.startswith(("sudo", "echo", "JETWAY")) and not command.endswith("&")
+            output = self.check_step(machine, re.sub(r"\bTOKEN", token, command), shown, 40 if is_repeatable else 0)
+            token = re.search(r"jetway join (\S+)", output)[1] if "invite" in command else token
+
+    def test_the_database_tutorial(self):
+        self.start_systems(hub=[], store=POSTGRES, app=POSTGRES)
+        self.follow(list(steps("docs/tutorial.md")), 26)
+
+    def test_the_farm_tutorial(self):
+        page = "docs/tutorial-farm.md"
+        self.start_systems(**dict.fromkeys(("hub", "spot", "steady"), ("python3-msgpack",)))
+        for name, text in re.findall(r"^```\w+\n# (\S+)\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S):
+            for system in self.systems.values():
+                system.write(f"/home/user/{name}", text)
+        self.follow(list(steps(page)), 13)
+
+    def test_the_first_screen_of_the_readme(self):
+        self.start_systems(hub=[], store=POSTGRES, app=POSTGRES, rented=[])
+        *before, send, result = steps("README.md")
+        is_attached = ("app", "jetway explain archive >/dev/null && echo yes", "yes")
+        self.follow([*JOINED, *before, is_attached, send, result], len(JOINED) + 9)
 
 
 if __name__ == "__main__":
