@@ -110,8 +110,8 @@ private:
     std::vector<KnownMachine> postponed_;  // chosen neighbours whose dial has waited for `growth_`
     base::Instant postponed_at_{};
     std::optional<base::Instant> handshaking_since_;  // without a break
-    bool has_lost_machines_ = false;  // in `machines_`
-    bool is_cut_off_ = false;         // all links are suspect
+    bool has_lost_machines_ = false;                  // in `machines_`
+    bool is_cut_off_ = false;                         // all links are suspect
     std::optional<std::uint64_t> mesh_version_;
     Contacts contacts_;
     Dialable dialable_;
