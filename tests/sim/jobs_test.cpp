@@ -168,6 +168,20 @@ TEST_SUITE("sim.jobs") {
         CHECK(farm.at(gpu).calls().jobs().answers().all().empty());
     }
 
+    TEST_CASE("an answer that is repeated during a power loss of its receiver is marked") {
+        for (std::uint64_t run = 0; run < 4 * variants; ++run) {
+            CAPTURE(run);
+            Farm farm(run % variants);
+            farm.submit(seconds(1));
+            REQUIRE(farm.reaches([&] { return farm.outcomes.contains(2); }, seconds(5)));
+            farm.world.crash(store, true);
+            farm.pass(seconds(5 + 4 * (run / variants)));
+            farm.world.start(store, 2'000);
+            farm.pass(seconds(60));
+            CHECK(farm.marked == farm.outcomes[2].size() - 1);
+        }
+    }
+
     TEST_CASE("jobs outlast a crash of their worker's router, also if they end meanwhile") {
         for (std::uint64_t variant = 0; variant < variants; ++variant) {
             CAPTURE(variant);
