@@ -231,6 +231,7 @@ class Production:
         for name, system in self.systems.items():
             log = system.run("journalctl", "--output", "short-monotonic", check=False).stdout
             (folder / f"{name}.log").write_text(log)
+            (folder / f"{name}.streams").write_text(system.run("jetway", "streams", check=False).stdout)
             if (journal := system.root / "var/log/rehearsal").exists():
                 shutil.copy(journal, folder / f"{name}.calls")
 
