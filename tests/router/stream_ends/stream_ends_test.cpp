@@ -140,7 +140,7 @@ TEST_SUITE("router.stream_ends") {
         const auto answer =
             mesh.world.host(0).router->ask(asking("streams", {}), root(), mesh.world.now());
         const nlohmann::json rows = nlohmann::json::from_msgpack(*answer)["streams"];
-        CHECK(row(rows, "state", "finished")["service"] == "");
+        CHECK(row(rows, "state", "finished")["service"] == "web");
     }
 
     TEST_CASE("the caller hears of a refusal if no instance is left, or if it has sent too much") {
