@@ -137,7 +137,7 @@ def conformance(root=ROOT):
 
 def simulation(seeds, *options):
     command = [JETWAY, "sim", "--seeds", str(seeds), *options]
-    return in_background(Job("simulator", command, counts.seeds, "seeds", timeout=2 * seeds))
+    return in_background(Job("simulator", command, counts.seeds, "seeds", timeout=HOUR + seeds))
 
 
 def first_seeds() -> list[Job]:
