@@ -215,7 +215,10 @@ base::Result<enrollment::Invitation> CaFolder::invitation_of(const std::string& 
         return base::Error{"forbidden", "the issuer doesn't know this token"};
     }
     const base::Result<std::string> text = io::read_regular_file(file, ca_file_bytes_max);
-    auto found = text ? enrollment::parse_invitation(base::plain_text(*text)) : text.error();
+    if (!text) {
+        return text.error();
+    }
+    auto found = enrollment::parse_invitation(base::plain_text(*text));
     // A fleet's token, and any from before 0.3.0, must survive a move of the issuer.
     if (found && found->uses == 1) {
         found->is_restored = is_restored_file(file);
