@@ -23,7 +23,7 @@ def parse_arguments():
     choice.add_argument("parts", nargs="*", default=[], metavar="PART", help="run only these parts")
     choice.add_argument("--quick", action="store_true", help="the unit tests and a short simulation")
     choice.add_argument("--all", action="store_true", help="all parts, with long outages; takes hours")
-    parser.add_argument("--jobs", type=int, default=min(3 * CORES + 1, 12), help="the most jobs at a time (%(default)s)")
+    parser.add_argument("--jobs", type=int, default=min(3 * CORES + 1, 12), help="most jobs at a time (%(default)s)")
     parser.add_argument("--record", action="store_true", help="write each job's time to tests/runner/durations.json")
     parser.add_argument("--no-build", action="store_true", help="install and build nothing first")
     parser.add_argument(
