@@ -87,7 +87,7 @@ struct Stream {
     };
     std::unique_ptr<PendingReset> pending_reset{};
 
-    // What the stream was for. It is set when the program leaves, and only shown.
+    // `jetway streams` shows this service and owner after the program has left.
     struct Label {
         std::string service;
         std::string owner;
