@@ -81,8 +81,12 @@ std::string frontend_socket(const Folder& folder, std::string_view service) {
     return folder.path + "/" + std::to_string(services::instance_id("frontend", service));
 }
 
-HaproxyConfig service_proxy_config(const Services& services, const Folder& folder) {
+HaproxyConfig service_proxy_config(const Services& services, const Folder& folder,
+                                   std::uint64_t generation) {
     ConfigWriter writer(folder);
+    if (generation > 0) {
+        writer.add("    # generation " + std::to_string(generation) + "\n");
+    }
     writer.add(proxy_defaults);
     writer.add(shared_sections());
     for (const auto& [name, service] : services) {

@@ -18,7 +18,9 @@ constexpr std::string_view instance_field = "x-jetway-instance";
 // Where HAProxy takes the connections for a service.
 std::string frontend_socket(const Folder& folder, std::string_view service);
 
-// `services` has those that the rules of others lead to, too.
-HaproxyConfig service_proxy_config(const Services& services, const Folder& folder);
+// `services` has those that the rules of others lead to, too. A new `generation` makes HAProxy
+// reload, which retires all its connections to instances.
+HaproxyConfig service_proxy_config(const Services& services, const Folder& folder,
+                                   std::uint64_t generation = 0);
 
 }  // namespace jetway::ingress

@@ -51,6 +51,7 @@ public:
         std::vector<std::uint64_t> tried{};    // instances; the last one is in use
         std::shared_ptr<const void> chosen{};  // see ChosenInstance
         bool awaits_route = false;             // its machine has had none since it was chosen
+        bool is_substitute = false;            // the target has named another instance as its first
     };
 
     StreamEnd(Owner& owner, streams::Handler* program) : owner_(owner), program_(program) {}

@@ -109,6 +109,7 @@ base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attemp
         };
         const bool has_first = !target.first.empty() && attempts.tried.empty();
         base::Result<ChosenInstance> instance = choose_among(has_first ? target.first : target.to);
+        attempts.is_substitute |= !target.first.empty() && (!has_first || !instance);
         if (!instance && has_first) {
             instance = choose_among(target.to);
         }
@@ -139,6 +140,16 @@ base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attemp
         }
     }
     return opened;
+}
+
+std::vector<std::uint64_t> StreamEnds::substitutes() const {
+    std::vector<std::uint64_t> instances;
+    for (const auto& [stream, end] : ends_) {
+        if (const auto& attempts = end->record.attempts; attempts && attempts->is_substitute) {
+            instances.push_back(attempts->tried.back());
+        }
+    }
+    return instances;
 }
 
 // True if the chosen instance has no sound route, and another one has.
@@ -425,6 +436,7 @@ bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repe
     } else if (can_repeat && why.code == "no-route" && has_better_instance(end)) {
         attempts = end.record.attempts;
         attempts->target.is_direct = true;
+        attempts->is_substitute |= !attempts->target.first.empty();
         attempts->target.first.clear();
         attempts->tried.pop_back();  // no instance has failed, so this is no retry
     }

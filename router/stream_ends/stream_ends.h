@@ -98,6 +98,8 @@ public:
     // The use of one of the transport's streams; nullptr if it is gone for its program.
     const StreamUse* use_of(streams::StreamId stream) const;
     std::vector<const StreamUse*> uses() const;
+    // The IDs of the instances that have a stream in place of its StreamTarget::first.
+    std::vector<std::uint64_t> substitutes() const;
     std::vector<streams::Streams::View> list() const;
     ProcessFigures::Streams figures() const;
     // True if something has happened that the next turn must see.

@@ -1,13 +1,16 @@
 """HTTP rules between services, with curl and nginx on three machines: docs/http-rules.md."""
 
 import contextlib
+import http.server
 import json
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from square import BINARY, time_limit, until
 from web_mesh import BROKEN, GOOD, OTHER, PROXIED, SILENT, WebMesh, service
@@ -184,6 +187,40 @@ class Failures(WebMesh):
         self.start(2)
         self.world.stack.close()  # the silent server, and the router hasn't noticed
         self.assertEqual(self.curl(WEB, "--data", "x"), {"c:8001": 1})
+
+
+class Substitutes(WebMesh):
+    """The router leads a refused connection to another instance, but HAProxy keeps it for the one that refused."""
+
+    PORT = 8900
+
+    def serve(self, machine, may_answer):
+        class Page(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_GET(self):  # noqa: N802
+                may_answer.wait(50)
+                self.wfile.write(f"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{machine}\n".encode())
+        server = self.inside(machine, lambda: http.server.ThreadingHTTPServer(("127.0.0.1", self.PORT), Page))
+        self.world.in_background(self.enterContext(server).serve_forever)
+        self.addCleanup(server.shutdown)
+
+    def test_a_drained_substitute_gets_no_more_requests(self):
+        may_answer, pool = threading.Event(), self.enterContext(ThreadPoolExecutor())
+        self.write(b=service(self.PORT, more="timeout: 50s, check: {interval: 1h, healthy: 1}"), c=service(self.PORT))
+        self.serve("c", may_answer)
+        with self.inside("b", lambda: socket.create_server(("127.0.0.1", self.PORT))):
+            self.start(2)
+        refused = pool.submit(self.curl, WEB)
+        self.has(1)
+        self.serve("b", may_answer)
+        self.has(2)
+        may_answer.set()
+        self.assertEqual(refused.result(), {"c": 1})
+        drain = pool.submit(self.jetway, "drain", "web", "--timeout", "40s", at="c")
+        self.has(1)
+        self.assertEqual(self.curl(WEB, times=5), {"b": 5})
+        drain.result()
 
 
 class Rollouts(WebMesh):

@@ -218,8 +218,22 @@ base::Result<ingress::Service> ServiceProxy::describe(const std::string& name) {
              .is_ejected =
                  entry->connecting->breakers.is_open(offer.reach->id, carriers_.loop().now())});
         ingress::set_tls(service.instances.back(), offer.reach->address);
+        if (!service.instances.back().is_ejected) {
+            usable_instances_.insert(offer.reach->id);
+        }
     }
     return service;
+}
+
+// If an instance refuses a connection, the router leads it to a substitute. HAProxy doesn't know
+// that, so it would go on using the connection after the substitute has been drained or ejected.
+bool ServiceProxy::has_substitute_left(const std::set<std::uint64_t>& usable_before) {
+    const auto has_left = [&](std::uint64_t instance) {
+        return usable_before.contains(instance) && !usable_instances_.contains(instance);
+    };
+    return !std::ranges::includes(usable_instances_, usable_before) &&
+           std::ranges::any_of(carriers_.router().stream_ends(carriers_.loop().now()).substitutes(),
+                               has_left);
 }
 
 void ServiceProxy::update() {
@@ -254,6 +268,7 @@ void ServiceProxy::update() {
         way.needed_at = std::min(way.needed_at, now);
     }
     wanted_.clear();
+    const std::set<std::uint64_t> usable_before = std::exchange(usable_instances_, {});
     for (const std::string& name : names) {
         base::Result<ingress::Service> service = describe(name);
         if (!service) {
@@ -263,6 +278,9 @@ void ServiceProxy::update() {
             timer_.set(now + ejection_check_interval);
         }
         wanted_.emplace(name, std::move(*service));
+    }
+    if (has_substitute_left(usable_before)) {
+        ++generation_;
     }
     for (auto& [service, on_ready] : std::exchange(waiting_, {})) {
         if (is_applied(service)) {
@@ -274,7 +292,7 @@ void ServiceProxy::update() {
     if (!is_applying_ && applied_ != wanted_) {
         is_applying_ = true;
         haproxy_->apply(
-            ingress::service_proxy_config(wanted_, folder_),
+            ingress::service_proxy_config(wanted_, folder_, generation_),
             [this, services = wanted_](const auto& done) { on_applied(done, services); });
     }
 }

@@ -75,6 +75,7 @@ private:
     base::Result<void> prepare();
     base::Result<ingress::Service> describe(const std::string& name);
     base::Result<std::string> open_way(const std::string& instance, StreamTarget target);
+    bool has_substitute_left(const std::set<std::uint64_t>& usable_before);
     bool is_applied(const std::string& service) const;
     void on_applied(const base::Result<haproxy::Control::Change>& done, ingress::Services services);
     void give_up(const base::Error& why);
@@ -85,6 +86,8 @@ private:
     ingress::Folder folder_;
     std::set<std::string> active_;  // services that callers have asked for
     ingress::Services wanted_;
+    std::set<std::uint64_t> usable_instances_;  // the IDs of those in `wanted_` that aren't ejected
+    std::uint64_t generation_ = 0;              // see ingress::service_proxy_config()
     std::optional<ingress::Services> applied_;
     std::uint64_t computed_ = 0;  // of the route table, as `wanted_` has it
     bool is_applying_ = false;
