@@ -36,7 +36,7 @@ void AnswerWatch::on_delivered(const envelope::EnvelopeView& view, base::Instant
         terminal_ = 0;
         return;
     }
-    if (view.source != destination_ || view.destination != source_) {
+    if (!is_way_back(view.source, view.destination)) {
         return;
     }
     if (view.is_answer() != is_answer_) {

@@ -33,6 +33,10 @@ public:
                base::Duration took, base::Instant now);
     // True if on_delivered() wants the envelopes that are delivered to this service.
     bool watches(terminal::TerminalId terminal) const { return terminal == terminal_; }
+    // A quick test before on_delivered(), which ignores all other envelopes.
+    bool is_way_back(std::string_view source, std::string_view destination) const {
+        return base::is_same_text(source, destination_) && base::is_same_text(destination, source_);
+    }
     void on_delivered(const envelope::EnvelopeView& view, base::Instant now);
 
     std::uint64_t found() const { return found_; }

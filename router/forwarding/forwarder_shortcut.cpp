@@ -215,7 +215,8 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
     connections_.list_for_write(taker);
     taker.forwarding.last_envelope = now;
     taker.forwarding.open_requests.on_delivered(view);
-    if (answer_watch_.watches(taker.terminal.id())) {
+    if (answer_watch_.watches(taker.terminal.id()) &&
+        answer_watch_.is_way_back(source, view.destination)) {
         answer_watch_.on_delivered(with_source(view, source), now);
     }
     ++taker.forwarding.envelopes_out;

@@ -72,9 +72,15 @@ void ConnectionLimits::on_bytes(Connection& connection, base::Instant now) {
     const bool greeted = connection.terminal.state() != terminal::State::opened;
     const std::size_t unfinished = connection.terminal.unfinished() + connection.reassembling;
     const std::size_t counted = greeted && unfinished < small ? 0 : unfinished;
-    if (counted == connection.unfinished) {
-        return;
+    if (counted != connection.unfinished) {
+        limit_unfinished(connection, counted, now);
     }
+}
+
+// This and limit_unread() are rare. Inlined, they would cost each read and write their stack frame.
+[[gnu::noinline]] void ConnectionLimits::limit_unfinished(Connection& connection,
+                                                          std::size_t counted, base::Instant now) {
+    const bool greeted = connection.terminal.state() != terminal::State::opened;
     connection.unfinished = counted;
     const std::size_t most =
         greeted ? most_frames * options_.terminal.max_frame : most_before_hello;
@@ -93,9 +99,13 @@ void ConnectionLimits::on_bytes(Connection& connection, base::Instant now) {
 void ConnectionLimits::on_output(Connection& connection, base::Instant now) {
     const std::size_t waiting = connection.terminal.output().size();
     const std::size_t counted = waiting < small ? 0 : waiting;
-    if (counted == connection.unread || connection.terminal.is_router()) {
-        return;
+    if (counted != connection.unread && !connection.terminal.is_router()) {
+        limit_unread(connection, counted, now);
     }
+}
+
+[[gnu::noinline]] void ConnectionLimits::limit_unread(Connection& connection, std::size_t counted,
+                                                      base::Instant now) {
     Connection* slowest = count_unread(connection, counted);
     // A queue may have become shorter since it was counted. So it is counted again before its
     // connection is closed.

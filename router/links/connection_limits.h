@@ -72,6 +72,8 @@ private:
     void refuse(Connection& connection, const std::string& limit, const std::string& why,
                 base::Instant now);
     bool knows(const std::string& machine) const;
+    void limit_unfinished(Connection& connection, std::size_t counted, base::Instant now);
+    void limit_unread(Connection& connection, std::size_t counted, base::Instant now);
     Connection* count_unread(Connection& connection, std::size_t bytes);
 
     const Options& options_;
