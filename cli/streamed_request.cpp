@@ -97,10 +97,11 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
 
     fields.stream = dialler.ticket();
     const std::uint64_t id = client.ask(fields, deadline, [&](const auto& answer) {
-        if (!answer) {
+        // With this error, another handler has got a copy of the request, and is joining.
+        if (!answer && !answer.error().detail.ends_with("the caller no longer waits")) {
             refusal = answer.error();
         }
-        return answer.has_value();
+        return !refusal;
     });
     const CancelOnSignal cancel(client, [&] { client.cancel_handler(destination, id); });
     const transport::DataStream& stream = *call->stream;

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import unittest
 
+import plain
 from access_mesh import AccessMesh
 from harness import BINARY, ROOT, SANITIZED, SLOW, needs_topology, run_jetway, time_limit, until
 
@@ -186,6 +187,15 @@ class Streams(Calls):
         self.addCleanup(os.close, theirs)
         self.request("--stream", "mirror", stderr=theirs).communicate(bytes(2048), timeout=10 * SLOW)
         self.assertRegex(os.read(ours, 1000), rb"sent 2.* KiB .*received 2.* KiB")
+
+    def test_the_error_of_a_second_handler_does_not_end_the_call(self):
+        class Handler(plain.Client):
+            def _write(self, kind, body, *deadline):
+                super()._write(kind, {**body, "calls": True} if kind == plain.HELLO else body, *deadline)
+        handler = self.enterContext(contextlib.closing(Handler(self.a.socket, ["twice"], timeout=10 * SLOW)))
+        call = self.request("--stream", "twice", "x", "--timeout", "4s")
+        handler.reply(handler.receive(), error={"code": "cancelled", "message": "the caller no longer waits"})
+        self.assertEqual(call.wait(10 * SLOW), 5)  # the first handler never joins, so the timeout ends it
 
     def test_services_that_take_no_streams_say_so(self):
         self.world.serve(self.c, "old")
