@@ -149,7 +149,8 @@ int init_mesh(const InitOptions& options) {
         return fail_setup(done.error());
     }
     print("Wrote " + machine.file + ". " + name + " is the first machine, and has the CA.\n" +
-          "Back up " + io::folder_of(machine.certificates_folder()) + " and " + machine.file +
+          "Back up " + io::folder_of(machine.certificates_folder()) + " and " +
+          (is_packaged(machine.file) ? io::folder_of(machine.file) : machine.file) +
           ", and keep the backup secret.\n");
     const int exit_code = start_router(options.setup, name, false);
     const std::string with_file = is_packaged(machine.file) ? "" : " --file " + machine.file;

@@ -39,7 +39,6 @@ IssuerFolder::IssuerFolder(config::MachineConfig machine, std::string file)
       members_(daemon::CaFolder(path_), revocations_) {}
 
 base::Result<io::FileLock> IssuerFolder::begin_change(const client::Client& router) {
-    constexpr std::size_t copy_bytes_max = std::size_t{256} << 20U;
     const std::string& issuer = machine_.security.issuer;
     if (router.machine_id() != issuer) {
         return base::Error{"usage", "this command needs the router of " + issuer +
@@ -47,7 +46,17 @@ base::Result<io::FileLock> IssuerFolder::begin_change(const client::Client& rout
                                         ": name it with --socket"};
     }
     base::Result<io::FileLock> lock = files().lock(std::chrono::minutes(2));
-    auto all = lock ? files().revocations() : lock.error();
+    if (const base::Result<void> read = lock ? read_revocations() : lock.error(); !read) {
+        return read.error();
+    }
+    members_.list();
+    return lock;
+}
+
+base::Result<void> IssuerFolder::read_revocations() {
+    constexpr std::size_t copy_bytes_max = std::size_t{256} << 20U;
+    const std::string& issuer = machine_.security.issuer;
+    auto all = files().revocations();
     if (!all) {
         return all.error();
     }
@@ -62,8 +71,7 @@ base::Result<io::FileLock> IssuerFolder::begin_change(const client::Client& rout
     for (const envelope::Revocation& revocation : *all) {
         revocations_.restore(revocation);
     }
-    members_.list();
-    return lock;
+    return {};
 }
 
 enrollment::Facts IssuerFolder::facts() {

@@ -20,6 +20,8 @@ public:
     // Reads the revocations, and keeps the router from issuing until the lock ends. `router` must be
     // the issuer's, because only then it knows a new revocation before it issues again.
     base::Result<io::FileLock> begin_change(const client::Client& router);
+    // Lets facts() know the revocations, for a command that changes nothing.
+    base::Result<void> read_revocations();
 
     const std::string& path() const { return path_; }
     const config::MachineConfig& machine() const { return machine_; }

@@ -74,6 +74,7 @@ void complain(std::string_view line) {
 ExitCode fail(const std::string& about, const base::Error& error) {
     const bool has_advice =
         error.detail.find("jetway ") != std::string::npos ||
+        (error.code == "no-instance" && about.starts_with("undrain ")) ||
         (error.code == "timeout" && error.detail.find("the service") != std::string::npos);
     const std::string_view hint = has_advice ? std::string_view() : advice(error.code);
     complain(about + ": " + error.code + (error.detail.empty() ? "" : ": " + error.detail) +

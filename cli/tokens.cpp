@@ -41,11 +41,17 @@ const char* token_state(const enrollment::Invitation& invitation) {
     return invitation.is_restored ? "restored" : "open";
 }
 
-int list_tokens(const daemon::CaFolder& folder, bool as_json, bool colour) {
+int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
     int exit_code = exit_yes;
+    if (const base::Result<void> read = folder.read_revocations(); !read) {
+        complain("warning: " + read.error().detail);
+    }
+    const enrollment::Facts facts = folder.facts();
     std::map<std::pair<std::string, std::string>, enrollment::Invitation> by_name;
-    for (const std::string& token : folder.tokens()) {
-        if (const auto invitation = folder.invitation_of(token)) {
+    for (const std::string& token : folder.files().tokens()) {
+        if (auto invitation = folder.files().invitation_of(token)) {
+            // After a restore, only the revocation tells of a lock-out.
+            invitation->is_cancelled |= facts.key_revoked_before(token) > 0;
             by_name.emplace(std::pair(invitation->name, token), *invitation);
         } else {
             complain("the token " + short_token_id(token) +
@@ -225,6 +231,10 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
     }
     print("The token " + short_token_id(*token) +
           " is cancelled, and all certificates with its ID are revoked.\n");
+    if (const auto invitation = folder->files().invitation_of(*token);
+        invitation && invitation->is_ephemeral) {
+        print("That includes its ephemeral members, whose names the issuer doesn't record.\n");
+    }
     if (const std::vector<std::string> others = unrecorded_members(*token, *folder);
         !others.empty()) {
         complain(
@@ -246,7 +256,7 @@ int run_tokens(const TokensOptions& options, bool colour) {
         return exit_code;
     }
     if (!options.cancelled) {
-        return list_tokens(folder->files(), options.json, colour);
+        return list_tokens(*folder, options.json, colour);
     }
     const base::Result<std::string> token = find_token_id(*options.cancelled, *folder);
     if (const auto done = token ? cancel_invitation(*token, folder->files()) : token.error();

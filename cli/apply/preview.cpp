@@ -163,6 +163,15 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
             warn_unless_matched(pattern, kind, names, warnings);
         }
     };
+    // A pool is often defined before its first worker runs.
+    for (const auto& [service, policy] : file.policies) {
+        if (policy.kind == services::Policy::Kind::pool &&
+            std::ranges::find(services, service) == services.end() &&
+            !base::near_miss(service, {services.begin(), services.end()})) {
+            checked.emplace(service, "service");
+            warnings.push_back("the pool `" + service + "` has no worker yet");
+        }
+    }
     std::vector<std::string> patterns;
     for (const envelope::AccessRule& rule : file.access) {
         check(rule.service, "service", services);

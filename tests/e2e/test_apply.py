@@ -58,6 +58,9 @@ class Applying(AppliedMesh):
                       "store has an instance of db, which will get no more calls",
                       "the rule for `d*` has no effect, because `*` comes first"):
             self.assertIn(words, done.stderr)
+        done = self.apply("access: {render: {}}\nservices: [{name: render, policy: pool}]", "--dry-run")
+        self.assertIn("the pool `render` has no worker yet", done.stderr)
+        self.assertNotIn("matches no", done.stderr)
         self.assertEqual(self.state("hub")["serial"], 0)
         self.assertEqual([path.name for path in self.certs("hub").glob("mesh*")], [])
 

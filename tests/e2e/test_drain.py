@@ -125,7 +125,9 @@ class Drain(TestCase):
         self.assertEqual(self.routers["a"].client().request("web@a", 1).data, [1, "a"])
         self.assertEqual(self.drain("a", "web", "--undo").returncode, 0)
         until(lambda: self.health("b", "a") == {"up"}, what="up at b")
-        self.assertEqual(self.drain("a", "web", "--undo").returncode, 1)
+        again = self.drain("a", "web", "--undo")
+        self.assertEqual(again.returncode, 1)
+        self.assertNotIn("no program offers it", again.stderr)
         self.assertEqual(self.drain("a", "nothing").returncode, 1)
         self.assertEqual(self.drain("a").returncode, 2)
 

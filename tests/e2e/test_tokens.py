@@ -58,7 +58,7 @@ class Tokens(IssuerMesh):
         self.succeeds(self.at_issuer("tokens", "--cancel", ids["gpu-*"]))
         self.fails(self.join("late", token), 6, "was cancelled")
         self.is_whole()
-        self.succeeds(self.at_issuer("tokens", "--cancel", ids["gpu-*"], "--lock-out"))
+        self.assertIn("its ephemeral", self.succeeds(self.at_issuer("tokens", "--cancel", ids["gpu-*"], "--lock-out")))
         shutil.rmtree(self.certs("hub") / "invitations")
         self.assertIn("one is revoked", self.succeeds(self.at_issuer("tokens", "--cancel", ids["one"], "--lock-out")))
         self.is_whole(worker, "one", deadline=30)
@@ -67,12 +67,13 @@ class Tokens(IssuerMesh):
 
     def test_a_restored_issuer_gives_no_name_of_a_member_away(self) -> None:
         self.init()
-        token = self.invite("*", "--uses", 9)
+        token, leaked = self.invite("*", "--uses", 9), self.invite("gpu-*", "--ephemeral", "--uses", 9)
         self.add("early")
         self.stop("hub")
         state, backup = self.certs("hub").parent, self.world.folder / "backup"
         shutil.copytree(state, backup)
         self.start("hub")
+        self.succeeds(self.at_issuer("tokens", "--cancel", leaked, "--lock-out"))
         self.add("late", "off")
         self.stop("off")
         self.is_whole()
@@ -82,6 +83,8 @@ class Tokens(IssuerMesh):
         self.start("hub")
         self.is_whole(deadline=30)
         until(lambda: "off" in self.at("hub", "members").stdout)
+        until(lambda: self.tokens()["gpu-*"]["state"] == "cancelled")
+        self.fails(self.join("thief", leaked), 6, "cancelled")
         for name in "LATE", "off":
             self.fails(self.join("thief", token, "--machine", name), 6, "the mesh has a machine")
         named = self.invite("off")
