@@ -9,6 +9,7 @@ from counts import Counts
 MISSING = ": missing: "  # in the reason for a skip, if a tool is not installed or a download has failed
 SHOWN_LINES = 300
 REASON_WIDTH = 300  # the summary repeats the first failed assertion of each job
+REASON_LINES = 12  # or the end of its output, if it has no assertions
 SUBTEST_PARAMETERS = re.compile(r"^([\w.]+) [\[(].*")
 PASSED_NODE_TEST = re.compile(r"^ *# Subtest: .*\n *ok \d+ .*\n +---\n(?: +\w+: .*\n)* +\.\.\.\n", re.MULTILINE)
 
@@ -71,8 +72,8 @@ class Report:
         log.parent.mkdir(parents=True, exist_ok=True)
         output = assertions_first(outcome.output)
         log.write_text(output)
-        if output.startswith("FAILED "):
-            self.reasons[outcome.job.name] = [f"    | {line[:REASON_WIDTH]}" for line in output.splitlines()[:2]]
+        reason = output.splitlines()[:2] if output.startswith("FAILED ") else output.splitlines()[-REASON_LINES:]
+        self.reasons[outcome.job.name] = [f"    | {line[:REASON_WIDTH]}" for line in reason]
         print(excerpt(output))
         why = f"exit code {outcome.exit_code}" if outcome.exit_code else "it ran no test, or a tool is missing"
         if outcome.job.expected_failures:

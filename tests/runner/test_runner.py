@@ -269,5 +269,7 @@ class Bookkeeping(WithFolder):
             report.add(Outcome(Job("sim", [], counts.seeds, "seeds"), 1, "3,000 runs, 9 s\n2 violations", 1))
             report.add(Outcome(Job("io", [], counts.cpp), 0, "[doctest] test cases: 7 | 7 passed | 0 failed", 1))
         self.assertEqual(
-            report.summary(), "FAILED sim\nbuilds: 1 of 1 ok\nseeds: 2998 of 3000 ok\n7 passed, 0 failed, 0 skipped"
+            report.summary(),
+            "FAILED sim\n    | 3,000 runs, 9 s\n    | 2 violations\n"
+            "builds: 1 of 1 ok\nseeds: 2998 of 3000 ok\n7 passed, 0 failed, 0 skipped",
         )
