@@ -177,13 +177,28 @@ bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& m
          !are_too_many)) {
         return true;
     }
-    if (std::find(indispensable_.begin(), indispensable_.end(), machine) != indispensable_.end() ||
-        chooses_us(machine, mesh, neighbours)) {
+    const auto known = mesh.incarnations.find(machine);
+    const std::uint64_t incarnation = known != mesh.incarnations.end() ? known->second : 0;
+    if (confirm_indispensable(machine, incarnation) || chooses_us(machine, mesh, neighbours)) {
         link.needed_at = now;
         return true;
     }
-    dropped_.push_back({{machine, link.address}, now});
+    dropped_.push_back({{machine, link.address}, now, incarnation});
     return false;
+}
+
+// If another router has come back, the machine had vanished because of its restart, not of our drop.
+bool LinkChoice::confirm_indispensable(const std::string& machine, std::uint64_t incarnation) {
+    const auto found = std::ranges::find(indispensable_, machine, &Indispensable::machine);
+    if (found == indispensable_.end()) {
+        return false;
+    }
+    if (found->dropped_incarnation.value_or(incarnation) != incarnation) {
+        indispensable_.erase(found);
+        return false;
+    }
+    found->dropped_incarnation.reset();
+    return true;
 }
 
 void LinkChoice::restore_dropped(const MeshView& mesh, base::Instant now) {
@@ -195,7 +210,7 @@ void LinkChoice::restore_dropped(const MeshView& mesh, base::Instant now) {
             return now - one.at >= drop_watch_time;
         }
         add_bridge(one.machine, now);
-        indispensable_.push_front(one.machine.name);
+        indispensable_.push_front({one.machine.name, one.incarnation});
         return true;
     });
     indispensable_.resize(std::min(indispensable_.size(), indispensable_max));

@@ -35,6 +35,7 @@ public:
     void update(const MeshView& mesh, const std::vector<KnownMachine>& seeds,
                 std::size_t neighbours, base::Instant now);
     bool needs_anchors() const { return needs_anchors_; }
+    bool has_link(const std::string& machine) const { return links_.contains(machine); }
     // Sorted by name.
     std::vector<KnownMachine> links() const;
 
@@ -50,6 +51,11 @@ private:
     struct Dropped {
         KnownMachine machine;
         base::Instant at;
+        std::uint64_t incarnation;
+    };
+    struct Indispensable {
+        std::string machine;
+        std::optional<std::uint64_t> dropped_incarnation;  // until its link is back
     };
 
     Link& need(const KnownMachine& machine, const MeshView& mesh, base::Instant now);
@@ -57,6 +63,7 @@ private:
                       base::Instant now);
     bool is_deserted(const MeshView& mesh, base::Instant now);
     void restore_dropped(const MeshView& mesh, base::Instant now);
+    bool confirm_indispensable(const std::string& machine, std::uint64_t incarnation);
     bool stays(const std::string& machine, Link& link, const MeshView& mesh, std::size_t neighbours,
                base::Instant now);
 
@@ -64,7 +71,7 @@ private:
     std::vector<Dropped> dropped_;
     // The members that have lately been neighbours, and since when each is no longer one.
     std::map<std::string, std::optional<base::Instant>> recent_relays_;
-    std::deque<std::string> indispensable_;
+    std::deque<Indispensable> indispensable_;
     bool needs_anchors_ = false;
     base::Instant incomplete_at_{};  // when a chosen link was last down
 };

@@ -128,8 +128,12 @@ void Membership::read_mesh(const router::Router& router, base::Instant now) {
     mesh_.neighbours.clear();
     mesh_.suspects.clear();
     mesh_.busy.clear();
+    mesh_.incarnations.clear();
     router.neighbours().for_each([&](const router::Neighbour& one) {
         mesh_.neighbours.insert(one.machine);
+        if (choice_.has_link(one.machine)) {
+            mesh_.incarnations.emplace(one.machine, one.incarnation);
+        }
         if (one.is_suspect) {
             mesh_.suspects.insert(one.machine);
         } else if (one.kept_bytes() > 0) {

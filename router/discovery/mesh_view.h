@@ -1,6 +1,8 @@
 // MeshView: what discovery needs to know about the mesh, as one router sees it.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -22,6 +24,8 @@ struct MeshView {
     std::set<std::string> handshaking{};
     bool is_growing = false;    // many machines are joining, so `chosen` won't last
     bool keeps_anchor = false;  // this machine must not depend on the others of its site
+    std::map<std::string, std::uint64_t>
+        incarnations{};  // of the neighbours that this router dials
 };
 
 }  // namespace jetway::discovery

@@ -55,6 +55,21 @@ TEST_SUITE("discovery.link_choice") {
         CHECK(joined.links_after(200ms) == "next seed ");
         joined.mesh = whole;
         CHECK(joined.links_after(5min) == "next seed ");
+        joined.mesh.incarnations["seed"] = 2;
+        CHECK(joined.links_after(1min) == "next seed ");
+    }
+
+    TEST_CASE("a machine that restarts just after its link was dropped doesn't keep that link") {
+        Joined joined;
+        joined.mesh.incarnations["seed"] = 1;
+        CHECK(joined.links_after(6s) == "next ");
+        const MeshView whole = joined.mesh;
+        joined.mesh.neighbours.erase("seed");
+        joined.mesh.reachable.erase("seed");
+        CHECK(joined.links_after(200ms) == "next seed ");
+        joined.mesh = whole;
+        joined.mesh.incarnations["seed"] = 2;
+        CHECK(joined.links_after(10s) == "next ");
     }
 
     TEST_CASE("a machine behind NAT is dialled less and less, and at once at a new address") {
