@@ -329,7 +329,14 @@ bool Judge::had_working_direct_link(const Failure& failure, const Incidents& out
         return one->fault == Fault::direct_off &&
                (one->host == failure.caller || one->host == provider);
     };
+    // Machines behind NAT need a third one to set the link up again.
+    const auto breaks_it = [&](const Incident& one) {
+        return (one.fault == Fault::reset || one.fault == Fault::corrupt) &&
+               one.links.front() == link && *failure.had_direct_link_at <= one.begin &&
+               one.begin <= failure.ended;
+    };
     return std::ranges::none_of(timeline_.during(failure.sent, failure.ended), turns_it_off) &&
+           std::ranges::none_of(timeline_.incidents(), breaks_it) &&
            std::ranges::all_of(outages,
                                [&](const Incident* one) {
                                    return one->host != failure.caller && one->host != provider &&
