@@ -132,7 +132,8 @@ def conformance(root=ROOT):
         for router, options in (("mock", []), ("real", ["--real", ROOT / JETWAY])):
             command = ["clients/conformance/run", *options, *driver]
             title = f"conformance of {name}, {router} router"
-            yield Job(title, command, counts.python, folder=root, expected_seconds=20)
+            environment = {"NODE_EXTRA_CA_CERTS": ""}  # each of hundreds of processes would parse that file
+            yield Job(title, command, counts.python, environment=environment, folder=root, expected_seconds=20)
 
 
 def simulation(seeds, *options):
