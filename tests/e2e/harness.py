@@ -44,6 +44,7 @@ SANITIZERS_SAY = ("ERROR: AddressSanitizer", "ERROR: LeakSanitizer", "runtime er
 if SANITIZED:  # libedit doesn't free its last line
     os.environ.setdefault("LSAN_OPTIONS", f"suppressions={pathlib.Path(__file__).with_name('leaks.txt')}")
 SLOW = 5.0 if SANITIZED else 1.0  # time limits are multiplied by this
+SLOW_TO_STOP = {"chromium", "postgres", "prometheus"}  # they sync their files first, which a busy disk delays
 
 JOINED = {"plain": False, "joined": True}[os.environ.get("JETWAY_MESH", "plain")]
 
@@ -111,6 +112,8 @@ class Process:
     def __init__(self, world, name, command, env=None):
         self.world, self.name = world, name
         self.log = world.folder / f"{name}.{len(world.processes)}.log"
+        self.stop_signal = signal.SIGTERM  # what it gets at the end of the test
+        self.stop_timeout = (30 if SLOW_TO_STOP & {os.path.basename(str(part)) for part in command} else 5) * SLOW
         self.expected = (0,)   # exit codes that are correct when it is told to end
         with open(self.log, "wb") as log:
             self.popen = subprocess.Popen([str(part) for part in command], stdin=subprocess.DEVNULL, stdout=log,
@@ -129,7 +132,7 @@ class Process:
         return self.popen.poll() is None
 
     def signal(self, number):
-        self.wanted = self.wanted or number in (signal.SIGTERM, signal.SIGINT)
+        self.wanted = self.wanted or number in (signal.SIGTERM, signal.SIGINT, self.stop_signal)
         self.popen.send_signal(number)
 
     def kill(self):
@@ -147,12 +150,12 @@ class Process:
         """Ends the process. Returns what was wrong with the way it ended, or None."""
         if self.alive():
             if not self.wanted:  # a second SIGTERM could kill it when its handler is already gone
-                self.signal(signal.SIGTERM)
+                self.signal(self.stop_signal)
             try:
-                self.popen.wait(5 * SLOW)
+                self.popen.wait(self.stop_timeout)
             except subprocess.TimeoutExpired:
                 self.kill()
-                return f"{self.name} did not end within {5 * SLOW:g} s of SIGTERM"
+                return f"{self.name} did not end within {self.stop_timeout:g} s of SIGTERM"
         code = self.popen.returncode
         if not self.wanted:
             return f"{self.name} ended by itself with {code}"
@@ -300,7 +303,7 @@ class World:
                 if process.alive():
                     if process.wanted:  # it may have removed its handler already
                         process.expected += (-signal.SIGTERM,)
-                    process.signal(signal.SIGTERM)
+                    process.signal(process.stop_signal)
             faults += [fault for process in group if (fault := process.end())]
         for folder in self.ingress_folders:  # only now: a running ingress would start HAProxy again
             stop_haproxy(folder)

@@ -12,6 +12,7 @@ import os
 import pathlib
 import pwd
 import shutil
+import signal
 import socket
 import subprocess
 
@@ -46,7 +47,8 @@ class Server:
             prefix = ["ip", "netns", "exec", namespace, "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]
         command, env = self.command(world)
         self.process = world.process(f"{name}-{type(self).__name__.lower()}", *prefix, *command, env=env)
-        self.process.expected = (0, -15, *self.may_end_with)
+        self.process.stop_signal = signal.SIGKILL  # Ganesha's own shutdown can hang
+        self.process.expected = (-signal.SIGKILL, *self.may_end_with)
 
     @property
     def address(self):
