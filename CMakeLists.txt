@@ -44,6 +44,7 @@ function(jetway_room path profile)
 endfunction()
 
 set(router_folders connections links table jobs calls forwarding stream_ends direct events)
+set(routing_modules base envelope terminal gossip services streams router)
 set(daemon_folders admin certificates discovery dns streams)
 set(io_folders files lookup loop processes sockets tls)
 

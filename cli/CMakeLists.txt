@@ -24,6 +24,7 @@ add_executable(jetway main.cpp)
 add_dependencies(jetway jetway_commit)
 target_include_directories(jetway PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_link_libraries(jetway PRIVATE jetway_cli)
+jetway_link_first(jetway ${routing_modules} sim)
 
 # The static file is a second link of the same objects. Debian has no archives of spdlog and fmt, so their only user is
 # compiled again, with their headers alone. scripts/static-licences reads the linker's list of inputs.
@@ -35,6 +36,7 @@ target_include_directories(jetway_static PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/gen
 target_compile_definitions(jetway_static PRIVATE SPDLOG_FMT_EXTERNAL FMT_HEADER_ONLY)
 target_compile_options(jetway_static PRIVATE $<$<CONFIG:Release>:-Os>)
 target_link_libraries(jetway_static PRIVATE jetway_cli)
+jetway_link_first(jetway_static ${routing_modules} sim)
 target_link_options(jetway_static PRIVATE -static-pie LINKER:-Map=${CMAKE_CURRENT_BINARY_DIR}/jetway-static.map
   LINKER:--wrap=getpwnam_r,--wrap=getgrnam_r,--wrap=dlopen,--wrap=__libc_dlopen_mode)
 if(CMAKE_SYSROOT)  # the cross compiler's own C library gets no security updates

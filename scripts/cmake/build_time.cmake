@@ -37,5 +37,13 @@ function(jetway_use_profile target profile)
   target_precompile_headers(${target} REUSE_FROM jetway_${profile})
 endfunction()
 
+# Each unit has its own copy of the templates and inline functions that it uses, and the linker keeps the first one. This
+# puts the given modules first, so that their code doesn't call the copies of a less optimized profile.
+function(jetway_link_first target)
+  list(TRANSFORM ARGN REPLACE ".+" "$<TARGET_FILE:jetway_\\0>" OUTPUT_VARIABLE archives)
+  list(JOIN archives "," archives)
+  target_link_options(${target} PRIVATE "LINKER:--whole-archive,${archives},--no-whole-archive")
+endfunction()
+
 jetway_profile(hot -O2)  # traffic goes through it
 jetway_profile(cold -Os <nlohmann/json.hpp>)  # it runs rarely
