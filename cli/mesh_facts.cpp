@@ -1,7 +1,11 @@
 #include "cli/mesh_facts.h"
 
+#include <unistd.h>
+
+#include "cli/output.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "router/services/words.h"
 
 namespace jetway::cli {
@@ -147,6 +151,20 @@ base::Result<void> clear_commanded_policy(client::Client& router, const std::str
     const envelope::Json arguments = {{"service", service}, {"clear", true}, {"onlyPolicy", true}};
     const auto answer = client::control(router, {"decisions", arguments, {}}, timeout);
     return answer ? base::Result<void>() : answer.error();
+}
+
+void warn_if_refused(client::Client& router, const std::string& destination, std::string_view code,
+                     const std::string& warning) {
+    if (destination.empty() || ::isatty(STDERR_FILENO) == 0) {
+        return;
+    }
+    const envelope::Json arguments = {{"destination", destination}};
+    const auto answer =
+        client::control(router, {"explain", arguments, {}}, std::chrono::seconds(1));
+    if (answer && console::text_at(*answer, "code") == code) {
+        complain(console::printable("warning: " + warning + ": " +
+                                    console::text_at(*answer, "message")));
+    }
 }
 
 std::string name_list(const std::vector<std::string>& names) {

@@ -46,6 +46,11 @@ base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Cli
 base::Result<void> clear_commanded_policy(client::Client& router, const std::string& service,
                                           base::Duration timeout);
 
+// Warns if the router would refuse an envelope for `destination` with `code`. It asks only if stderr
+// is a terminal, so that scripts need neither another round trip nor the right to ask.
+void warn_if_refused(client::Client& router, const std::string& destination, std::string_view code,
+                     const std::string& warning);
+
 // "a, b, c", and beyond 20 names "a, b, … and 5 more".
 std::string name_list(const std::vector<std::string>& names);
 

@@ -8,6 +8,7 @@
 #include "cli/mesh_facts.h"
 #include "cli/revoking.h"
 #include "cli/verbs.h"
+#include "envelope/claims.h"
 #include "faces/console/text.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "protocols/enrollment/validity.h"
@@ -132,6 +133,17 @@ base::Result<void> settle_decisions(client::Client& router, const MeshFacts& bef
     return done;
 }
 
+std::string role_options(const RevocationOrder& order) {
+    std::string options;
+    for (const io::Certificate& certificate : order.covered) {
+        const envelope::Claims claims = envelope::read_claims(certificate.uris);
+        for (const std::string& role : claims.roles) {
+            options += " --role " + role;
+        }
+    }
+    return options;
+}
+
 int revoke_machine(const RevokeOptions& options) {
     if (const base::Result<void> valid = enrollment::check_machine_name(options.name); !valid) {
         base::Error why = valid.error();
@@ -169,9 +181,15 @@ int revoke_machine(const RevokeOptions& options) {
         return exit_negative;
     }
     print(machine + " is revoked. `jetway members` shows who has heard of it.\n");
+    const std::string roles = role_options(*order);
     if (order->covers_ephemeral) {
         print(
             "With its token, it can join under another name. `jetway tokens` cancels the token.\n");
+    } else if (!roles.empty()) {
+        print(
+            console::printable(
+                "Its certificate had roles. If a replacement needs them, invite it with" + roles) +
+            "\n");
     }
     const base::Result<void> settled =
         before ? settle_decisions(*router, *before, machine, options) : before.error();

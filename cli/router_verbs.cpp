@@ -9,6 +9,7 @@
 #include "cli/find_router.h"
 #include "cli/ingress_options.h"
 #include "cli/ingress_questions.h"
+#include "cli/mesh_facts.h"
 #include "cli/output.h"
 #include "cli/usage.h"
 #include "cli/verbs.h"
@@ -43,6 +44,9 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
     const auto client = reach_router(runtime, typed.router, exit_code);
     if (!client) {
         return exit_code;
+    }
+    if (verb.name == "ping" || verb.name == "trace") {
+        warn_if_refused(*client, typed.words.word(0), "forbidden", "calls are refused");
     }
     return ClientHost(*client, {.machine = typed.machine,
                                 .timeout = typed.router.timeout,

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cli/find_router.h"
+#include "cli/mesh_facts.h"
 #include "cli/output.h"
 #include "cli/payload.h"
 #include "cli/streamed_request.h"
@@ -58,6 +59,7 @@ int run_send(const SendOptions& options) {
 
 int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data) {
     constexpr std::size_t window = std::size_t{64} << 10U;  // bytes
+    warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
     base::Error refusal;
     std::uint64_t refused = 0;
     client.set_events({.refused = [&](const base::Error& why) {

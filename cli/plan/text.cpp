@@ -272,11 +272,13 @@ private:
     void add_access() {
         std::vector<std::string> lines;
         for (const ServiceAccess& one : study_.access) {
+            const bool assumes_roles =
+                !one.callers.empty() && one.rule.find("role:") != std::string::npos;
             lines.push_back(one.service + "@" + one.machine + ": " +
                             (one.refused.empty()   ? "every machine"
                              : one.callers.empty() ? "no machine"
                                                    : "only " + names_text(one.callers, most_)) +
-                            " may call it (" +
+                            " may call it" + (assumes_roles ? ", if the roles match (" : " (") +
                             (one.rule.empty() ? "security.end_to_end" : "access: " + one.rule) +
                             ")");
         }

@@ -359,6 +359,7 @@ private:
                 router.machine, std::move(what),
                 at(by_rule && !by_access_rule ? "terminals" : "refusals", router.machine),
                 "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));
+            found_.back().is_denied_call = by_access_rule;
         }
     }
 
@@ -408,6 +409,7 @@ private:
             base::event::next_start_differs,
             base::event::cant_obey_mesh_config};
         std::map<std::string, std::pair<std::uint64_t, const Json*>> kinds;
+        std::map<std::string, std::uint64_t> first_age_ms;
         for (const Json& event : list_at(router.events, "events")) {
             const std::string name = text_at(event, "event");
             const Json& fields = object_at(event, "fields");
@@ -426,8 +428,10 @@ private:
                                         ? text_at(fields, "limit") + " " + text_at(fields, "who")
                                         : text_at(fields, "why");
             const base::Cause cause = cause_at(fields);
-            auto& [count, last] =
-                kinds[name + " " + code + " " + why + " " + cause.code + " " + cause.machine];
+            const std::string kind =
+                name + " " + code + " " + why + " " + cause.code + " " + cause.machine;
+            first_age_ms.try_emplace(kind, number_at(event, "ageMs"));
+            auto& [count, last] = kinds[kind];
             ++count;
             last = &event;
         }
@@ -443,8 +447,13 @@ private:
                 continue;
             }
             const bool locks_out = is_revocation && cause.machine == text_at(fields, "peer");
+            // A revocation closes all open connections at once, so only a later refusal shows a dial.
+            const bool has_dialled = text_at(event, "event") != base::event::neighbour_refused ||
+                                     first_age_ms[kind] != number_at(event, "ageMs");
+            const char* outcome =
+                has_dialled ? " and still dials, and is refused" : ", so its connection was closed";
             const std::string sentence =
-                locks_out ? text_at(fields, "peer") + " is revoked and still dials, and is refused"
+                locks_out ? text_at(fields, "peer") + " is revoked" + outcome
                           : event_sentence(event);
             std::string what = sentence;
             if (code == "version") {
@@ -459,6 +468,7 @@ private:
                                                                         : Severity::warning,
                 router.machine, std::move(what), at("events --level info", router.machine),
                 sentence);
+            found_.back().is_denied_call = cause.code == base::cause::access_rule;
         }
         if (is_revoked) {
             add(Severity::error, router.machine,

@@ -38,6 +38,8 @@ struct Finding {
     // Findings of several machines are the same if this is. If it is empty, `what` counts.
     std::string kind{};
     std::string pattern{};  // of the machine's name, if it is ephemeral
+    // An access rule has refused it.
+    bool is_denied_call = false;
 };
 
 // Older refusals and events are not reported.

@@ -107,8 +107,11 @@ bool is_worth_asking(Json RouterAnswers::*question, const Json& machine) {
 
 class DoctorCommand final : public Command {
 public:
-    DoctorCommand(std::string machine, bool json, bool lists_each)
-        : only_(std::move(machine)), json_(json), lists_each_(lists_each) {}
+    DoctorCommand(std::string machine, bool json, bool lists_each, bool ignores_denied)
+        : only_(std::move(machine)),
+          json_(json),
+          lists_each_(lists_each),
+          ignores_denied_(ignores_denied) {}
 
     void start(Host& host) override { host.ask({.name = "graph", .machine = host.machine()}); }
 
@@ -214,6 +217,8 @@ private:
             }
         }
         std::vector<Finding> findings = examine(routers_);
+        std::erase_if(findings,
+                      [this](const Finding& one) { return ignores_denied_ && one.is_denied_call; });
         for (Finding& finding : findings) {
             if (lists_each_ && !finding.pattern.empty()) {
                 finding.kind = finding.machine + " " + finding.what;
@@ -248,6 +253,7 @@ private:
     std::string only_;  // this machine; empty: all
     bool json_;
     bool lists_each_;
+    bool ignores_denied_;
     std::vector<RouterAnswers> routers_;
     std::deque<Question> waiting_;
     std::map<std::uint64_t, Question> asked_;
@@ -302,8 +308,8 @@ Json findings_json(const std::vector<Finding>& findings,
 
 Made make_doctor(const Words& words) {
     const std::string machine = words.has("--at") ? words.value("--at") : words.word(0);
-    return CommandPtr(
-        std::make_unique<DoctorCommand>(machine, words.has("--json"), words.has("--each")));
+    return CommandPtr(std::make_unique<DoctorCommand>(
+        machine, words.has("--json"), words.has("--each"), words.has("--ignore-denied")));
 }
 
 }  // namespace jetway::console

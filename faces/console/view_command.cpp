@@ -22,6 +22,14 @@ using envelope::Json;
 using router::RequestArgument;
 using router::RequestKind;
 
+// A second request, whose answer can show an effect that the user may not expect.
+struct EffectCheck {
+    std::string request{};  // empty if there is none
+    envelope::Json args{};
+    std::function<void(Host& host, const envelope::Json& answer)> warn{};
+    bool is_asked_first = false;
+};
+
 // One request, and the text of its answer.
 struct View {
     std::string request;
@@ -33,8 +41,7 @@ struct View {
     // Optional: the code to finish with.
     std::function<std::string_view(const envelope::Json& answer)> code{};
     std::string warning{};  // optional: shown with the answer
-    // Optional: the split that the request sets. Its versions are then looked up.
-    services::Split split{};
+    EffectCheck effects{};
 };
 
 // A version without an instance leaves its callers to the others, so a rollback to it does nothing.
@@ -53,6 +60,33 @@ void warn_of_missing_versions(Host& host, const services::Split& split, const Js
     }
 }
 
+EffectCheck check_of_new_split(const std::string& service, const services::Split& split) {
+    return {
+        split.empty() ? "" : "lookup",
+        {{"service", service}},
+        [split](Host& host, const Json& lookup) { warn_of_missing_versions(host, split, lookup); }};
+}
+
+EffectCheck check_of_present_split(std::string_view service) {
+    return {
+        "lookup", {{"service", service}, {"withPolicy", true}}, [](Host& host, const Json& lookup) {
+            if (const auto policy = services::parse_policy(text_at(lookup, "policy"))) {
+                warn_of_missing_versions(host, policy->split, lookup);
+            }
+        }};
+}
+
+void warn_of_cleared_registrations(Host& host, const Json& decisions_before) {
+    for (const Json& row : list_at(decisions_before, "decisions")) {
+        if (text_at(row, "kind") == "registration") {
+            host.complain("decisions",
+                          {"warning", "the registration of " + text_at(row, "service") + " at " +
+                                          text_at(row, "value") +
+                                          " is undone, too; --only-policy keeps registrations"});
+        }
+    }
+}
+
 class ViewCommand final : public Command {
 public:
     explicit ViewCommand(View view) : view_(std::move(view)) {}
@@ -64,13 +98,13 @@ public:
                 return;
             }
         }
-        host.ask({.name = view_.request, .args = view_.args, .machine = host.machine()});
+        ask(host, view_.effects.is_asked_first);
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
-        if (is_looking_up_) {
-            warn_of_missing_versions(host, view_.split, answer ? *answer : Json::object());
-            return host.finish();
+        if (is_checking_) {
+            effects_ = answer ? *answer : Json::object();
+            return view_.effects.is_asked_first ? ask(host, false) : warn_and_finish(host);
         }
         if (!answer) {
             host.fail(view_.request + " of router@" + host.machine(), answer.error());
@@ -80,19 +114,28 @@ public:
         if (!view_.warning.empty()) {
             host.complain(view_.request, {"warning", view_.warning});
         }
-        if (!view_.split.empty()) {
-            is_looking_up_ = true;
-            host.ask({.name = "lookup",
-                      .args = {{"service", text_at(view_.args, "service")}},
-                      .machine = host.machine()});
-            return;
+        if (!view_.effects.request.empty()) {
+            return view_.effects.is_asked_first ? warn_and_finish(host) : ask(host, true);
         }
         host.finish(view_.code ? view_.code(*answer) : std::string_view());
     }
 
 private:
+    void ask(Host& host, bool is_check) {
+        is_checking_ = is_check;
+        host.ask({.name = is_check ? view_.effects.request : view_.request,
+                  .args = is_check ? view_.effects.args : view_.args,
+                  .machine = host.machine()});
+    }
+
+    void warn_and_finish(Host& host) const {
+        view_.effects.warn(host, effects_);
+        host.finish();
+    }
+
     View view_;
-    bool is_looking_up_ = false;
+    bool is_checking_ = false;
+    Json effects_;  // the answer to the check
 };
 
 Made make_view(View view) {
@@ -171,7 +214,10 @@ Made make_request(const RequestKind& kind, const Words& words) {
                       },
                       .warning = lacks_scheme ? "an address without a scheme means a 9P server: "
                                                 "write tcp:// or http:// for others"
-                                              : ""});
+                                              : "",
+                      .effects = kind.name == "deregister" && !words.has("--json")
+                                     ? check_of_present_split(request.text("service"))
+                                     : EffectCheck()});
 }
 
 std::string upper(std::string_view text) {
@@ -293,7 +339,7 @@ Made make_policy(const Words& words) {
                       .args = std::move(args),
                       .text = policies_text,
                       .json = words.has("--json"),
-                      .split = std::move(split)});
+                      .effects = check_of_new_split(words.word(0), split)});
 }
 
 Made make_decisions(const Words& words) {
@@ -307,10 +353,21 @@ Made make_decisions(const Words& words) {
         }
         args["service"] = words.word(0);
     }
+    EffectCheck effects;
+    if (words.has("--only-policy")) {
+        if (!words.has("--clear") || words.plain.empty()) {
+            return usage("--only-policy needs a SERVICE and --clear");
+        }
+        args["onlyPolicy"] = true;
+    } else if (words.has("--clear") && !words.has("--json")) {
+        effects = {"decisions", args, warn_of_cleared_registrations, true};
+        effects.args["clear"] = false;
+    }
     return make_view({.request = "decisions",
                       .args = std::move(args),
                       .text = decisions_text,
-                      .json = words.has("--json")});
+                      .json = words.has("--json"),
+                      .effects = std::move(effects)});
 }
 
 // `split web v1=80 v2=20` is short for `policy web split=v1:80,v2:20`.

@@ -104,6 +104,12 @@ TEST_SUITE("console.causes") {
                         begins_with("laptop is revoked and still dials"));
     }
 
+    TEST_CASE("a link that a revocation has closed is no sign that the machine still dials") {
+        const Json fields = {{"causeCode", "revoked"}, {"causeMachine", "laptop"}};
+        const auto findings = findings_of_warning("neighbour refused", fields);
+        CHECK(findings.at(0).what.starts_with("laptop is revoked, so its connection was closed"));
+    }
+
     TEST_CASE("a refusal by an access rule points to `refusals`") {
         check_diagnosis("app may not call `db` (access: db: {call: [store]})", "access-rule", "",
                         [](Json row) {

@@ -1,0 +1,73 @@
+"""Commands warn of effects that a user may not expect."""
+
+import os
+import socket
+import subprocess
+
+from applied_mesh import AppliedMesh
+from harness import BINARY, SLOW, until
+
+
+class Warnings(AppliedMesh):
+    def setUp(self):
+        super().setUp()
+        self.hub = self.init()
+        self.succeeds(self.join("app", self.invite("app", "--role", "ci", "--role", "data")))
+        self.start("app")
+        self.is_whole()
+
+    def stderr_in_terminal(self, machine, *arguments):
+        screen, terminal = (self.enterContext(open(end, "r+b", buffering=0)) for end in os.openpty())
+        command = [BINARY, *arguments, "--socket", self.routers[machine].socket]
+        subprocess.run(command, stdout=subprocess.DEVNULL, stderr=terminal, timeout=20 * SLOW, check=True)
+        terminal.write(b"END\n")
+        return b"".join(iter(screen.readline, b"END\r\n")).decode()
+
+    def versions(self):
+        return {row["version"] for row in self.hub.ask("lookup", service="web")["instances"]}
+
+    def register(self, version, machine="hub"):
+        server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        address = f"tcp://127.0.0.1:{server.getsockname()[1]}"
+        self.succeeds(self.at(machine, "register", "web", address, "--version", version))
+        until(lambda: version in self.versions(), what=version)
+        return address
+
+    def test_a_split_can_be_cleared_without_the_registrations(self):
+        address = self.register("v1")
+        self.succeeds(self.at("hub", "split", "web", "v1=100"))
+        self.assertEqual(self.at("hub", "decisions", "--clear", "--all", "--only-policy").returncode, 2)
+        self.succeeds(self.at("hub", "decisions", "web", "--clear", "--only-policy"))
+        self.assertEqual([row["kind"] for row in self.hub.ask("decisions")["decisions"]], ["registration"])
+        self.assertIn(f"web at {address} is undone", self.at("hub", "decisions", "web", "--clear").stderr)
+        self.assertEqual(self.versions(), set())
+
+    def test_deregistering_the_last_instance_of_a_split(self):
+        first, _, third = map(self.register, ("v1", "v2", "v3"))
+        self.succeeds(self.at("hub", "split", "web", "v1=100"))
+        self.assertEqual(self.at("hub", "deregister", "web", third).stderr, "")
+        self.assertIn("v1, so other instances get its callers", self.at("hub", "deregister", "web", first).stderr)
+
+    def test_a_machine_that_a_rule_refuses(self):
+        self.succeeds(self.apply("access:\n  web: {call: [role:ci]}\n"))
+        self.register("v1", "app")
+        self.assertEqual(self.stderr_in_terminal("app", "ping", "web", "1"), "")
+        for probe in (("ping", "web", "1"), ("trace", "web")):
+            self.assertIn("calls are refused: hub may not call", self.stderr_in_terminal("hub", *probe))
+        self.assertIn("may call it, if the roles match", self.at("hub", "plan", "live").stdout)
+        self.assertIn("forbidden", self.at("hub", "connect", "web").stderr)
+        self.assertEqual(self.at("hub", "doctor").returncode, 1)
+        self.succeeds(self.at("hub", "doctor", "--ignore-denied"))
+        self.at("hub", "request", "absent", "x", "--timeout", "20s", timeout=30)
+        self.assertIn("for absent", self.at("hub", "doctor", "--ignore-denied").stdout)
+
+    def test_a_hairpin_to_an_unknown_receiver(self):
+        self.serve("app", "render")
+        self.hub.client("archive")
+        hairpin = ("hub", "send", "render", "x", "--reply-to")
+        self.assertEqual(self.stderr_in_terminal(*hairpin, "archive"), "")
+        self.assertIn("the answer may not reach archvie", self.stderr_in_terminal(*hairpin, "archvie"))
+
+    def test_revoke_names_the_roles_that_a_replacement_needs(self):
+        said = self.succeeds(self.at("hub", "revoke", "app", "--file", self.file("hub")))
+        self.assertIn("invite it with --role ci --role data\n", said)
