@@ -102,7 +102,8 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
     const base::TcpStatistics tcp = socket->tcp_statistics();
     if (tcp.has_peer_closed && tcp.silence >= abandoned_after) {
         refuse(socket->peer_name(),
-               {"timeout", "the peer gave up before this router had time for it"});
+               {"timeout", "the peer gave up before this router had time for it",
+                base::Cause::of(base::cause::hang_up)});
         return;
     }
     if (const auto bound = shared_.admission.admit(host_of(*socket, at_))) {
