@@ -41,8 +41,7 @@ endfunction()
 # puts the given modules first, so that their code doesn't call the copies of a less optimized profile.
 function(jetway_link_first target)
   list(TRANSFORM ARGN REPLACE ".+" "$<TARGET_FILE:jetway_\\0>" OUTPUT_VARIABLE archives)
-  list(JOIN archives "," archives)
-  target_link_options(${target} PRIVATE "LINKER:--whole-archive,${archives},--no-whole-archive")
+  target_link_options(${target} PRIVATE LINKER:--whole-archive ${archives} LINKER:--no-whole-archive)
 endfunction()
 
 jetway_profile(hot -O2)  # traffic goes through it
