@@ -322,6 +322,9 @@ void Terminal::hurry(base::Instant now) {
 void Terminal::forgive_silence(base::Instant now) {
     if (state_ == State::up && is_router()) {
         liveness_.on_heard(now);
+        if (frame_since_ != base::never && !options_->fixed.frame_timeout) {
+            frame_since_ = now;  // the rest of the frame is late for the same reason
+        }
         probe(now);
     }
 }

@@ -185,6 +185,19 @@ TEST_SUITE("terminal.conversation") {
         }
     }
 
+    TEST_CASE("silence that is forgiven doesn't count against a frame, unless the time is fixed") {
+        for (const bool is_fixed : {false, true}) {
+            Table t({.fixed = {.frame_timeout = is_fixed}});
+            t.meet(true);
+            const Bytes frame = Table::frame(Kind::envelope, Bytes(2'000, 0xc0));
+            t.hear({frame.begin(), frame.begin() + 1'000});
+            t.now += std::chrono::seconds(90);
+            t.terminal.forgive_silence(t.now);
+            t.terminal.on_deadline(t.now);
+            CHECK(t.terminal.up() != is_fixed);
+        }
+    }
+
     TEST_CASE("a peer that has pieces needs no long frames, so its length must be damaged") {
         Table t;
         Bytes hello;
