@@ -101,9 +101,11 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
     // A busy router must not spend a handshake on each caller that has given up in its queue.
     const base::TcpStatistics tcp = socket->tcp_statistics();
     if (tcp.has_peer_closed && tcp.silence >= abandoned_after) {
+        // If this router is later than any peer would wait, its own load is the cause.
+        const bool is_overloaded = tcp.silence >= shared_.admission.limits().timeout;
         refuse(socket->peer_name(),
                {"timeout", "the peer gave up before this router had time for it",
-                base::Cause::of(base::cause::hang_up)});
+                is_overloaded ? base::Cause() : base::Cause::of(base::cause::hang_up)});
         return;
     }
     if (const auto bound = shared_.admission.admit(host_of(*socket, at_))) {
@@ -140,7 +142,7 @@ void Listener::finish(Handshake& handshake, base::Result<std::unique_ptr<io::Str
 void Listener::refuse(const std::string& peer, const base::Error& why) {
     shared_.admission.count_refused(why.code);
     const auto report = failures_.note(
-        peer.substr(0, peer.rfind(':')) + ' ' + why.code + ' ' + why.detail,
+        peer.substr(0, peer.rfind(':')) + ' ' + why.code + ' ' + why.detail + why.cause.code,
         {base::Report::Level::warning, base::event::handshake_refused,
          why.cause.after(
              {{"at", at_.text()}, {"peer", peer}, {"code", why.code}, {"why", why.detail}})},

@@ -61,18 +61,24 @@ class Fleet(FleetMesh):
         self.assertNotEqual(self.at("app", "connect", "web").returncode, 0)
         self.assertRegex(self.at("hub", "doctor").stdout, "warning  app: 1 connection for web refused")
 
-    def test_a_member_that_leaves_while_it_dials_a_busy_hub_is_no_finding(self):
+    def findings_after_an_abandoned_dial(self, seconds_late):
         self.add_agent()
         address = re.search(r'"for":"neighbours","at":"tls://(.+?):(\d+)"', self.hub.text()).groups()
         self.hub.signal(signal.SIGSTOP)
         self.addCleanup(self.hub.signal, signal.SIGCONT)
         os.waitid(os.P_PID, self.hub.pid, os.WSTOPPED)
-        with socket.create_connection(address, timeout=0.3) as dial:
+        with socket.create_connection(address, timeout=seconds_late) as dial:
             dial.shutdown(socket.SHUT_WR)
             self.assertRaises(TimeoutError, dial.recv, 1)
         self.hub.signal(signal.SIGCONT)
         until(lambda: "the peer gave up" in self.hub.text(), what="the refusal")
-        self.assertNotIn("handshake", self.at("hub", "doctor").stdout)
+        return self.at("hub", "doctor").stdout
+
+    def test_a_member_that_leaves_while_it_dials_a_busy_hub_is_no_finding(self):
+        self.assertNotIn("the peer gave up", self.findings_after_an_abandoned_dial(0.3))
+
+    def test_a_hub_that_is_later_than_the_handshake_timeout_is_a_finding(self):
+        self.assertIn("the peer gave up", self.findings_after_an_abandoned_dial(5.3))
 
     def test_a_revoked_machine_leaves_the_metrics(self):
         self.add("laptop")
