@@ -5,6 +5,7 @@
 #include "faces/console/checks.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
+#include "faces/console/split_warning.h"
 #include "faces/console/text.h"
 
 namespace jetway::console {
@@ -136,6 +137,10 @@ public:
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
+        if (is_checking_split_) {
+            warn_of_present_split(host, answer ? *answer : Json::object());
+            return host.finish();
+        }
         const std::string& machine = host.machine();
         const std::string about = name() + " of router@" + machine;
         if (!answer) {
@@ -155,8 +160,8 @@ public:
             }
             host.print(options_.json ? json_line(*answer) + "\n"
                                      : printable(result(machine, warnings.empty())) + "\n");
-            host.finish();
-            return;
+            const bool may_empty_version = !options_.undo && !options_.service.empty();
+            return may_empty_version && !options_.json ? check_split(host) : host.finish();
         }
         const std::string progress = printable(progress_text(*answer, true));
         if (host.now() >= deadline_) {
@@ -188,6 +193,14 @@ private:
                   .timeout = std::chrono::seconds(5)});
     }
 
+    void check_split(Host& host) {
+        is_checking_split_ = true;
+        host.ask({.name = "lookup",
+                  .args = split_lookup_arguments(options_.service),
+                  .machine = host.machine(),
+                  .timeout = std::chrono::seconds(1)});
+    }
+
     std::string result(const std::string& machine, bool is_safe) const {
         const std::string what = options_.service.empty() ? "router " + machine : options_.service;
         return options_.undo ? what + " is in use again"
@@ -198,6 +211,7 @@ private:
     }
 
     DrainOptions options_;
+    bool is_checking_split_ = false;
     std::string last_progress_;
     base::Instant next_progress_{};
     base::Instant next_ = base::never;

@@ -8,6 +8,7 @@
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/graph_text.h"
+#include "faces/console/split_warning.h"
 #include "faces/console/text.h"
 #include "faces/console/verbs.h"
 #include "faces/console/views.h"
@@ -28,6 +29,8 @@ struct EffectCheck {
     envelope::Json args{};
     std::function<void(Host& host, const envelope::Json& answer)> warn{};
     bool is_asked_first = false;
+    // Optional, if it is asked first: an error prevents the command's own request.
+    std::function<Result<void>(const envelope::Json& answer)> precondition{};
 };
 
 // One request, and the text of its answer.
@@ -44,22 +47,6 @@ struct View {
     EffectCheck effects{};
 };
 
-// A version without an instance leaves its callers to the others, so a rollback to it does nothing.
-void warn_of_missing_versions(Host& host, const services::Split& split, const Json& lookup) {
-    const Json& instances = list_at(lookup, "instances");
-    for (const services::Split::Part& part : split.parts()) {
-        const auto has_it = [&](const Json& one) {
-            return text_at(one, "version") == part.version;
-        };
-        if (part.weight > 0 && !instances.empty() &&
-            std::none_of(instances.begin(), instances.end(), has_it)) {
-            host.complain("split",
-                          {"warning", "no instance that is up has the version " + part.version +
-                                          ", so other instances get its callers"});
-        }
-    }
-}
-
 EffectCheck check_of_new_split(const std::string& service, const services::Split& split) {
     return {
         split.empty() ? "" : "lookup",
@@ -67,13 +54,13 @@ EffectCheck check_of_new_split(const std::string& service, const services::Split
         [split](Host& host, const Json& lookup) { warn_of_missing_versions(host, split, lookup); }};
 }
 
-EffectCheck check_of_present_split(std::string_view service) {
-    return {
-        "lookup", {{"service", service}, {"withPolicy", true}}, [](Host& host, const Json& lookup) {
-            if (const auto policy = services::parse_policy(text_at(lookup, "policy"))) {
-                warn_of_missing_versions(host, policy->split, lookup);
-            }
-        }};
+// An older router would ignore `onlyPolicy`, and clear the registrations, too.
+Result<void> check_clears_only_policy(const Json& status) {
+    if (text_at(status, "version").starts_with("0.1.")) {
+        return base::Error{"unsupported",
+                           "--only-policy needs a router of 0.2.0 or later; nothing was cleared"};
+    }
+    return {};
 }
 
 void warn_of_cleared_registrations(Host& host, const Json& decisions_before) {
@@ -104,11 +91,11 @@ public:
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
         if (is_checking_) {
             effects_ = answer ? *answer : Json::object();
-            return view_.effects.is_asked_first ? ask(host, false) : warn_and_finish(host);
+            return view_.effects.is_asked_first ? on_first_check(host, answer)
+                                                : warn_and_finish(host);
         }
         if (!answer) {
-            host.fail(view_.request + " of router@" + host.machine(), answer.error());
-            return;
+            return fail(host, answer.error());
         }
         host.print(view_.json ? json_line(*answer) + "\n" : view_.text(*answer, host.colour()));
         if (!view_.warning.empty()) {
@@ -128,8 +115,23 @@ private:
                   .machine = host.machine()});
     }
 
+    void fail(Host& host, const base::Error& why) const {
+        host.fail(view_.request + " of router@" + host.machine(), why);
+    }
+
+    void on_first_check(Host& host, const base::Result<Json>& answer) {
+        const auto& precondition = view_.effects.precondition;
+        if (!answer && (precondition || answer.error().code == "timeout")) {
+            return fail(host, answer.error());
+        }
+        const Result<void> met = precondition ? precondition(effects_) : Result<void>();
+        return met ? ask(host, false) : fail(host, met.error());
+    }
+
     void warn_and_finish(Host& host) const {
-        view_.effects.warn(host, effects_);
+        if (view_.effects.warn) {
+            view_.effects.warn(host, effects_);
+        }
         host.finish();
     }
 
@@ -205,19 +207,21 @@ Made make_request(const RequestKind& kind, const Words& words) {
     const auto text = texts.find(kind.name);
     const bool lacks_scheme =
         kind.name == "register" && request.text("address").find("://") == std::string::npos;
-    return make_view({.request = std::string(kind.name),
-                      .args = std::move(args),
-                      .text = text == texts.end() ? answer_text : text->second,
-                      .json = words.has("--json"),
-                      .code = [](const Json& answer) -> std::string_view {
-                          return text_at(answer, "outcome") == "refused" ? "refused" : "";
-                      },
-                      .warning = lacks_scheme ? "an address without a scheme means a 9P server: "
-                                                "write tcp:// or http:// for others"
-                                              : "",
-                      .effects = kind.name == "deregister" && !words.has("--json")
-                                     ? check_of_present_split(request.text("service"))
-                                     : EffectCheck()});
+    return make_view(
+        {.request = std::string(kind.name),
+         .args = std::move(args),
+         .text = text == texts.end() ? answer_text : text->second,
+         .json = words.has("--json"),
+         .code = [](const Json& answer) -> std::string_view {
+             return text_at(answer, "outcome") == "refused" ? "refused" : "";
+         },
+         .warning = lacks_scheme ? "an address without a scheme means a 9P server: "
+                                   "write tcp:// or http:// for others"
+                                 : "",
+         .effects = kind.name == "deregister" && !words.has("--json")
+                        ? EffectCheck{"lookup", split_lookup_arguments(request.text("service")),
+                                      warn_of_present_split}
+                        : EffectCheck()});
 }
 
 std::string upper(std::string_view text) {
@@ -359,6 +363,8 @@ Made make_decisions(const Words& words) {
             return usage("--only-policy needs a SERVICE and --clear");
         }
         args["onlyPolicy"] = true;
+        effects = {
+            .request = "status", .is_asked_first = true, .precondition = check_clears_only_policy};
     } else if (words.has("--clear") && !words.has("--json")) {
         effects = {"decisions", args, warn_of_cleared_registrations, true};
         effects.args["clear"] = false;

@@ -314,6 +314,18 @@ class Joined(WithRelease):
         self.await_service("old", "work")
         self.assertEqual(self.policies(), {"least-conn"})
 
+    def test_clearing_only_a_policy_never_removes_a_registration(self):
+        old = self.routers["old"]
+        old.ask("register", service="work", address=f"tcp://127.0.0.1:{self.service.port}")
+        old.ask("policy", service="work", policy="random")
+        cleared = harness.run_jetway("decisions", "work", "--clear", "--only-policy", socket=old.socket)
+        kinds = [row["kind"] for row in old.ask("decisions")["decisions"]]
+        if self.release == "4a35586":
+            self.assertEqual((cleared.returncode, kinds), (1, ["policy", "registration"]))
+            self.assertIn("nothing was cleared", cleared.stderr)
+        else:
+            self.assertEqual((cleared.returncode, kinds), (0, ["registration"]))
+
     def test_a_revocation_crosses_and_outlives_the_upgrade(self):
         self.old.add("lost-old")
         for machine in ("lost-old", "lost-new"):

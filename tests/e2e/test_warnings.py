@@ -48,6 +48,16 @@ class Warnings(AppliedMesh):
         self.assertEqual(self.at("hub", "deregister", "web", third).stderr, "")
         self.assertIn("v1, so other instances get its callers", self.at("hub", "deregister", "web", first).stderr)
 
+    def test_draining_the_last_instance_of_a_split(self):
+        self.register("v1")
+        self.register("v2", "app")
+        self.assertNotIn("warning", self.at("hub", "drain", "web").stderr)
+        self.succeeds(self.at("hub", "undrain", "web"))
+        self.succeeds(self.at("hub", "split", "web", "v1=100"))
+        drained = self.at("hub", "drain", "web")
+        self.assertIn("web is drained at hub", self.succeeds(drained))
+        self.assertIn("v1, so other instances get its callers", drained.stderr)
+
     def test_a_machine_that_a_rule_refuses(self):
         self.succeeds(self.apply("access:\n  web: {call: [role:ci]}\n"))
         self.register("v1", "app")

@@ -205,6 +205,9 @@ TEST_SUITE("console.commands") {
     TEST_CASE("drain: shows what it waits for, and says when it is done") {
         int asked = 0;
         Desk desk([&asked](const Request& request) -> Answer {
+            if (asked == 4 && request.name == "lookup") {
+                return base::Error{"timeout", "the check of the split may fail"};
+            }
             CHECK(request.name == "drain");
             CHECK(request.args.is_null() == (asked > 0));
             const bool done = ++asked > 3;
