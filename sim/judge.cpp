@@ -16,6 +16,21 @@ constexpr base::Duration short_outage_max = std::chrono::seconds(15);
 constexpr std::size_t queue_for_holds_min = std::size_t{200} << 10U;
 constexpr std::size_t queue_for_errors_min = std::size_t{1} << 20U;
 
+bool has_overflowed(const World& world, HostId host) {
+    constexpr auto overloaded = static_cast<std::size_t>(router::Refusal::overloaded);
+    const router::Router* router = world.host(host).router.get();
+    return router != nullptr && router->forwarder().counters().refused[overloaded] > 0;
+}
+
+bool has_overflowed(const World& world) {
+    for (HostId host = 0; host < world.hosts(); ++host) {
+        if (has_overflowed(world, host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // From the first beginning to the last end.
 base::Duration span_of(const std::vector<const Incident*>& incidents) {
     base::Instant first = base::never;
@@ -219,6 +234,11 @@ std::optional<Exemption> Judge::by_short_faults(const Failure& failure,
         has_effect(incidents, Effect::stall)) {
         return Exemption::short_queue;
     }
+    // The errors for a stall's backlog can fill the short queue back to the caller, too.
+    if (plan_.options.terminal.queue < queue_for_holds_min && failure.error.code.empty() &&
+        !failure.is_job && has_effect(incidents, Effect::stall) && has_overflowed(world_)) {
+        return Exemption::short_queue;
+    }
     // A stall delays the HOLD, so a whole backlog can be on its way before it.
     if (failure.error.code == "overloaded" && failure.is_in_heavy_load &&
         plan_.options.terminal.queue < queue_for_errors_min &&
@@ -256,12 +276,9 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure) const {
     }
     const std::size_t queue = plan_.options.terminal.queue;
     // If an answer is refused, only its sender gets the error.
-    const router::Router* worker = world_.host(failure.ran_at).router.get();
-    const bool has_refused_answer =
-        code.empty() && !failure.is_job && failure.finished != base::never && worker != nullptr &&
-        worker->forwarder()
-                .counters()
-                .refused[static_cast<std::size_t>(router::Refusal::overloaded)] > 0;
+    const bool has_refused_answer = code.empty() && !failure.is_job &&
+                                    failure.finished != base::never &&
+                                    has_overflowed(world_, failure.ran_at);
     if (code == "overloaded" || has_refused_answer
             ? queue < queue_for_holds_min
             : code.empty() && !(failure.is_job && failure.client == Client::library) &&
