@@ -181,6 +181,15 @@ def mixed_mesh():
     return [python_job(folder, file, HOUR, JETWAY_BUILD_RELEASED="1") for folder, file in files]
 
 
+def with_private_etc(command: list) -> list:
+    """What the command writes to /etc disappears when it ends. It needs root."""
+    script = """mount -t tmpfs tmpfs "$0" && mkdir "$0/upper" "$0/work" &&
+        mount -t overlay -o "lowerdir=/etc,upperdir=$0/upper,workdir=$0/work" overlay /etc && exec "$@" """
+    folder = ROOT / "build/private-etc"
+    folder.mkdir(exist_ok=True)
+    return ["unshare", "--mount", "sh", "-c", script, folder, *command]
+
+
 def released_tests():
     """The last release's own tests, with today's router and libraries."""
     root = RELEASED_TESTS
@@ -193,6 +202,8 @@ def released_tests():
         sys.exit(f"test: expected_failures.toml names {', '.join(unknown)}, which {LAST_RELEASE} doesn't have")
     for job in jobs:
         job.environment["JETWAY"] = str(ROOT / JETWAY)
+        if job.name == "tests/programs/test_resolvers.py" and os.geteuid() == 0:  # its router adopts resolv.conf
+            job.command = with_private_etc(job.command)
         yield dataclasses.replace(job, name=f"{LAST_RELEASE}: {job.name}", expected_failures=expected.get(job.name, {}))
 
 
