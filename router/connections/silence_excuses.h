@@ -19,6 +19,7 @@ public:
         taken_at_ = now;
         return true;
     }
+    base::Instant taken_at() const { return taken_at_; }
 
 private:
     static constexpr int count_max = 3;

@@ -78,8 +78,10 @@ void Peering::review(Connection& connection, base::Instant now) {
     }
     const terminal::Options& options = of_.options.terminal;
     Connection* carrier = of_.connections.find(neighbour->terminal);
+    const base::Instant unpaused_at =
+        options.fixed.frame_timeout ? base::Instant{} : connection.excuses.taken_at();
     if (carrier == &connection && neighbour->reassembly.bytes() > 0 &&
-        now >= std::max(neighbour->since, neighbour->session.last_received()) +
+        now >= std::max({neighbour->since, neighbour->session.last_received(), unpaused_at}) +
                    std::max(options.frame_timeout, 2 * options.dead_after)) {
         listener_.close(connection, "bad-frame",
                         "a frame in pieces did not go on in time (limits.frame_timeout)");

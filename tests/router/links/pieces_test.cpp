@@ -129,6 +129,27 @@ TEST_SUITE("router.pieces") {
         CHECK(link.mesh["a"].neighbours().to("b")->kept_bytes() == 0);
     }
 
+    TEST_CASE("a router's own pause doesn't count against an unfinished frame") {
+        PausedLink link;
+        link.resume();
+        Mesh& mesh = link.mesh;
+        mesh.most_read = 3'000;
+        bool has_paused = false;
+        mesh.before_step = [&] {
+            if (!has_paused && mesh["b"].neighbours().to("a")->reassembly.bytes() > 0) {
+                has_paused = true;
+                mesh.now += seconds(100);
+                mesh["a"].on_deadline(mesh.now);
+                mesh["b"].on_deadline(mesh.now);
+                mesh.now += seconds(2);
+                mesh["b"].on_deadline(mesh.now);
+            }
+        };
+        link.send(*link.sender, "one", 500'000);
+        CHECK(has_paused);
+        CHECK(link.resume() == Sizes{500'000});
+    }
+
     TEST_CASE("an older router gets whole frames") {
         Mesh mesh;
         mesh.add("a");
