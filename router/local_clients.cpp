@@ -290,9 +290,11 @@ void LocalClients::ask_for_work() {
 void LocalClients::on_drained(TerminalId client, const std::string& service) {
     Connection& connection = *of_.connections.find(client);
     connection.note_detached(service);
-    of_.forwarder.refuser().refuse_to(
-        connection, Refusal::forbidden,
-        "`" + service + "` is drained, and detached here (jetway drain)", of_.now, service);
+    of_.forwarder.refuser().refuse_to(connection, Refusal::forbidden,
+                                      "`" + service +
+                                          "` is drained, and detached here (jetway drain). `jetway "
+                                          "undrain` attaches it again, without another notice",
+                                      of_.now, service);
 }
 
 services::LocalServices::Activity LocalClients::activity_of(TerminalId client) const {

@@ -427,8 +427,12 @@ void WorkerPools::dispatch(base::Instant now) {
     for (Pool* pool : all) {
         for (WaitingQueue* queue : {&pool->unbound, &pool->bound}) {
             if (now >= queue->next_expiry()) {
-                refuse_all(queue->take_expired(now), Refusal::timeout,
-                           "no worker had a free slot in time; the job has not started", now);
+                refuse_all(
+                    queue->take_expired(now), Refusal::timeout,
+                    std::string("no worker had a free slot in time; the job has not started") +
+                        (pool->workers->machines().empty() ? ", and none of its workers is up"
+                                                           : ""),
+                    now);
             }
         }
         run_bound(*pool, *pool->workers, now);

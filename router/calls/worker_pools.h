@@ -38,6 +38,7 @@ struct PoolNotice {
     static constexpr std::string_view urge_code = "pool-urge";
     static constexpr std::string_view grant_code = "pool-grant";
     static constexpr std::string_view decline_code = "pool-decline";
+    static constexpr std::string_view too_far_code = "pool-too-far";  // ignores the hop limit
 
     std::string_view code;
     std::string_view machine;  // the other one
@@ -173,6 +174,7 @@ private:
         SentWants asked{};
         std::vector<std::string> granted{};               // machines that hold a slot for us
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
+        std::set<std::string, std::less<>> too_far{};     // their way back exceeds their hop limit
         base::Instant orphaned_at = base::never;          // since when it has no worker
         base::Instant refuse_at{};  // no job has waited long enough for a worker before then
         // As the workers' router.

@@ -41,11 +41,15 @@ void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
         return on_want(notice, *key, now);
     }
     const MachineEntry* machine = table().machine(notice.machine);
-    if (notice.code != PoolNotice::grant_code || machine == nullptr) {
+    const bool is_too_far = notice.code == PoolNotice::too_far_code;
+    if ((notice.code != PoolNotice::grant_code && !is_too_far) || machine == nullptr) {
         return;
     }
     Pool& pool = pool_of(*key);
-    if (notice.jobs == 0) {
+    pool.too_far.erase(machine->name);
+    if (is_too_far) {
+        pool.too_far.insert(machine->name);
+    } else if (notice.jobs == 0) {
         pool.forbidding.insert(machine->name);
     } else {
         pool.forbidding.erase(machine->name);
@@ -56,11 +60,17 @@ void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
 void WorkerPools::on_want(const PoolNotice& notice, const PoolKey& key, base::Instant now) {
     const std::string machine(notice.machine);
     const ServiceEntry* service = table().service(key.name);
-    if (table().machine(machine) == nullptr) {
+    const MachineEntry* caller = table().machine(machine);
+    if (caller == nullptr) {
         if (service == nullptr || !service->listed_here || !key.is_plain() ||
             !envelope::valid_name(machine) || pool_of(key).wants.size() >= early_wants_max) {
             return;
         }
+    } else if (notice.jobs > 0 && caller->reachable() && caller->hops >= options_.hop_limit &&
+               caller->direct == 0) {
+        // A grant would be lost on its way, and block its slot until it expires.
+        return actions_.send_notice(PoolNotice{PoolNotice::too_far_code, machine, notice.pool, 0},
+                                    now);
     } else if (service != nullptr && !options_.access.may_call(service->name, machine)) {
         // It gets no slot. Its jobs come, and are refused with the reason.
         if (notice.jobs > 0) {
@@ -164,6 +174,16 @@ void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Insta
             pool.asked.forget(granter);
         }
     }
+    const auto is_too_far = [&pool](const MachineEntry* one) {
+        return pool.too_far.contains(one->name);
+    };
+    if (!machines.empty() && !workers.is_one_expected() &&
+        std::ranges::all_of(machines, is_too_far)) {
+        refuse_all(
+            pool.unbound.take_all(), Refusal::hop_limit,
+            "the way back from its workers is beyond their hop limit; the job has not started",
+            now);
+    }
     const auto forbids = [&pool](const MachineEntry* one) {
         return pool.forbidding.contains(one->name);
     };
@@ -236,8 +256,10 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
 void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     const std::size_t jobs = keeper_.owned().has_room() ? pool.unbound.size() : 0;
     if (jobs == 0) {
-        for (const std::string& machine : std::exchange(pool.forbidding, {})) {
-            pool.asked.forget(machine);
+        for (auto* refusing : {&pool.forbidding, &pool.too_far}) {
+            for (const std::string& machine : std::exchange(*refusing, {})) {
+                pool.asked.forget(machine);
+            }
         }
     }
     for (const SentWants::Notice& want :

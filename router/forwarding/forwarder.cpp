@@ -208,7 +208,9 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     Transit transit;
     transit.origin = Origin::self;
     transit.flags = flags;
-    transit.hops = options_.hop_limit;
+    const bool tells_of_hop_limit =
+        fields.error != nullptr && fields.error->code == PoolNotice::too_far_code;
+    transit.hops = tells_of_hop_limit ? std::uint8_t{UINT8_MAX} : options_.hop_limit;
     transit.body = *body;
     transit.owner = &body;
     transit.arrived = now;

@@ -63,8 +63,12 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
         return;
     }
     if ((transit.flags & flag::possible_duplicate) != 0 && says_not_arrived) {
+        message =
+            refusal == Refusal::hop_limit
+                ? "the link it was sent on died, and within the hop limit no other way leads "
+                  "there; it may have arrived"
+                : "the link it was sent on died, and no other way leads there; it may have arrived";
         refusal = Refusal::link_lost;
-        message = "the link it was sent on died, and no other way leads there; it may have arrived";
     }
     ++counters_.refused[static_cast<std::size_t>(refusal)];
     Connection* from = connections_.find(transit.from);

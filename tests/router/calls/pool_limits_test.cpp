@@ -179,6 +179,23 @@ TEST_SUITE("router.pool_limits") {
         CHECK(far.envelopes().empty());
     }
 
+    TEST_CASE("jobs get hop-limit at once if only the way back is too long, and block no slot") {
+        Mesh mesh;
+        line(mesh, with_pool, [](Options& options) {
+            with_pool(options);
+            options.hop_limit = 2;
+        });
+        Peer& far = pool_worker(mesh, "c");
+        Peer& caller = mesh.service("a");
+        CHECK(errors_at_once(mesh, caller, "hop-limit") == 20);
+        CHECK(errors_at_once(mesh, mesh.service("b"), "hop-limit") == 0);
+        CHECK(far.envelopes().size() == 1);
+
+        Peer& near = pool_worker(mesh, "b");
+        CHECK(errors_at_once(mesh, caller, "hop-limit") == 0);
+        CHECK(near.envelopes().size() == 1);
+    }
+
     TEST_CASE("jobs get forbidden at once, also if only the workers' routers have the rule") {
         std::string allowed;
         SUBCASE("it excludes the caller") {
