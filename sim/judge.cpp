@@ -22,11 +22,18 @@ bool has_overflowed(const World& world, HostId host) {
     return router != nullptr && router->forwarder().counters().refused[overloaded] > 0;
 }
 
-bool has_overflowed(const World& world) {
-    for (HostId host = 0; host < world.hosts(); ++host) {
-        if (has_overflowed(world, host)) {
+// Looks at the routers on the present route, with both ends.
+bool has_overflowed_between(const World& world, HostId from, HostId to) {
+    std::optional<HostId> at = from;
+    for (std::size_t left = world.hosts(); at && left > 0; --left) {
+        if (has_overflowed(world, *at)) {
             return true;
         }
+        const router::Router* router = world.host(*at).router.get();
+        const auto* machine = router != nullptr && *at != to
+                                  ? router->forwarder().table().machine(world.host(to).name)
+                                  : nullptr;
+        at = machine != nullptr ? world.neighbour(*at, machine->next) : std::nullopt;
     }
     return false;
 }
@@ -236,7 +243,11 @@ std::optional<Exemption> Judge::by_short_faults(const Failure& failure,
     }
     // The errors for a stall's backlog can fill the short queue back to the caller, too.
     if (plan_.options.terminal.queue < queue_for_holds_min && failure.error.code.empty() &&
-        !failure.is_job && has_effect(incidents, Effect::stall) && has_overflowed(world_)) {
+        !failure.is_job && has_effect(incidents, Effect::stall) &&
+        std::ranges::any_of(failure.instances, [&](const Instance& one) {
+            return has_overflowed_between(world_, failure.caller, one.host) ||
+                   has_overflowed_between(world_, one.host, failure.receiver);
+        })) {
         return Exemption::short_queue;
     }
     // A stall delays the HOLD, so a whole backlog can be on its way before it.
@@ -246,7 +257,11 @@ std::optional<Exemption> Judge::by_short_faults(const Failure& failure,
         return Exemption::short_queue;
     }
     // In a long ring, the way back and around a stalled link has more hops than the default allows.
-    if (plan_.shape == "ring" && 3 * plan_.machines() / 2 >= plan_.options.hop_limit &&
+    // Machines that choose two neighbours form a ring, too.
+    const bool is_ring = plan_.shape == "ring" ||
+                         (plan_.kind == Network::Kind::seeded && plan_.topology.neighbours == 2 &&
+                          (failure.error.code == "link-lost" || failure.error.code == "hop-limit"));
+    if (is_ring && 3 * plan_.machines() / 2 >= plan_.options.hop_limit &&
         has_effect(incidents, Effect::stall)) {
         return Exemption::hop_limit;
     }

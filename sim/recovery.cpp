@@ -10,6 +10,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr base::Duration rest_check_interval = milliseconds(500);
+constexpr base::Duration phase_shift = milliseconds(137);
 constexpr base::Duration outcome_timeout = seconds(30);  // without any progress
 constexpr base::Duration heal_timeout = seconds(5);
 constexpr base::Duration heal_timeout_without_seeds = seconds(10);
@@ -154,6 +155,7 @@ base::Duration Recovery::await_rest() {
         await_healing();
     }
     std::string why;
+    int relapses = 0;
     for (base::Instant deadline = since + timeout; world_.now() < deadline && stage_.is_good();) {
         stage_.pass(rest_check_interval);
         if (has_progress() || stage_.has_backlog(since)) {
@@ -170,6 +172,10 @@ base::Duration Recovery::await_rest() {
             return settled - since;
         }
         why = why.empty() ? "digests differ" : why;
+        // At a fixed pace, every second look could meet the heartbeat of a running job in flight.
+        if (++relapses > 2) {
+            stage_.pass(phase_shift);
+        }
     }
     stage_.judge.fail("it has not settled " + std::to_string((world_.now() - since) / seconds(1)) +
                       " s after the last fault: " + why);
