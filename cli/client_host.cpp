@@ -61,11 +61,19 @@ std::uint64_t ClientHost::ask(console::Request request) {
     const auto id = std::make_shared<std::uint64_t>(0);
     const bool many = request.many;
     const bool to_router = request.to.empty();
+    const bool is_change = request.changes_router();
     *id = send_request(
         client_, request, timeout,
-        [this, host = std::weak_ptr<const bool>(here_), id, many, to_router](
+        [this, host = std::weak_ptr<const bool>(here_), id, many, to_router, is_change](
             const base::Result<Json>& answer, std::string_view source) {
             if (host.expired()) {
+                return false;
+            }
+            if (is_change && !answer && answer.error().code == "timeout") {
+                on_answer(*id,
+                          base::Error{"timeout", answer.error().detail +
+                                                     ", but the change may still take effect"},
+                          source);
                 return false;
             }
             const bool wrong = to_router && answer && !answer->is_object();

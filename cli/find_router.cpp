@@ -139,6 +139,13 @@ int fail_to_connect(const transport::Target& router, const RouterOptions& option
                  error.detail + (unknown_ca ? "; name the CA to trust with --ca FILE" : ""));
         return code;
     }
+    if (router.endpoint.kind == io::Endpoint::Kind::unix_socket &&
+        (error.code == "timeout" || error.detail.find("sends no HELLO") != std::string::npos)) {
+        complain("no router at " + router.text() +
+                 " answers, although the socket is open: its router is paused, overloaded, or "
+                 "can't start. With the package, `systemctl status jetway` shows its state");
+        return exit_no_router;
+    }
     const bool plain = error.code == "ENOENT" || error.code == "ECONNREFUSED";
     const std::string& detail = error.detail.empty() ? error.code : error.detail;
     complain(no_router_at(router.text() + (plain ? "" : " (" + detail + ")")));

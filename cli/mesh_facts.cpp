@@ -4,6 +4,7 @@
 
 #include "cli/output.h"
 #include "envelope/digest.h"
+#include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "router/services/words.h"
@@ -148,6 +149,11 @@ base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Cli
 
 base::Result<void> clear_commanded_policy(client::Client& router, const std::string& service,
                                           base::Duration timeout) {
+    const auto status = client::control(router, {"status", nullptr, {}}, timeout);
+    if (const auto able = status ? console::check_clears_only_policy(*status) : status.error();
+        !able) {
+        return able.error();
+    }
     const envelope::Json arguments = {{"service", service}, {"clear", true}, {"onlyPolicy", true}};
     const auto answer = client::control(router, {"decisions", arguments, {}}, timeout);
     return answer ? base::Result<void>() : answer.error();

@@ -7,9 +7,9 @@
 
 #include "base/report.h"
 #include "faces/console/causes.h"
+#include "faces/console/doctor_events.h"
 #include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
-#include "faces/console/event_sentence.h"
 #include "faces/console/fields.h"
 #include "faces/console/revocation_count.h"
 #include "faces/console/text.h"
@@ -40,10 +40,6 @@ std::string port_of(const std::string& address) {
     return colon == std::string::npos ? std::string() : host.substr(colon + 1);
 }
 
-std::string times(std::uint64_t count) {
-    return count == 1 ? "once" : format_count(count) + " times";
-}
-
 class Examination {
 public:
     explicit Examination(const std::vector<RouterAnswers>& routers) : routers_(routers) {}
@@ -53,8 +49,7 @@ public:
             links(router);
             services(router);
             slow(router);
-            endless_answers(router);
-            events(router);
+            find_in_events(router, normal_, found_);
             find_jobs_of_departed(router, found_);
             catalog(router);
             settings(router);
@@ -217,8 +212,8 @@ private:
                 what += (address.empty() ? std::string() : "dialled at " + address + ", ") +
                         (text_at(failure, "why").empty() ? code : text_at(failure, "why"));
             }
-            what +=
-                " (" + times(count) + ", last " + format_age(number_at(failure, "ageMs")) + " ago)";
+            what += " (" + format_times(count) + ", last " +
+                    format_age(number_at(failure, "ageMs")) + " ago)";
         }
         if (code == "ECONNREFUSED" || code == "ETIMEDOUT" || failure.empty()) {
             what += where_it_listens(peer, address);
@@ -363,121 +358,6 @@ private:
         }
     }
 
-    // Services that answer each other's answers, the latest report for each pair.
-    void endless_answers(const RouterAnswers& router) {
-        std::map<std::set<std::string>, const Json*> pairs;
-        for (const Json& event : list_at(router.events, "events")) {
-            if (text_at(event, "event") == base::event::answers_without_end &&
-                number_at(event, "ageMs") <= recent_ms) {
-                const Json& fields = object_at(event, "fields");
-                pairs[{text_at(fields, "between"), text_at(fields, "and")}] = &event;
-            }
-        }
-        for (const auto& [pair, event] : pairs) {
-            const std::string one = *pair.begin();
-            add(Severity::error, router.machine,
-                (pair.size() == 1
-                     ? one + " answers its own answers"
-                     : one + " and " + *pair.rbegin() + " answer each other's answers") +
-                    ", " + text_at(object_at(*event, "fields"), "perSecond") +
-                    " times a second (last seen " + format_age(number_at(*event, "ageMs")) +
-                    " ago): stop it, and correct the program: every answer needs `inReplyTo`, and "
-                    "whatever has one must not be answered",
-                at("terminals", router.machine));
-        }
-    }
-
-    static bool has_refusal(const RouterAnswers& router, const Json& fields) {
-        return std::ranges::any_of(list_at(router.refusals, "refusals"), [&](const Json& row) {
-            return text_at(row, "why") == text_at(fields, "why");
-        });
-    }
-
-    // Warnings that the other checks don't report.
-    void events(const RouterAnswers& router) {
-        static const std::set<std::string> told_otherwise = {
-            base::event::link_down,
-            base::event::held,
-            base::event::service_doesnt_answer,
-            base::event::instance_out,
-            base::event::insecure,
-            base::event::certificate,
-            base::event::answers_without_end,
-            base::event::router_starts_drained,
-            base::event::instance_starts_drained,
-            base::event::cant_keep_state,
-            base::event::next_start_differs,
-            base::event::cant_obey_mesh_config};
-        std::map<std::string, std::pair<std::uint64_t, const Json*>> kinds;
-        std::map<std::string, std::uint64_t> first_age_ms;
-        for (const Json& event : list_at(router.events, "events")) {
-            const std::string name = text_at(event, "event");
-            const Json& fields = object_at(event, "fields");
-            const std::string code = text_at(fields, "code");
-            const std::string level = text_at(event, "level");
-            const bool refused_peer =
-                name == base::event::connection_refused &&
-                (code == "version" || code == "forbidden" || code == "bad-hello");
-            if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
-                normal_.is_misdial(router, event) || is_event_of_departure(router, event) ||
-                (refused_peer && has_refusal(router, fields)) ||
-                (level != "warning" && level != "error" && !refused_peer)) {
-                continue;
-            }
-            const std::string why = name == base::event::limit_reached
-                                        ? text_at(fields, "limit") + " " + text_at(fields, "who")
-                                        : text_at(fields, "why");
-            const base::Cause cause = cause_at(fields);
-            const std::string kind =
-                name + " " + code + " " + why + " " + cause.code + " " + cause.machine;
-            first_age_ms.try_emplace(kind, number_at(event, "ageMs"));
-            auto& [count, last] = kinds[kind];
-            ++count;
-            last = &event;
-        }
-        bool is_revoked = false;
-        for (const auto& [kind, counted] : kinds) {
-            const Json& event = *counted.second;
-            const Json& fields = object_at(event, "fields");
-            const std::string code = text_at(fields, "code");
-            const base::Cause cause = cause_at(fields);
-            const bool is_revocation = cause.code == base::cause::revoked && !cause.machine.empty();
-            if (is_revocation && cause.machine == router.machine) {
-                is_revoked = true;
-                continue;
-            }
-            const bool locks_out = is_revocation && cause.machine == text_at(fields, "peer");
-            // A revocation closes all open connections at once, so only a later refusal shows a dial.
-            const bool has_dialled = text_at(event, "event") != base::event::neighbour_refused ||
-                                     first_age_ms[kind] != number_at(event, "ageMs");
-            const char* outcome =
-                has_dialled ? " and still dials, and is refused" : ", so its connection was closed";
-            const std::string sentence =
-                locks_out ? text_at(fields, "peer") + " is revoked" + outcome
-                          : event_sentence(event);
-            std::string what = sentence;
-            if (code == "version") {
-                what +=
-                    "; whoever dials in there speaks another version of the protocol: upgrade "
-                    "the older one";
-            }
-            what += " (" + times(counted.first) + ", last " +
-                    format_age(number_at(event, "ageMs")) + " ago)";
-            add(text_at(event, "level") == "error" || code == "version" ? Severity::error
-                : locks_out                                             ? Severity::note
-                                                                        : Severity::warning,
-                router.machine, std::move(what), at("events --level info", router.machine),
-                sentence);
-            found_.back().is_denied_call = cause.code == base::cause::access_rule;
-        }
-        if (is_revoked) {
-            add(Severity::error, router.machine,
-                "it is revoked, so the other machines refuse it: to let it in, invite it again, "
-                "and join",
-                "jetway join --help");
-        }
-    }
-
     void catalog(const RouterAnswers& router) {
         const Json& catalog = object_at(router.status, "catalog");
         if (number_at(catalog, "refused") > 0 && number_at(catalog, "lastRefusedMs") <= recent_ms) {
@@ -485,7 +365,7 @@ private:
                 "services of " + text_at(catalog, "lastRefused") +
                     " were refused, because they need more than that user's share of the catalog "
                     "(" +
-                    times(number_at(catalog, "refused")) + ", last " +
+                    format_times(number_at(catalog, "refused")) + ", last " +
                     format_age(number_at(catalog, "lastRefusedMs")) +
                     " ago): attach fewer services, or give them fewer capabilities",
                 at("terminals", router.machine));
@@ -496,6 +376,9 @@ private:
         if (const std::string problem = text_at(router.status, "httpRulesProblem");
             !problem.empty()) {
             add(Severity::warning, router.machine, problem, at("policy", router.machine));
+        }
+        for (std::string& sentence : missing_versions(router.policies, router.versions_up)) {
+            add(Severity::note, router.machine, std::move(sentence), at("policy", router.machine));
         }
         // Every router that answers DNS queries reports the same clash of names.
         for (const Json& warning : list_at(router.status, "warnings")) {

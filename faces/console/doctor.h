@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "envelope/json.h"
+#include "faces/console/instance_check.h"
 
 namespace jetway::console {
 
@@ -26,6 +27,9 @@ struct RouterAnswers {
     envelope::Json member{};
     std::string pattern{};  // of its name, if it is ephemeral
     envelope::Json roles = envelope::Json::array();
+    // Both are about the whole mesh, and only of the router that `doctor` is connected to.
+    envelope::Json policies{};
+    VersionsUp versions_up{};
 };
 
 struct Finding {

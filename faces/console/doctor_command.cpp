@@ -22,13 +22,14 @@ using envelope::Json;
 
 constexpr std::size_t asked_at_once = 128;  // requests without an answer
 
-constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 7> questions = {
+constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 8> questions = {
     {{"status", &RouterAnswers::status},
      {"neighbours", &RouterAnswers::neighbours},
      {"services", &RouterAnswers::services},
      {"terminals", &RouterAnswers::terminals},
      {"refusals", &RouterAnswers::refusals},
      {"events", &RouterAnswers::events},
+     {"policy", &RouterAnswers::policies},
      {"config", &RouterAnswers::config}}};
 
 std::string severity_name(Finding::Severity severity) {
@@ -56,6 +57,16 @@ std::vector<FindingGroup> grouped(const std::vector<Finding>& findings) {
         }
     }
     return groups;
+}
+
+VersionsUp versions_up_in(const Json& services) {
+    VersionsUp up;
+    for (const Json& row : list_at(services, "services")) {
+        if (text_at(row, "health") == "up" && flag_at(row, "reachable")) {
+            up[text_at(row, "name")].insert(text_at(row, "version"));
+        }
+    }
+    return up;
 }
 
 // Every router lists the whole mesh. examine() needs only its own instances, and the others of
@@ -102,7 +113,7 @@ bool is_worth_asking(Json RouterAnswers::*question, const Json& machine) {
             return text_at(service, "health") != "up";
         });
     }
-    return question != &RouterAnswers::config;
+    return question != &RouterAnswers::config && question != &RouterAnswers::policies;
 }
 
 class DoctorCommand final : public Command {
@@ -120,7 +131,7 @@ public:
         if (asked != asked_.end()) {
             RouterAnswers& router = routers_[asked->second.router];
             if (answer) {
-                take(asked->second, *answer);
+                take(asked->second, *answer, host.machine());
             } else if (answer.error().code == "timeout" || answer.error().code == "no-route" ||
                        !router.pattern.empty()) {
                 router.reachable = false;
@@ -145,7 +156,7 @@ private:
         bool is_for_warnings = false;
     };
 
-    void take(const Question& asked, const Json& answer) {
+    void take(const Question& asked, const Json& answer, const std::string& home) {
         RouterAnswers& router = routers_[asked.router];
         const auto field = questions[asked.question].second;
         if (asked.is_for_warnings) {
@@ -153,6 +164,7 @@ private:
         }
         router.*field = answer;
         if (field == &RouterAnswers::services) {
+            router.versions_up = router.machine == home ? versions_up_in(answer) : VersionsUp();
             keep_own_services(router);
         } else if (field == &RouterAnswers::events && lacks_recent_events(answer)) {
             waiting_.push_back({asked.router, asked.question, true});

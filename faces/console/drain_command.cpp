@@ -5,7 +5,7 @@
 #include "faces/console/checks.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
-#include "faces/console/split_warning.h"
+#include "faces/console/instance_check.h"
 #include "faces/console/text.h"
 
 namespace jetway::console {
@@ -46,7 +46,7 @@ std::string progress_text(const Json& answer, bool has_ages) {
             text += (text.empty() ? "" : ", ") + text_at(service, "name") + " (" + details + ")";
         }
     }
-    return text.empty() ? "envelopes on their way" : text;
+    return text.empty() ? "(waiting for envelopes that may still arrive)" : text;
 }
 
 // What a stop of the drained router would still break.
@@ -137,9 +137,8 @@ public:
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
-        if (is_checking_split_) {
-            warn_of_present_split(host, answer ? *answer : Json::object());
-            return host.finish();
+        if (check_.has_started()) {
+            return check_.on_answer(host, answer);
         }
         const std::string& machine = host.machine();
         const std::string about = name() + " of router@" + machine;
@@ -151,17 +150,21 @@ public:
             host.fail(about, {"cancelled", "the drain was called off, so it is in use again"});
             return;
         }
+        for (const Json& service : list_at(*answer, "services")) {
+            if (options_.service.empty() || text_at(service, "name") == options_.service) {
+                services_.insert(text_at(service, "name"));
+            }
+        }
         if (options_.undo || is_drained(*answer, options_.service)) {
             const std::vector<std::string> warnings = options_.undo || !options_.service.empty()
                                                           ? std::vector<std::string>()
                                                           : warnings_of(*answer, machine);
             for (const std::string& warning : warnings) {
-                host.print_progress(printable("warning: " + warning));
+                host.warn(warning);
             }
             host.print(options_.json ? json_line(*answer) + "\n"
                                      : printable(result(machine, warnings.empty())) + "\n");
-            const bool may_empty_version = !options_.undo && !options_.service.empty();
-            return may_empty_version && !options_.json ? check_split(host) : host.finish();
+            return options_.undo ? host.finish() : check_.start(host, services_);
         }
         const std::string progress = printable(progress_text(*answer, true));
         if (host.now() >= deadline_) {
@@ -193,14 +196,6 @@ private:
                   .timeout = std::chrono::seconds(5)});
     }
 
-    void check_split(Host& host) {
-        is_checking_split_ = true;
-        host.ask({.name = "lookup",
-                  .args = split_lookup_arguments(options_.service),
-                  .machine = host.machine(),
-                  .timeout = std::chrono::seconds(1)});
-    }
-
     std::string result(const std::string& machine, bool is_safe) const {
         const std::string what = options_.service.empty() ? "router " + machine : options_.service;
         return options_.undo ? what + " is in use again"
@@ -211,7 +206,8 @@ private:
     }
 
     DrainOptions options_;
-    bool is_checking_split_ = false;
+    std::set<std::string> services_;  // of all answers, since the last one lacks detached services
+    InstanceCheck check_;
     std::string last_progress_;
     base::Instant next_progress_{};
     base::Instant next_ = base::never;

@@ -1,6 +1,9 @@
 #include "faces/console/request.h"
 
+#include <algorithm>
+
 #include "envelope/address.h"
+#include "router/control/control_requests.h"
 
 namespace jetway::console {
 
@@ -23,6 +26,15 @@ base::Bytes Request::packed() const {
         envelope::append_json(raw, content);
     }
     return raw;
+}
+
+bool Request::changes_router() const {
+    const router::RequestKind* kind = router::find_request(name);
+    const auto is_given = [this](const router::RequestArgument& one) {
+        const auto value = args.find(one.name);
+        return one.changes && value != args.end() && *value != false;
+    };
+    return kind != nullptr && (kind->changes || std::ranges::any_of(kind->arguments, is_given));
 }
 
 }  // namespace jetway::console

@@ -23,6 +23,7 @@ struct Request {
     base::Duration timeout{};  // zero: the Host's
 
     std::string destination() const;
+    bool changes_router() const;
     // The envelope's data as msgpack; empty if it has none.
     base::Bytes packed() const;
 };

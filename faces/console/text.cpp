@@ -171,6 +171,10 @@ std::string format_count(std::uint64_t count) {
     return text;
 }
 
+std::string format_times(std::uint64_t count) {
+    return count == 1 ? "once" : format_count(count) + " times";
+}
+
 std::string format_plural(std::uint64_t count, const std::string& noun) {
     return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }

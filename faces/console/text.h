@@ -33,5 +33,6 @@ std::string format_bytes(std::uint64_t bytes);       // "512 B", "1.5 KiB", "16.
 std::string format_count(std::uint64_t count);       // "1,234,567"
 // "1 hop", "2 hops"
 std::string format_plural(std::uint64_t count, const std::string& noun);
+std::string format_times(std::uint64_t count);  // "once", "3 times"
 
 }  // namespace jetway::console

@@ -8,7 +8,7 @@
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/graph_text.h"
-#include "faces/console/split_warning.h"
+#include "faces/console/instance_check.h"
 #include "faces/console/text.h"
 #include "faces/console/verbs.h"
 #include "faces/console/views.h"
@@ -23,16 +23,6 @@ using envelope::Json;
 using router::RequestArgument;
 using router::RequestKind;
 
-// A second request, whose answer can show an effect that the user may not expect.
-struct EffectCheck {
-    std::string request{};  // empty if there is none
-    envelope::Json args{};
-    std::function<void(Host& host, const envelope::Json& answer)> warn{};
-    bool is_asked_first = false;
-    // Optional, if it is asked first: an error prevents the command's own request.
-    std::function<Result<void>(const envelope::Json& answer)> precondition{};
-};
-
 // One request, and the text of its answer.
 struct View {
     std::string request;
@@ -44,35 +34,8 @@ struct View {
     // Optional: the code to finish with.
     std::function<std::string_view(const envelope::Json& answer)> code{};
     std::string warning{};  // optional: shown with the answer
-    EffectCheck effects{};
+    std::string checked_service{};  // optional: gets an InstanceCheck
 };
-
-EffectCheck check_of_new_split(const std::string& service, const services::Split& split) {
-    return {
-        split.empty() ? "" : "lookup",
-        {{"service", service}},
-        [split](Host& host, const Json& lookup) { warn_of_missing_versions(host, split, lookup); }};
-}
-
-// An older router would ignore `onlyPolicy`, and clear the registrations, too.
-Result<void> check_clears_only_policy(const Json& status) {
-    if (text_at(status, "version").starts_with("0.1.")) {
-        return base::Error{"unsupported",
-                           "--only-policy needs a router of 0.2.0 or later; nothing was cleared"};
-    }
-    return {};
-}
-
-void warn_of_cleared_registrations(Host& host, const Json& decisions_before) {
-    for (const Json& row : list_at(decisions_before, "decisions")) {
-        if (text_at(row, "kind") == "registration") {
-            host.complain("decisions",
-                          {"warning", "the registration of " + text_at(row, "service") + " at " +
-                                          text_at(row, "value") +
-                                          " is undone, too; --only-policy keeps registrations"});
-        }
-    }
-}
 
 class ViewCommand final : public Command {
 public:
@@ -85,59 +48,29 @@ public:
                 return;
             }
         }
-        ask(host, view_.effects.is_asked_first);
+        host.ask({.name = view_.request, .args = view_.args, .machine = host.machine()});
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const base::Result<Json>& answer) override {
-        if (is_checking_) {
-            effects_ = answer ? *answer : Json::object();
-            return view_.effects.is_asked_first ? on_first_check(host, answer)
-                                                : warn_and_finish(host);
+        if (check_.has_started()) {
+            return check_.on_answer(host, answer);
         }
         if (!answer) {
-            return fail(host, answer.error());
+            return host.fail(view_.request + " of router@" + host.machine(), answer.error());
         }
         host.print(view_.json ? json_line(*answer) + "\n" : view_.text(*answer, host.colour()));
         if (!view_.warning.empty()) {
-            host.complain(view_.request, {"warning", view_.warning});
+            host.warn(view_.warning);
         }
-        if (!view_.effects.request.empty()) {
-            return view_.effects.is_asked_first ? warn_and_finish(host) : ask(host, true);
+        if (!view_.checked_service.empty() && !view_.json) {
+            return check_.start(host, {view_.checked_service});
         }
         host.finish(view_.code ? view_.code(*answer) : std::string_view());
     }
 
 private:
-    void ask(Host& host, bool is_check) {
-        is_checking_ = is_check;
-        host.ask({.name = is_check ? view_.effects.request : view_.request,
-                  .args = is_check ? view_.effects.args : view_.args,
-                  .machine = host.machine()});
-    }
-
-    void fail(Host& host, const base::Error& why) const {
-        host.fail(view_.request + " of router@" + host.machine(), why);
-    }
-
-    void on_first_check(Host& host, const base::Result<Json>& answer) {
-        const auto& precondition = view_.effects.precondition;
-        if (!answer && (precondition || answer.error().code == "timeout")) {
-            return fail(host, answer.error());
-        }
-        const Result<void> met = precondition ? precondition(effects_) : Result<void>();
-        return met ? ask(host, false) : fail(host, met.error());
-    }
-
-    void warn_and_finish(Host& host) const {
-        if (view_.effects.warn) {
-            view_.effects.warn(host, effects_);
-        }
-        host.finish();
-    }
-
     View view_;
-    bool is_checking_ = false;
-    Json effects_;  // the answer to the check
+    InstanceCheck check_;
 };
 
 Made make_view(View view) {
@@ -218,10 +151,7 @@ Made make_request(const RequestKind& kind, const Words& words) {
          .warning = lacks_scheme ? "an address without a scheme means a 9P server: "
                                    "write tcp:// or http:// for others"
                                  : "",
-         .effects = kind.name == "deregister" && !words.has("--json")
-                        ? EffectCheck{"lookup", split_lookup_arguments(request.text("service")),
-                                      warn_of_present_split}
-                        : EffectCheck()});
+         .checked_service = std::string(kind.name == "deregister" ? request.text("service") : "")});
 }
 
 std::string upper(std::string_view text) {
@@ -343,37 +273,7 @@ Made make_policy(const Words& words) {
                       .args = std::move(args),
                       .text = policies_text,
                       .json = words.has("--json"),
-                      .effects = check_of_new_split(words.word(0), split)});
-}
-
-Made make_decisions(const Words& words) {
-    Json args = {{"clear", words.has("--clear")}, {"all", words.has("--all")}};
-    if (words.has("--clear") && words.plain.empty() != words.has("--all")) {
-        return usage("--clear needs either a SERVICE or --all");
-    }
-    if (!words.plain.empty()) {
-        if (const Result<void> valid = check_service(words.word(0)); !valid) {
-            return valid.error();
-        }
-        args["service"] = words.word(0);
-    }
-    EffectCheck effects;
-    if (words.has("--only-policy")) {
-        if (!words.has("--clear") || words.plain.empty()) {
-            return usage("--only-policy needs a SERVICE and --clear");
-        }
-        args["onlyPolicy"] = true;
-        effects = {
-            .request = "status", .is_asked_first = true, .precondition = check_clears_only_policy};
-    } else if (words.has("--clear") && !words.has("--json")) {
-        effects = {"decisions", args, warn_of_cleared_registrations, true};
-        effects.args["clear"] = false;
-    }
-    return make_view({.request = "decisions",
-                      .args = std::move(args),
-                      .text = decisions_text,
-                      .json = words.has("--json"),
-                      .effects = std::move(effects)});
+                      .checked_service = split.empty() ? "" : words.word(0)});
 }
 
 // `split web v1=80 v2=20` is short for `policy web split=v1:80,v2:20`.

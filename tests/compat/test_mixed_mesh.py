@@ -326,6 +326,16 @@ class Joined(WithRelease):
         else:
             self.assertEqual((cleared.returncode, kinds), (0, ["registration"]))
 
+    def test_clearing_a_revoked_machines_policy_never_removes_a_registration(self):
+        old = self.routers["old"]
+        old.ask("register", service="work", address=f"tcp://127.0.0.1:{self.service.port}")
+        self.await_service("new", "work")
+        self.routers["new"].ask("policy", service="work", policy="random")
+        until(lambda: len(old.ask("decisions")["decisions"]) == 2, 30, "the policy")
+        revoked = harness.run_jetway("revoke", "new", "--clear-decisions", "--file", self.file("hub"), socket=old.socket)
+        self.assertIn("It had set the policy of work", revoked.stdout, revoked.stderr)
+        self.assertIn("registration", [row["kind"] for row in old.ask("decisions")["decisions"]])
+
     def test_a_revocation_crosses_and_outlives_the_upgrade(self):
         self.old.add("lost-old")
         for machine in ("lost-old", "lost-new"):

@@ -1,6 +1,7 @@
 """Commands warn of effects that a user may not expect."""
 
 import os
+import signal
 import socket
 import subprocess
 
@@ -57,6 +58,50 @@ class Warnings(AppliedMesh):
         drained = self.at("hub", "drain", "web")
         self.assertIn("web is drained at hub", self.succeeds(drained))
         self.assertIn("v1, so other instances get its callers", drained.stderr)
+
+    def test_draining_a_router_with_the_last_instances(self):
+        self.register("v1", "app")
+        self.register("v2")
+        self.serve("app", "render")
+        self.succeeds(self.at("app", "split", "web", "v1=100"))
+        self.assertNotIn("split", self.at("app", "doctor").stdout)
+        warnings = self.at("app", "drain", "--all", "--json").stderr
+        self.assertIn("warning: no instance of render is up", warnings)
+        self.assertIn("warning: web has a split", warnings)
+        self.assertIn("note  app: web has a split", self.at("app", "doctor").stdout)
+
+    def test_deregistering_the_last_instance(self):
+        self.assertIn("no instance of web is up", self.at("hub", "deregister", "web", self.register("v1")).stderr)
+        self.assertEqual(self.at("hub", "deregister", "web", self.register("v1"), "--json").stderr, "")
+
+    def test_clearing_says_what_is_gone_and_what_stays(self):
+        self.register("v1")
+        self.succeeds(self.at("hub", "policy", "web", "random"))
+        mistyped = self.at("hub", "decisions", "wbe", "--clear")
+        self.succeeds(mistyped)
+        self.assertIn("hub listed no decision for wbe", mistyped.stderr)
+        self.assertEqual(
+            self.at("hub", "decisions", "web", "--clear", "--only-policy").stderr.splitlines(),
+            ["jetway: cleared: policy of web (random)", "jetway: these decisions stay in force at hub:"],
+        )
+
+    def test_a_paused_router(self):
+        self.register("v1", "app")
+        app = self.routers["app"]
+        app.signal(signal.SIGSTOP)
+        self.addCleanup(app.signal, signal.SIGCONT)
+        os.waitid(os.P_PID, app.pid, os.WSTOPPED)
+        remote = ("--at", "app", "--timeout", "1s")
+        self.assertIn("may still take effect", self.at("hub", "policy", "web", "random", *remote).stderr)
+        self.assertNotIn("may still take effect", self.at("hub", "policy", "web", *remote).stderr)
+        self.assertIn("its router is paused", self.at("app", "status", "--timeout", "200ms").stderr)
+
+    def test_a_job_for_drained_workers(self):
+        self.serve("hub", "render")
+        self.succeeds(self.at("hub", "policy", "render", "pool", "wait=1m"))
+        self.succeeds(self.at("hub", "drain", "render"))
+        self.at("hub", "request", "render", "x", "--timeout", "1s")
+        until(lambda: "none of its workers is up" in self.at("hub", "refusals").stdout, what="the reason")
 
     def test_a_machine_that_a_rule_refuses(self):
         self.succeeds(self.apply("access:\n  web: {call: [role:ci]}\n"))

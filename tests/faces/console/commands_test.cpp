@@ -205,7 +205,7 @@ TEST_SUITE("console.commands") {
     TEST_CASE("drain: shows what it waits for, and says when it is done") {
         int asked = 0;
         Desk desk([&asked](const Request& request) -> Answer {
-            if (asked == 4 && request.name == "lookup") {
+            if (asked == 4 && request.name == "policy") {
                 return base::Error{"timeout", "the check of the split may fail"};
             }
             CHECK(request.name == "drain");
