@@ -73,6 +73,14 @@ void warn_of_shared_ports(const MachineConfig& machine, Problems& problems) {
     }
 }
 
+void warn_of_hop_limit(const MachineConfig& machine, Problems& problems) {
+    if (machine.router.hop_limit == 1) {
+        problems.warn(machine.place, in_quotes(machine.name) +
+                                         " has `hop_limit: 1`, which counts its own router, so it "
+                                         "can't call or answer any other machine");
+    }
+}
+
 }  // namespace
 
 void add_start_warnings(const YamlNode& machines, const Deployment& deployment,
@@ -80,9 +88,11 @@ void add_start_warnings(const YamlNode& machines, const Deployment& deployment,
     warn_of_lost_keys(machines, deployment, problems);
     for (const MachineConfig& machine : deployment.machines) {
         warn_of_shared_ports(machine, problems);
+        warn_of_hop_limit(machine, problems);
     }
     if (deployment.others) {
         warn_of_shared_ports(*deployment.others, problems);
+        warn_of_hop_limit(*deployment.others, problems);
     }
 }
 

@@ -408,6 +408,7 @@ private:
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
     base::Result<void> revoke(std::string_view encoded) override;
     base::Result<void> upload_document(const ControlRequest& request) override;
+    std::set<std::string> drained_programs() const override { return services_.drained_programs(); }
 
     Options options_;
     base::Instant now_;

@@ -21,32 +21,33 @@ public:
     DecisionsCommand(Json args, bool json) : args_(std::move(args)), json_(json) {}
 
     void start(Host& host) override {
-        if (flag_at(args_, "onlyPolicy")) {
+        if (!json_ || flag_at(args_, "onlyPolicy")) {
             host.ask({.name = "status", .machine = host.machine()});
         } else {
-            ask(host, reports_changes() ? Step::list : Step::act);
+            ask(host, Step::act);
         }
     }
 
     void on_answer(Host& host, std::uint64_t /*id*/, const Result<Json>& answer) override {
         if (check_.has_started()) {
-            check_.on_answer(host, answer);
-        } else if (step_ == Step::list && (answer || answer.error().code != "timeout")) {
-            before_ = answer ? *answer : Json();
-            ask(host, Step::act);
-        } else if (!answer) {
-            fail(host, answer.error());
-        } else if (step_ == Step::act) {
-            conclude(host, *answer);
-        } else if (const Result<void> able = check_clears_only_policy(*answer); !able) {
-            fail(host, able.error());
-        } else {
-            ask(host, reports_changes() ? Step::list : Step::act);
+            return check_.on_answer(host, answer);
         }
+        const bool checks_version = step_ == Step::status && flag_at(args_, "onlyPolicy");
+        if (!answer && (checks_version || step_ == Step::act || answer.error().code == "timeout")) {
+            return fail(host, answer.error());
+        }
+        if (step_ == Step::act) {
+            return conclude(host, *answer);
+        }
+        (step_ == Step::status ? status_ : before_) = answer ? *answer : Json();
+        if (const Result<void> able = check_clears_only_policy(status_); checks_version && !able) {
+            return fail(host, able.error());
+        }
+        ask(host, step_ == Step::status && reports_changes() ? Step::list : Step::act);
     }
 
 private:
-    enum class Step { check_version, list, act };
+    enum class Step { status, list, act };
 
     bool reports_changes() const { return flag_at(args_, "clear") && !json_; }
 
@@ -63,17 +64,49 @@ private:
 
     void conclude(Host& host, const Json& after) {
         std::set<std::string> deregistered;
+        const bool has_undrained = !json_ && report_unlisted_drains(host);
         if (!before_.is_null()) {
-            deregistered = report_changes(host, list_at(after, "decisions"));
+            deregistered = report_changes(host, list_at(after, "decisions"), has_undrained);
         }
-        host.print(json_ ? json_line(after) + "\n" : decisions_text(after, host.colour()));
+        host.print(json_ ? json_line(after) + "\n" : text_of(after, host));
         check_.start(host, std::move(deregistered));
     }
 
+    std::string text_of(const Json& answer, const Host& host) const {
+        return args_.contains("service") && list_at(answer, "decisions").empty()
+                   ? printable("no decisions are left in force for " + text_at(args_, "service") +
+                               " at " + host.machine()) +
+                         "\n"
+                   : decisions_text(answer, host.colour());
+    }
+
+    // The list lacks the drains of attached programs, and a service's list lacks the router's drain.
+    // Returns true if the command has ended a drain of programs.
+    bool report_unlisted_drains(Host& host) const {
+        const std::string service = text_at(args_, "service");
+        if (flag_at(status_, "drained")) {
+            if (!service.empty()) {
+                host.warn("the whole router of " + host.machine() +
+                          " is drained until `jetway undrain all`");
+            }
+            return false;
+        }
+        const Json& drained = list_at(status_, "drainedPrograms");
+        if (service.empty() ? drained.empty() : std::ranges::count(drained, Json(service)) == 0) {
+            return false;
+        }
+        const std::string programs =
+            "the programs of " +
+            (service.empty() ? joined_at(status_, "drainedPrograms") : service);
+        const bool is_undone = flag_at(args_, "clear") && !flag_at(args_, "onlyPolicy");
+        host.print_progress(is_undone ? "cleared: drain of " + programs
+                                      : programs + " are drained until `jetway undrain`");
+        return is_undone;
+    }
+
     // Returns the services that have lost a registration.
-    std::set<std::string> report_changes(Host& host, const Json& left) const {
+    std::set<std::string> report_changes(Host& host, const Json& left, bool has_cleared) const {
         std::set<std::string> deregistered;
-        bool has_cleared = false;
         for (const Json& row : list_at(before_, "decisions")) {
             if (std::find(left.begin(), left.end(), row) != left.end()) {
                 continue;
@@ -103,7 +136,8 @@ private:
 
     Json args_;
     bool json_;
-    Step step_ = Step::check_version;
+    Step step_ = Step::status;
+    Json status_;
     Json before_;  // the list before it was cleared, or null
     InstanceCheck check_;
 };

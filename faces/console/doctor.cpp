@@ -284,8 +284,17 @@ private:
                         ", but no primary is up" + others,
                     "jetway explain " + name);
             } else if (health == "draining") {
-                add(Severity::note, router.machine, "service " + name + " is draining", look);
+                add(Severity::note, router.machine,
+                    "service " + name + " is draining" +
+                        (elsewhere ? "" : ", and no instance of it is up"),
+                    look);
             }
+        }
+        const std::string drained = joined_at(router.status, "drainedPrograms");
+        if (!drained.empty() && !flag_at(router.status, "drained")) {
+            add(Severity::note, router.machine,
+                "the programs of " + drained + " are drained until `jetway undrain`",
+                at("decisions", router.machine));
         }
     }
 

@@ -133,7 +133,7 @@ public:
             if (answer) {
                 take(asked->second, *answer, host.machine());
             } else if (answer.error().code == "timeout" || answer.error().code == "no-route" ||
-                       !router.pattern.empty()) {
+                       answer.error().code == "link-lost" || !router.pattern.empty()) {
                 router.reachable = false;
             }
             asked_.erase(asked);

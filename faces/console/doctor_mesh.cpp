@@ -187,7 +187,13 @@ void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector
     NameSet issuers;
     for (const RouterAnswers& router : routers) {
         if (router.reachable) {
-            running.merge(services_of_member(router));
+            for (const envelope::Json& service : list_at(router.member, "services")) {
+                const std::string health = text_at(service, "health");
+                if (health != "detached" && health != "draining" && health != "unhealthy") {
+                    running.insert(service.is_string() ? service.get<std::string>()
+                                                       : text_at(service, "name"));
+                }
+            }
             issuers.insert(text_at(object_at(router.status, "certificate"), "issuer"));
         }
     }

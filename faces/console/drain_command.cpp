@@ -162,8 +162,10 @@ public:
             for (const std::string& warning : warnings) {
                 host.warn(warning);
             }
-            host.print(options_.json ? json_line(*answer) + "\n"
-                                     : printable(result(machine, warnings.empty())) + "\n");
+            host.print(options_.json
+                           ? json_line(*answer) + "\n"
+                           : printable(result(machine, warnings.empty(), flag_at(*answer, "all"))) +
+                                 "\n");
             return options_.undo ? host.finish() : check_.start(host, services_);
         }
         const std::string progress = printable(progress_text(*answer, true));
@@ -196,7 +198,12 @@ private:
                   .timeout = std::chrono::seconds(5)});
     }
 
-    std::string result(const std::string& machine, bool is_safe) const {
+    std::string result(const std::string& machine, bool is_safe, bool is_router_drained) const {
+        if (options_.undo && is_router_drained && !options_.service.empty()) {
+            return options_.service +
+                   " stays out of use, because the whole router is drained: run `jetway undrain "
+                   "all`";
+        }
         const std::string what = options_.service.empty() ? "router " + machine : options_.service;
         return options_.undo ? what + " is in use again"
                : options_.service.empty()

@@ -193,6 +193,7 @@ const std::vector<Verb>& own_verbs() {
          .more = "Other routers stop choosing a drained service. Traffic in flight still\n"
                  "arrives. The drain waits for the service's jobs and open streams. Then the\n"
                  "service is detached until `undrain`, and gets an error envelope that says so.\n"
+                 "A program that attaches again, as after a crash of its router, is back in use.\n"
                  "Exit codes: 0 drained, 1 no such service, 5 not in time, 6 not\n"
                  "permitted.\n",
          .examples = {"drain gpu-server --quiet 5s", "drain --all --timeout 1m",
@@ -216,7 +217,8 @@ const std::vector<Verb>& own_verbs() {
          .most = 1,
          .kinds = {Kind::service},
          .choices = {"all"},
-         .options = {{"--all", "", "put the whole router back into use"}, json_option},
+         .options = {{"--all", "", "end the drains of the router and of all its services"},
+                     json_option},
          .make = make_drain},
         {.name = "register",
          .more = "It stays registered until `deregister`. It outlives a restart if the\n"

@@ -62,6 +62,10 @@ public:
         if (!view_.warning.empty()) {
             host.warn(view_.warning);
         }
+        if (view_.request == "register" && text_at(*answer, "health") == "draining" &&
+            !view_.json) {
+            host.warn("it is drained, and gets no calls until `jetway undrain`");
+        }
         if (!view_.checked_service.empty() && !view_.json) {
             return check_.start(host, {view_.checked_service});
         }

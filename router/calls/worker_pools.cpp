@@ -364,7 +364,7 @@ void WorkerPools::refuse_orphans(Pool& pool, const PoolWorkers& workers, base::I
         const std::string why =
             wait > base::Duration{}
                 ? "no worker has come within the pool's `wait` of " + base::format_duration(wait)
-                : "its workers have ended";
+                : "its workers have ended or are drained";
         wake_at(pool.refuse_at = now + wait_review_interval);
         refuse_all(pool.unbound.take_if(has_waited), Refusal::no_instance,
                    returning_.machines().explain_address(why + "; the job has not started",

@@ -38,6 +38,7 @@ public:
     virtual base::Result<void> revoke(std::string_view encoded) = 0;
     // Takes a part of a signed mesh configuration.
     virtual base::Result<void> upload_document(const ControlRequest& request) = 0;
+    virtual std::set<std::string> drained_programs() const { return {}; }  // see LocalServices
     // Updates the route table, if something has changed since it was built.
     virtual void refresh() = 0;
 };

@@ -382,6 +382,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["stopping"] = router.gossip.find(router.options.machine)->catalog->stopping;
     answer["ephemeralLinks"] = ephemeral_links_json(router);
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
+    answer["drainedPrograms"] = router.services.drained_programs();
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
     return packed(answer);
 }

@@ -103,6 +103,14 @@ void LocalServices::detach_drained(const std::string& service, const RouterActiv
     }
 }
 
+std::set<std::string> LocalServices::drained_programs() const {
+    std::set<std::string> services;
+    for (const auto& [key, instance] : drained_) {
+        services.insert(key.second);
+    }
+    return services;
+}
+
 // An empty name stands for all services. Returns false if no instance was attached.
 bool LocalServices::attach_drained(std::string_view service, base::Instant now) {
     std::vector<std::pair<ClientId, Drained>> instances;

@@ -156,6 +156,8 @@ public:
     void review_awaited(const std::function<bool(const std::string& service)>& is_busy,
                         base::Duration timeout, base::Instant now);
     std::vector<std::string> awaited() const;
+    // The services whose programs a drain has detached, and `undrain` would attach again.
+    std::set<std::string> drained_programs() const;
     base::Instant next_awaited_review() const { return next_awaited_review_; }
     void set_ejected(ClientId worker, const std::string& service, bool is_ejected);
     bool is_ejected(ClientId worker, const std::string& service) const {

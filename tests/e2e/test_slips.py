@@ -20,6 +20,11 @@ class Slips(TestCase):
     def test_an_address_without_a_scheme(self):
         self.assertIn("means a 9P server", self.warnings("register", "db", self.address))
 
+    def test_a_hop_limit_that_reaches_no_neighbour(self):
+        for limit in (1, 2):
+            checked = run_jetway("check", self.world.write("low.yml", f"machines: {{a: {{hop_limit: {limit}}}}}\n"))
+            self.assertEqual((checked.returncode, "counts its own router" in checked.stderr), (0, limit == 1))
+
     def test_a_split_to_a_version_that_nobody_has(self):
         self.assertEqual(self.warnings("register", "web", f"tcp://{self.address}", "--check=off", "--version=v2"), "")
         self.assertIn("has the version v1", self.warnings("split", "web", "v1=100"))

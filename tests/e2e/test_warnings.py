@@ -85,6 +85,26 @@ class Warnings(AppliedMesh):
             ["jetway: cleared: policy of web (random)", "jetway: these decisions stay in force at hub:"],
         )
 
+    def test_commands_at_a_drained_router(self):
+        address = self.register("v1")
+        self.succeeds(self.at("hub", "drain", "--all", "--quiet", "50ms"))
+        self.assertIn("web is draining, and no instance of it is up", self.at("hub", "doctor").stdout)
+        self.assertIn("web stays out of use", self.succeeds(self.at("hub", "undrain", "web")))
+        self.assertIn("it is drained", self.at("hub", "register", "db", address, "--check=off").stderr)
+        cleared = self.at("hub", "decisions", "web", "--clear")
+        self.assertEqual(self.succeeds(cleared), "no decisions are left in force for web at hub\n")
+        self.assertIn("the whole router of hub is drained", cleared.stderr)
+
+    def test_a_drained_program_is_shown_until_it_is_back(self):
+        self.serve("app", "render")
+        self.succeeds(self.at("app", "drain", "render", "--quiet", "50ms"))
+        self.assertIn("app: the programs of render are drained", self.succeeds(self.at("hub", "doctor")))
+        self.assertIn("the programs of render are drained", self.at("app", "decisions").stderr)
+        self.assertEqual(self.at("app", "decisions", "web").stderr, "")
+        cleared = self.at("app", "decisions", "render", "--clear")
+        self.assertEqual(cleared.stderr, "jetway: cleared: drain of the programs of render\n")
+        self.assertEqual(self.routers["app"].ask("status")["drainedPrograms"], [])
+
     def test_a_paused_router(self):
         self.register("v1", "app")
         app = self.routers["app"]

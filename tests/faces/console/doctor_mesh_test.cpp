@@ -36,6 +36,17 @@ TEST_SUITE("console.doctor_mesh") {
         CHECK(examine(routers).empty());
     }
 
+    TEST_CASE("only an instance that is up replaces that of a missing member") {
+        for (const std::string health : {"up", "draining", "unhealthy"}) {
+            std::vector<RouterAnswers> routers = {member_with_links("app", {}),
+                                                  {.machine = "lost", .reachable = false}};
+            routers[0].member["services"].push_back({{"name", "web"}, {"health", health}});
+            routers[1].member["services"].push_back("web");
+            CHECK(examine(routers).at(0).what.ends_with(health == "up" ? "elsewhere: web"
+                                                                       : "went with it: web"));
+        }
+    }
+
     TEST_CASE("another site's machine at the same private address is no fault") {
         std::vector<RouterAnswers> routers = {member_with_links("app", {}),
                                               member_with_links("laptop", {})};
