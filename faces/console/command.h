@@ -39,7 +39,10 @@ public:
     virtual void print(const std::string& text) = 0;
     // One line about work that is not finished yet. The command line writes it to stderr.
     virtual void print_progress(const std::string& line) = 0;
-    void warn(const std::string& text) { print_progress("warning: " + text); }
+    // A remark on a result, also for stderr. A host with only one stream leaves it out, because
+    // scripts there take the last line for the result.
+    virtual void print_remark(const std::string& line) { print_progress(line); }
+    void warn(const std::string& text) { print_remark("warning: " + text); }
     // One event, without its newline. A reader that is too slow loses events, and sees how many.
     virtual void print_event(const std::string& line) = 0;
     virtual void count_lost_events(std::uint64_t count) = 0;

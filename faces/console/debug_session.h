@@ -117,6 +117,7 @@ private:
     std::string address() override { return options_.address ? options_.address() : std::string(); }
     void print(const std::string& text) override;
     void print_progress(const std::string& line) override;
+    void print_remark(const std::string& /*line*/) override {}
     void print_event(const std::string& line) override;
     void count_lost_events(std::uint64_t count) override;
     void complain(const std::string& about, const base::Error& error) override;

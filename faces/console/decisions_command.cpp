@@ -99,8 +99,8 @@ private:
             "the programs of " +
             (service.empty() ? joined_at(status_, "drainedPrograms") : service);
         const bool is_undone = flag_at(args_, "clear") && !flag_at(args_, "onlyPolicy");
-        host.print_progress(is_undone ? "cleared: drain of " + programs
-                                      : programs + " are drained until `jetway undrain`");
+        host.print_remark(is_undone ? "cleared: drain of " + programs
+                                    : programs + " are drained until `jetway undrain`");
         return is_undone;
     }
 
@@ -118,9 +118,9 @@ private:
                 host.warn("the registration of " + service + " at " + text_at(row, "value") +
                           " is undone, too; `SERVICE --clear --only-policy` keeps registrations");
             } else {
-                host.print_progress("cleared: " + text_at(row, "kind") + " of " +
-                                    (service.empty() ? host.machine() : service) + " (" +
-                                    text_at(row, "value") + ")");
+                host.print_remark("cleared: " + text_at(row, "kind") + " of " +
+                                  (service.empty() ? host.machine() : service) + " (" +
+                                  text_at(row, "value") + ")");
             }
         }
         if (!has_cleared && args_.contains("service")) {
@@ -129,7 +129,7 @@ private:
                       text_at(args_, "service") + ": `jetway decisions` lists those that it has");
         }
         if (!left.empty()) {
-            host.print_progress("these decisions stay in force at " + host.machine() + ":");
+            host.print_remark("these decisions stay in force at " + host.machine() + ":");
         }
         return deregistered;
     }

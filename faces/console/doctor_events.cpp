@@ -63,8 +63,9 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                                          base::event::cant_keep_state,
                                                          base::event::next_start_differs,
                                                          base::event::cant_obey_mesh_config};
-    std::map<std::string, std::pair<std::uint64_t, const Json*>> kinds;
-    std::map<std::string, std::uint64_t> first_age_ms;
+    using Kind = std::vector<std::string>;
+    std::map<Kind, std::pair<std::uint64_t, const Json*>> kinds;
+    std::map<Kind, std::uint64_t> first_age_ms;
     for (const Json& event : list_at(router.events, "events")) {
         const std::string name = text_at(event, "event");
         const Json& fields = object_at(event, "fields");
@@ -82,8 +83,7 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                     ? text_at(fields, "limit") + " " + text_at(fields, "who")
                                     : text_at(fields, "why");
         const base::Cause cause = cause_at(fields);
-        const std::string kind =
-            name + " " + code + " " + why + " " + cause.code + " " + cause.machine;
+        const Kind kind = {name, code, why, cause.code, cause.machine};
         first_age_ms.try_emplace(kind, number_at(event, "ageMs"));
         auto& [count, last] = kinds[kind];
         ++count;

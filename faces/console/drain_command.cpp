@@ -160,7 +160,7 @@ public:
                                                           ? std::vector<std::string>()
                                                           : warnings_of(*answer, machine);
             for (const std::string& warning : warnings) {
-                host.warn(warning);
+                host.print_progress(printable("warning: " + warning));
             }
             host.print(options_.json
                            ? json_line(*answer) + "\n"

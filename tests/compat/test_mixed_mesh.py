@@ -332,7 +332,8 @@ class Joined(WithRelease):
         self.await_service("new", "work")
         self.routers["new"].ask("policy", service="work", policy="random")
         until(lambda: len(old.ask("decisions")["decisions"]) == 2, 30, "the policy")
-        revoked = harness.run_jetway("revoke", "new", "--clear-decisions", "--file", self.file("hub"), socket=old.socket)
+        arguments = "revoke", "new", "--clear-decisions", "--file", self.file("hub")
+        revoked = harness.run_jetway(*arguments, socket=old.socket)
         self.assertIn("It had set the policy of work", revoked.stdout, revoked.stderr)
         self.assertIn("registration", [row["kind"] for row in old.ask("decisions")["decisions"]])
 
