@@ -42,11 +42,7 @@ public:
 }  // namespace
 
 CancelOnSignal::CancelOnSignal(client::Client& client, std::function<void()> also)
-    : exit_(client.runtime().loop(),
-            [this] {
-                std::signal(signal_, SIG_DFL);
-                std::raise(signal_);
-            }),
+    : exit_(client.runtime().loop(), [this] { raise_pending_signal(); }),
       signals_(client.runtime().loop(), {SIGINT, SIGTERM},
                [this, &client, also = std::move(also)](int signal) {
                    signal_ = signal;
@@ -56,6 +52,13 @@ CancelOnSignal::CancelOnSignal(client::Client& client, std::function<void()> als
                    }
                    exit_.set(client.runtime().loop().now());  // after this turn has written
                }) {}
+
+void CancelOnSignal::raise_pending_signal() const {
+    if (signal_ != 0) {
+        std::signal(signal_, SIG_DFL);
+        std::raise(signal_);
+    }
+}
 
 base::Result<base::Bytes> prepare_streamed_input(const PayloadOptions& options) {
     const bool has_data = options.has_data && options.data != "-";

@@ -12,8 +12,14 @@ class CancelOnSignal {
 public:
     // `also` cancels what the client doesn't know any more.
     explicit CancelOnSignal(client::Client& client, std::function<void()> also = {});
+    // The call can end before the timer fires, for example because it was cancelled.
+    ~CancelOnSignal() { raise_pending_signal(); }
+    CancelOnSignal(const CancelOnSignal&) = delete;
+    CancelOnSignal& operator=(const CancelOnSignal&) = delete;
 
 private:
+    void raise_pending_signal() const;
+
     io::Timer exit_;
     int signal_ = 0;
     io::Signals signals_;

@@ -11,7 +11,7 @@ from access_mesh import AccessMesh
 from applied_mesh import AppliedMesh
 from harness import BINARY, run_jetway, until
 from job_caller import Caller
-from relayed_mesh import RelayedMesh, RelayedTestCase
+from relayed_mesh import Gate, RelayedMesh, RelayedTestCase
 
 CLEANS_UP = """
 import os, signal, sys
@@ -162,6 +162,24 @@ class Commands(RelayedTestCase):
             until(lambda worker=worker: "cleaned up" in worker.text())
             process = pathlib.Path("/proc", worker.text().split("begun")[1].split()[0], "cwd")
             until(lambda process=process: not process.exists(), what="SIGKILL")
+
+    def test_a_signal_ends_a_streamed_request_whose_failure_arrives_with_it(self) -> None:
+        mesh = RelayedMesh(self.world)
+        gate = Gate(self.world)
+        worker = mesh.spawn("worker", "serve", "job", "--exec", f"echo begun; flock {gate} true",
+                            exit_code=-signal.SIGKILL)
+        mesh.await_instances("job", 1)
+        caller = mesh.spawn("caller", "request", "job", "go", "--stream", exit_code=-signal.SIGTERM)
+        status = pathlib.Path(f"/proc/{caller.pid}/status")
+        until(lambda: "begun" in caller.text() and "(sleeping)" in status.read_text())
+        caller.signal(signal.SIGSTOP)
+        until(lambda: "(stopped)" in status.read_text())
+        worker.signal(signal.SIGKILL)
+        until(lambda: not mesh.routers["caller"].streams())
+        gate.open()
+        caller.signal(signal.SIGTERM)
+        caller.signal(signal.SIGCONT)
+        self.assertEqual(caller.wait(30), -signal.SIGTERM)
 
     def test_metrics_count_the_error_of_a_streamed_call(self) -> None:
         mesh = RelayedMesh(self.world)
