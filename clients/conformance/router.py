@@ -104,6 +104,8 @@ class Router:
             listener.close()
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self.socket)
+        if goodbye:
+            self.calls.interrupt("restarting")
         if self.client and goodbye:
             self.client.dismiss(goodbye)
         elif self.client:
