@@ -31,8 +31,9 @@ void Stage::start(HostId host) {
 // The daemon draws `numbering` at each start, so that no client gets the address of an earlier one.
 void Stage::start(HostId host, std::uint64_t new_incarnation) {
     if (!world.host(host).router && !world.host(host).is_gone) {
-        world.host(host).options.numbering =
-            static_cast<std::uint16_t>(base::Random(incarnation + new_incarnation).next());
+        // The incarnation is no seed for it: that repeats when the clock goes back.
+        base::Random random((std::uint64_t{world.host(host).life} << 32U) | host);
+        world.host(host).options.numbering = static_cast<std::uint16_t>(random.next());
         world.start(host, new_incarnation);
     }
 }
