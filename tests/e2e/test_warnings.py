@@ -120,7 +120,7 @@ class Warnings(AppliedMesh):
         self.serve("hub", "render")
         self.succeeds(self.at("hub", "policy", "render", "pool", "wait=1m"))
         self.succeeds(self.at("hub", "drain", "render"))
-        self.at("hub", "request", "render", "x", "--timeout", "1s")
+        self.hub.client().send("render", "x", id=1, timeout_ms=1000)  # the caller outlives its job
         until(lambda: "none of its workers is up" in self.at("hub", "refusals").stdout, what="the reason")
 
     def test_a_machine_that_a_rule_refuses(self):
