@@ -95,6 +95,9 @@ private:
             enrollment::Message request = request_;
             request.large_mesh = "yes";
             channel_->expect_mesh_document();
+            if (request.request == "join") {
+                channel_->expect_queueing();
+            }
             channel_->send(request);
         }
     }

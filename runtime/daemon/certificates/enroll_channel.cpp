@@ -63,6 +63,11 @@ void EnrollChannel::expect_mesh_document() {
     reader_.set_max_frame(2 * envelope::MeshDocument::packed_bytes_max);  // it comes as Base64
 }
 
+void EnrollChannel::expect_queueing() {
+    until_ += queue_timeout;
+    deadline_.set(until_);
+}
+
 void EnrollChannel::finish(const enrollment::Message& last) {
     deadline_.cancel();
     stream_->end_with(frame_of(envelope::Kind::enroll, pack_message(last)),

@@ -17,6 +17,9 @@ public:
     // Gets each message, or an error, after which nothing follows. It may destroy the channel.
     using OnMessage = std::function<void(const base::Result<enrollment::Message>&)>;
 
+    // How long a `join` or `renew` may wait for its turn at the issuer.
+    static constexpr base::Duration queue_timeout = std::chrono::seconds(45);
+
     // The whole exchange has a timeout.
     EnrollChannel(io::Loop& loop, std::unique_ptr<io::Stream> stream, OnMessage on_message);
 
@@ -24,6 +27,8 @@ public:
     void send(const enrollment::Message& message);
     // Allows an answer as long as the largest mesh configuration, and the time for what arrives.
     void expect_mesh_document();
+    // Adds `queue_timeout` to the timeout. Each end calls it once for a `join` or `renew`.
+    void expect_queueing();
     // These close the connection.
     void finish(const enrollment::Message& last);
     void refuse(const base::Error& why);

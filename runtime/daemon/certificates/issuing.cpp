@@ -12,6 +12,7 @@ namespace {
 
 constexpr base::Duration undecided_retry_delay = std::chrono::milliseconds(500);
 constexpr base::Duration undecided_timeout = std::chrono::seconds(10);  // less than the client's
+constexpr const char* too_many_joins = "too many machines are joining at once: try again";
 
 // Returns the certificate's machine, unless a revocation covers it.
 base::Result<std::string> check_certificate(const std::string& pem,
@@ -68,7 +69,7 @@ void Issuing::accept(std::unique_ptr<io::Stream> stream) {
         const auto greediest = std::ranges::max_element(sessions_, {}, [this](const Session& one) {
             return std::ranges::count(sessions_, one.address, &Session::address);
         });
-        refuse(*greediest, {"overloaded", "too many machines are joining at once: try again"});
+        refuse(*greediest, {"overloaded", too_many_joins});
         sessions_.erase(greediest);
     }
 }
@@ -104,6 +105,7 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
         why = machine.error();
     } else if (message.request == (is_member ? "renew" : "join") && !session.request) {
         session.request = message;
+        session.channel->expect_queueing();
         session.asked_at = session.due_at = carriers_.loop().now();
         timer_.set(session.due_at);
         return true;
@@ -130,6 +132,11 @@ void Issuing::serve_next() {
 
 bool Issuing::serve(Session& session) {
     const base::Instant now = carriers_.loop().now();
+    // A later grant could take a use of the token, and miss the client's timeout.
+    if (now >= session.asked_at + EnrollChannel::queue_timeout) {
+        refuse(session, {"overloaded", too_many_joins});
+        return false;
+    }
     const io::Certificate* member = session.channel->stream().peer_certificate();
     const enrollment::Message request = session.request.value_or(enrollment::Message());
     base::Result<Grant> granted = member != nullptr ? registrar_->renew(*member, request)

@@ -85,6 +85,7 @@ void Renewal::ask_issuer(const std::string& csr) {
             [this](const base::Result<enrollment::Message>& answer) {
                 finish(answer ? base::Result<std::string>(answer->certificate) : answer.error());
             });
+        channel_->expect_queueing();
         channel_->send({.request = "renew", .csr = csr, .time = std::to_string(unix_seconds())});
     });
 }
