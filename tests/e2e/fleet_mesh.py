@@ -41,7 +41,11 @@ class Agent:
             text = (self.folder / "log").read_text()
             assert self.popen.poll() is None, text
             return re.search("connected as (.+?),", text)
-        self.name = until(connected, PATIENCE, "the agent's start", every=0.1)[1]
+        try:
+            self.name = until(connected, PATIENCE, "the agent's start", every=0.1)[1]
+        except AssertionError as error:
+            error.add_note(f"The agent's log: {(self.folder / 'log').read_text()}")
+            raise
 
     def end(self, number=signal.SIGTERM):
         """Returns the exit code."""

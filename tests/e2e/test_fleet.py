@@ -1,4 +1,4 @@
-"""Ephemeral members come and go, and leave nothing behind. tests/bench/churn is the long form."""
+"""How a mesh shows and treats a fleet of ephemeral members."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import sys
 import unittest
 
 from fleet_mesh import PATIENCE, FleetMesh
-from harness import BINARY, ROOT, SANITIZED, ask_json, time_limit, until
+from harness import BINARY, ROOT, ask_json, time_limit, until
 
 sys.path.append(str(ROOT / "tests/programs"))
 
@@ -17,16 +17,6 @@ import browser  # noqa: E402
 
 
 class Fleet(FleetMesh):
-    @time_limit(300)
-    def test_churn_fails_no_call_and_leaves_nothing(self):
-        self.churn(*((20, 5) if SANITIZED else (100, 50)))
-        self.has_forgotten_all()
-        self.assertIn('jetway_pool_waiting_jobs{service="render"} 0', self.get("/metrics"))
-        self.stop("hub", "app")
-        for machine in ("hub", "app"):
-            for file in self.certs(machine).parent.rglob("*"):
-                self.assertNotRegex(file.name.encode() + (file.read_bytes() if file.is_file() else b""), rb"gpu-\w")
-
     def test_members_and_doctor_show_groups_and_roles(self):
         agents = [self.add_agent() for _ in range(3)]
         names = {agent.name for agent in agents}

@@ -19,7 +19,8 @@ LAST_RELEASE = "ef14ef45"
 RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in one mesh with today's
 RELEASED_TESTS = ROOT / "build/released-tests"
 
-ALONE = {"tests/attacks/test_all_at_once.py", "tests/faults/test_discovery.py"}  # each fills two cores
+# Each of these fills two cores.
+ALONE = {"tests/attacks/test_all_at_once.py", "tests/e2e/test_fleet_churn.py", "tests/faults/test_discovery.py"}
 ALONE_IN_LONG_RUN = {
     "tests/e2e/test_operations_faults.py",
     "tests/e2e/test_operations_released.py",
@@ -85,9 +86,9 @@ def units(preset="release"):
         job = Job(f"{preset} units: {test['name']}", test["command"], counts.cpp)
         if test["name"].startswith("sim") or test["name"] in ("router", "gossip"):  # they compute for long
             job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
-            job.expected_seconds = 15
+            job.expected_seconds = 60 if test["name"] == "sim" else 15
             if preset == "asan":  # the limit of each test still catches one that hangs
-                job.timeout = HOUR / 2
+                job = in_background(dataclasses.replace(job, timeout=HOUR / 2))
         yield job
 
 
