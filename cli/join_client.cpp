@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "base/units.h"
+#include "cli/output.h"
 #include "faces/console/causes.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/runtime.h"
@@ -15,6 +16,7 @@ namespace jetway::cli {
 namespace {
 
 constexpr base::Duration join_dial_timeout = std::chrono::seconds(10);
+constexpr base::Duration join_notice_delay = std::chrono::seconds(15);
 
 // A machine whose clock refuses the issuer's certificate would use up its token, and get no link.
 base::Result<void> check_clocks(const io::Certificate& issuer, const enrollment::Message& answer) {
@@ -75,7 +77,11 @@ private:
         if (result_) {
             return;
         }
-        if (!message) {
+        if (!message && has_sent_secret() && channel_->is_lost()) {
+            result_.emplace(base::Error{message.error().code,
+                                        "the issuer " + token_.issuer + " has not answered (" +
+                                            message.error().detail + "). It is safe to try again"});
+        } else if (!message) {
             result_.emplace(message.error().code == "certificate"
                                 ? base::Error{"certificate", "that router is not the issuer"}
                                 : message.error());
@@ -142,7 +148,13 @@ base::Result<enrollment::Message> ask_each_address(const enrollment::Token& toke
     base::Error failure{"no-router", request.request == "join" ? "can't join" : "no answer"};
     for (const base::Address& address : token.addresses) {
         const JoinAttempt attempt(runtime.loop(), address, token, request, proxy);
-        runtime.wait_until([&attempt] { return attempt.result().has_value(); }, base::never);
+        const auto has_ended = [&attempt] { return attempt.result().has_value(); };
+        runtime.wait_until(has_ended, runtime.now() + join_notice_delay);
+        if (!has_ended() && attempt.has_sent_secret() && request.request == "join") {
+            complain("still waiting for the issuer " + token.issuer +
+                     ", which may be busy with other joins");
+        }
+        runtime.wait_until(has_ended, base::never);
         base::Result<enrollment::Message> result = attempt.result().value_or(failure);
         if (!result && attempt.has_sent_secret() &&
             console::cause_of_refused_join(result.error()).code == base::cause::storage) {

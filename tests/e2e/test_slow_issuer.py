@@ -1,43 +1,73 @@
 """Many machines join at once, while the issuer's disk is slow."""
 
+import collections
 import concurrent.futures
 import json
 import os
-import subprocess
 import unittest
 
-from harness import run_jetway, time_limit
-from joined_mesh import JoinedMesh
+from access_mesh import logged
+from applied_mesh import AppliedMesh
+from harness import run_jetway, time_limit, until
 from test_durability import STRACE, needs_strace
+
+# A join then takes the issuer 2 s, for four syncs.
+SLOW_DISK = [*STRACE, "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=/dev/null", "--trace=fsync",
+             "--inject=fsync:delay_exit=500ms"]
 
 
 @needs_strace
-class SlowIssuer(JoinedMesh):
-    def join_at_once(self, count: int) -> list[subprocess.CompletedProcess[str]]:
-        """Each join takes the issuer 2 s, for four syncs."""
+class SlowIssuer(AppliedMesh):
+    def setUp(self):
+        super().setUp()
+        self.addresses = collections.defaultdict(self.free_address)
         self.init()
-        token = self.invite("edge-*", "--uses", 100)
+        self.laptop, = self.add("laptop")
+        self.token = self.invite("edge-*", "--uses", 100)
         self.stop("hub")
-        slow_disk = [*STRACE, "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=/dev/null", "--trace=fsync",
-                     "--inject=fsync:delay_exit=500ms"]
-        self.world.router(self.file("hub"), "hub", wrapper=slow_disk).ready()
-        with concurrent.futures.ThreadPoolExecutor(count) as threads:
-            return list(threads.map(lambda name: self.join(name, token, "--machine", name, timeout=90),
-                                    (f"edge-{number}" for number in range(count))))
+        self.hub = self.routers["hub"] = self.world.router(self.file("hub"), "hub", wrapper=SLOW_DISK).ready(30)
+
+    def begin_joins(self, count):
+        threads = self.enterContext(concurrent.futures.ThreadPoolExecutor(count))
+        names = (f"edge-{number}" for number in range(count))
+        return [threads.submit(run_jetway, "join", self.token, "--machine", name, "--file", self.file(name),
+                               "--listen", self.addresses[name], timeout=90) for name in names]
+
+    def await_joined(self, count):
+        until(lambda: len(logged(self.hub, "machine joined")) >= count, 60, f"{count} joins", every=0.1)
+
+    def uses_left(self):
+        tokens = json.loads(self.succeeds(run_jetway("tokens", "--json", "--file", self.file("hub"))))["tokens"]
+        return sum(token["usesLeft"] for token in tokens)
 
     @time_limit(120)
-    def test_a_join_keeps_its_place_for_longer_than_a_silent_connection(self) -> None:
-        for done in self.join_at_once(9):
-            self.succeeds(done)
+    def test_joins_keep_their_places_while_a_command_and_a_renewal_pass(self):
+        joins = self.begin_joins(10)
+        self.await_joined(4)
+        self.succeeds(self.at("hub", "roles", "laptop", "--add", "dev", "--file", self.file("hub")))
+        for join in joins:
+            self.succeeds(join.result())
+        self.assertIn("still waiting for the issuer hub", "".join(join.result().stderr for join in joins))
+        renewal, *_ = until(lambda: logged(self.laptop, "certificate renewed"))
+        self.assertLess(renewal["time"], logged(self.hub, "machine joined")[-1]["time"])
+
+    def test_joins_can_be_repeated_after_a_crash_of_the_issuer(self):
+        joins = self.begin_joins(4)
+        self.await_joined(1)
+        self.hub.kill()
+        self.assertRegex("".join(join.result().stderr for join in joins), "hub has not answered .* safe to try again")
+        self.start("hub")
+        for join in self.begin_joins(4):
+            self.succeeds(join.result())
+        self.assertEqual(self.uses_left(), 96)
 
     @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "only with JETWAY_LONG=1")
-    def test_a_join_that_waits_too_long_is_refused_and_takes_no_use(self) -> None:
-        refused = [done for done in self.join_at_once(30) if done.returncode != 0]
+    def test_a_join_that_waits_too_long_is_refused_and_takes_no_use(self):
+        refused = [join.result() for join in self.begin_joins(30) if join.result().returncode != 0]
         self.assertIn(len(refused), range(1, 20))
         for done in refused:
             self.assertIn("too many machines are joining at once", done.stderr)
-        token, = json.loads(self.succeeds(run_jetway("tokens", "--json", "--file", self.file("hub"))))["tokens"]
-        self.assertEqual(token["usesLeft"], 70 + len(refused))
+        self.assertEqual(self.uses_left(), 70 + len(refused))
 
 
 if __name__ == "__main__":

@@ -44,7 +44,7 @@ EnrollChannel::EnrollChannel(io::Loop& loop, std::unique_ptr<io::Stream> stream,
       reader_(enroll_frame_bytes_max),
       until_(loop.now() + enroll_timeout),
       deadline_(loop, [this] {
-          tell(base::Error{"timeout", "the other end is silent"});
+          on_closed(base::Error{"timeout", "the other end is silent"});
       }) {
     deadline_.set(until_);
     stream_->set_handler(this);
@@ -97,6 +97,11 @@ void EnrollChannel::on_read(base::ByteView bytes, const std::shared_ptr<base::By
     } else if (result) {
         tell(*result);
     }
+}
+
+void EnrollChannel::on_closed(const base::Error& why) {
+    is_lost_ = true;
+    tell(why);
 }
 
 void EnrollChannel::tell(const base::Result<enrollment::Message>& result) {

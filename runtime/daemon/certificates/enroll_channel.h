@@ -34,11 +34,13 @@ public:
     void refuse(const base::Error& why);
 
     const io::Stream& stream() const { return *stream_; }
+    // True if the connection has broken or timed out, as opposed to a refusal.
+    bool is_lost() const { return is_lost_; }
 
 private:
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
     void on_writable() override {}
-    void on_closed(const base::Error& why) override { tell(why); }
+    void on_closed(const base::Error& why) override;
     void tell(const base::Result<enrollment::Message>& result);
 
     std::unique_ptr<io::Stream> stream_;
@@ -46,6 +48,7 @@ private:
     envelope::FrameReader reader_;
     base::Instant until_;
     bool expects_mesh_document_ = false;
+    bool is_lost_ = false;
     io::Timer deadline_;
 };
 

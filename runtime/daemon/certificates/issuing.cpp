@@ -75,16 +75,14 @@ void Issuing::accept(std::unique_ptr<io::Stream> stream) {
 }
 
 void Issuing::refuse(Session& session, const base::Error& why) {
-    const bool is_member = session.channel->stream().peer_certificate() != nullptr;
-    carriers_.router().note_limit(is_member ? "renewals" : "joins", session.address, why.detail,
-                                  carriers_.loop().now());
+    carriers_.router().note_limit(session.is_member() ? "renewals" : "joins", session.address,
+                                  why.detail, carriers_.loop().now());
     const bool is_errno = why.code.starts_with('E');  // only its files fail in that way
     session.channel->refuse(
         {why.code, why.detail, is_errno ? base::Cause::of(base::cause::storage) : why.cause});
 }
 
 bool Issuing::on_message(Session& session, const enrollment::Message& message) {
-    const bool is_member = session.channel->stream().peer_certificate() != nullptr;
     base::Error why{"bad-frame", "unexpected request"};
     if (!registrar_) {
         why = {"forbidden", "this machine is not the `security.issuer`"};
@@ -103,7 +101,7 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
             return false;
         }
         why = machine.error();
-    } else if (message.request == (is_member ? "renew" : "join") && !session.request) {
+    } else if (message.request == (session.is_member() ? "renew" : "join") && !session.request) {
         session.request = message;
         session.channel->expect_queueing();
         session.asked_at = session.due_at = carriers_.loop().now();
@@ -114,16 +112,22 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
     return false;
 }
 
-// It serves one request in a turn of the loop, so that traffic passes in between.
+// It serves one request in a turn of the loop, so that traffic passes in between. Joins and
+// renewals alternate, so that no certificate expires behind a fleet's joins.
 void Issuing::serve_next() {
-    const auto next = std::ranges::min_element(sessions_, {}, &Session::due_at);
+    const base::Instant now = carriers_.loop().now();
+    const auto next = std::ranges::min_element(sessions_, {}, [this, now](const Session& one) {
+        return std::pair(one.due_at > now || one.is_member() == has_last_served_member_,
+                         one.due_at);
+    });
     if (storing_ || next == sessions_.end()) {
         return;
     }
-    if (next->due_at > carriers_.loop().now()) {
+    if (next->due_at > now) {
         timer_.set(next->due_at);
         return;
     }
+    has_last_served_member_ = next->is_member();
     if (!serve(*next)) {
         sessions_.erase(next);
     }
@@ -146,7 +150,9 @@ bool Issuing::serve(Session& session) {
         session.is_storing = true;
         storing_ = std::make_unique<io::Background<void>>(
             carriers_.loop(), [grant] { return grant->store(); },
-            [this, grant](const base::Result<void>& stored) { on_stored(*grant, stored); });
+            [this, grant, now](const base::Result<void>& stored) {
+                on_stored(*grant, now, stored);
+            });
         return true;
     }
     const base::Error& why = granted.error();
@@ -154,7 +160,8 @@ bool Issuing::serve(Session& session) {
         refuse(session, member != nullptr ? why : throttled(session.address, request.secret, why));
         return false;
     }
-    if (now >= session.asked_at + undecided_timeout) {
+    // The wait for other requests doesn't count.
+    if (now >= std::max(session.asked_at, last_stored_at_) + undecided_timeout) {
         refuse(session, {"overloaded", why.detail + ": try again"});
         return false;
     }
@@ -175,10 +182,13 @@ base::Error Issuing::throttled(const std::string& address, const std::string& se
     return why;
 }
 
-void Issuing::on_stored(const Grant& grant, const base::Result<void>& stored) {
+void Issuing::on_stored(const Grant& grant, base::Instant began_at,
+                        const base::Result<void>& stored) {
     const enrollment::Member& member = grant.verdict.member;
     storing_.reset();
-    timer_.set(carriers_.loop().now());
+    last_stored_at_ = carriers_.loop().now();
+    // The pause lets a command such as `revoke` get the folder's lock, for which it polls.
+    timer_.set(last_stored_at_ + (last_stored_at_ - began_at) / 20);
     if (registrar_) {
         registrar_->members().read(member.name);
     }
@@ -188,7 +198,7 @@ void Issuing::on_stored(const Grant& grant, const base::Result<void>& stored) {
     }
     if (!stored) {
         refuse(*session, stored.error());
-    } else if (session->channel->stream().peer_certificate() != nullptr) {
+    } else if (session->is_member()) {
         session->channel->finish({.certificate = grant.certificate});
     } else {
         carriers_.report({base::Report::Level::info,

@@ -58,13 +58,15 @@ private:
         base::Instant asked_at{};
         base::Instant due_at = base::never;  // for the next attempt to decide it
         bool is_storing = false;
+
+        bool is_member() const { return channel->stream().peer_certificate() != nullptr; }
     };
 
     // Returns true if the session goes on.
     bool on_message(Session& session, const enrollment::Message& message);
     void serve_next();
     bool serve(Session& session);
-    void on_stored(const Grant& grant, const base::Result<void>& stored);
+    void on_stored(const Grant& grant, base::Instant began_at, const base::Result<void>& stored);
     base::Error throttled(const std::string& address, const std::string& secret, base::Error why);
     void refuse(Session& session, const base::Error& why);
 
@@ -73,6 +75,8 @@ private:
     enrollment::Throttle throttle_;
     std::list<Session> sessions_;
     std::unique_ptr<io::Background<void>> storing_;
+    bool has_last_served_member_ = false;
+    base::Instant last_stored_at_{};
     io::Timer timer_;
 };
 
