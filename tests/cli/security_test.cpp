@@ -91,6 +91,8 @@ std::map<std::string, std::string> limits() {
         {"announcements that wait", "64KiB"},
         {"failed attempts to join", count(enrollment::Throttle::failures_max)},
         {"connections that join or renew", count(Issuing::sessions_max)},
+        {"for its turn",
+         std::to_string(EnrollChannel::queue_timeout / std::chrono::seconds(1)) + "s"},
         {"Another machine may have", count(router::Tunnels::per_machine_max)},
         {"unfinished handshakes", count(EndToEnd::accepted_handshakes_max)},
         {"policies that were set by command", count(services::PolicySettings::records_max)},
