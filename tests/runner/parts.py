@@ -88,7 +88,7 @@ def units(preset="release"):
             job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
             job.expected_seconds = 60 if test["name"] == "sim" else 15
             if preset == "asan":  # the limit of each test still catches one that hangs
-                job = in_background(dataclasses.replace(job, timeout=HOUR / 2))
+                job.timeout = HOUR / 2
         yield job
 
 
