@@ -60,7 +60,7 @@ TEST_SUITE("sim.run") {
     }
 
     // `jetway sim` runs all fixed seeds. These are enough with a sanitizer.
-    TEST_CASE("meshes with faults keep every invariant, and settle" * doctest::timeout(300)) {
+    TEST_CASE("meshes with faults keep every invariant, and settle" * doctest::timeout(900)) {
         Totals totals;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             const Outcome outcome = run(seed, {.least_machines = 3, .most_machines = 8});

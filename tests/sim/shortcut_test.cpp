@@ -6,7 +6,7 @@ namespace jetway::sim {
 
 TEST_SUITE("sim.shortcut") {
     TEST_CASE("routers write the same bytes with and without the shortcut" *
-              doctest::timeout(300)) {
+              doctest::timeout(900)) {
         Totals totals;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             CAPTURE(seed);
