@@ -86,7 +86,9 @@ class Ledger(TestCase):
         # A link that c has dialled is only suspended at first, and its router still knows c.
         until(lambda: not any(row["machineId"] == "c" and row["state"] != "down" for machine in "ab"
                               for row in self.routers[machine].ask("neighbours")["neighbours"]), 30, "that c is gone")
-        until(lambda: not self.routers["a"].ways("db"), what="that its routes are gone")
+        # A router that selects no route to c still lists it, until the other router has withdrawn its route too.
+        until(lambda: not any(row["machineId"] == "c" for machine in "ba"
+                              for row in self.routers[machine].ask("graph")["machines"]), what="that c is forgotten")
         done = self.ledger()
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)  # no router knows c any more
         self.assertNotIn("b → c", done.stdout)
