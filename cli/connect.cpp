@@ -41,16 +41,20 @@ int run_connect(const ConnectOptions& options) {
     }
     const std::string about = "connect to " + options.service;
     client::Runtime runtime;
-    std::optional<base::Result<std::unique_ptr<io::Stream>>> service;
+    Piping piping(runtime, {.shows_progress = options.progress});
+    std::optional<base::Result<void>> dialled;
     const client::ServiceDialler dialler(
         runtime.loop(), std::move(access->router), std::move(access->options), options.service,
-        [&service](auto result) { service.emplace(std::move(result)); });
-    runtime.wait_until([&service] { return service.has_value(); }, base::never);
-    if (!*service) {
-        return fail(about, service->error());
+        [&](auto service) {
+            dialled = service ? base::Result<void>() : service.error();
+            if (service) {
+                piping.start(std::move(*service));  // the same read may hold the first bytes
+            }
+        });
+    runtime.wait_until([&dialled] { return dialled.has_value(); }, base::never);
+    if (!*dialled) {
+        return fail(about, dialled->error());
     }
-    Piping piping(runtime, {.shows_progress = options.progress});
-    piping.start(std::move(**service));
     std::optional<base::Error> broken = piping.run();
     if (const std::optional<base::Error> unwritten = piping.finish()) {
         broken = unwritten;
