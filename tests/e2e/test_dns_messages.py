@@ -12,7 +12,7 @@ import dns.opcode
 import dns.rcode
 import dns.rdatatype
 
-from harness import SLOW, TestCase, free_addresses, until
+from harness import SLOW, TestCase, free_addresses, time_limit, until
 
 NAMES = ["db.mesh.internal", "DB.Mesh.Internal", "a.db.mesh.internal", "_db._tcp.mesh.internal", "mesh.internal",
          "nobody.mesh.internal", "example.org", ".", "a" * 63 + ".mesh.internal", ".".join(["abcdefg"] * 31),
@@ -84,6 +84,7 @@ machines:
         self.assertEqual(records("mesh.internal", "SOA"),
                          (0, ["ns.mesh.internal. hostmaster.mesh.internal. 1 3600 600 86400 1"]))
 
+    @time_limit(180)
     def test_both_read_the_same(self):
         choose = random.Random(1)
         compared = 0

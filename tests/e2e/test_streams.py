@@ -125,8 +125,10 @@ machines:
         until(lambda: self.router.text().count("reloaded") > loaded, what="the reload")
 
     def reachable(self, *services):
+        """An instance is listed at once, but gets connections only after its first check."""
         def seen():
-            return {row["name"] for row in self.router.ask("services")["services"] if row["reachable"]}
+            return {row["name"] for row in self.router.ask("services")["services"]
+                    if row["reachable"] and row["health"] == "up"}
         until(lambda: seen() >= set(services), what=f"the services {services}")
 
     def dial(self, timeout=20):
@@ -205,6 +207,7 @@ class Ways(Streams):
 
     def test_a_service_of_the_same_machine_is_reached_like_any_other(self):
         run_jetway("register", "own", f"tcp://127.0.0.1:{self.service.port}", socket=self.router.socket)
+        self.reachable("own")
         done = run_jetway("connect", "own", socket=self.router.socket, stdin="hello")
         self.assertEqual((done.stdout, done.stderr), ("hello", ""))
 
