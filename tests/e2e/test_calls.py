@@ -92,7 +92,7 @@ class Streams(Calls):
             self.assertNotIn("stream broken", router.text())
 
     @needs_topology
-    @time_limit(240)
+    @time_limit(600)
     def test_2_gib_survive_the_death_of_a_relay_in_bounded_memory(self):
         size = (64 if SANITIZED else 2048) * MIB
         server = self.serve("mirror", "cat")

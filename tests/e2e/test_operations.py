@@ -162,7 +162,7 @@ class Trial:
         self.late_gate.open()
 
     def hold_while_stopping(self, processes):
-        """These processes must wait for the running jobs, and then end well."""
+        """These processes must wait for the running jobs, and then end well. Returns the time at which the jobs end."""
         began = time.monotonic()
         self.await_workers(are_up=False)
         self.send_to_nobody("stopping")
@@ -170,8 +170,10 @@ class Trial:
         wait_until_time(began + HOLD)
         assert all(process.alive() for process in processes), "it has not waited for the jobs"
         self.late_gate.open()
+        jobs_ended_at = time.monotonic()
         for process in processes:
             self.mesh.await_end(process)
+        return jobs_ended_at
 
     def drain(self):
         self.hold_while_stopping([self.mesh.spawn("worker", "drain", "--all", "--timeout", "5m")])
@@ -186,8 +188,7 @@ class Trial:
     def replace_workers(self):
         for worker in self.workers:
             worker.signal(signal.SIGTERM)
-        self.hold_while_stopping(self.workers)
-        gone = time.monotonic()
+        gone = self.hold_while_stopping(self.workers)  # a worker leaves its pool before its process ends
         self.send_to_nobody("away")
         self.start_workers()
         self.longest_away = time.monotonic() - gone
