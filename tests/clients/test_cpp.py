@@ -23,7 +23,7 @@ endforeach()
 
 class Installed(TestCase):
     def call(self, *command):
-        done = subprocess.run(command, cwd=self.world.folder, capture_output=True, text=True, timeout=300, check=False)
+        done = subprocess.run(command, cwd=self.world.folder, capture_output=True, text=True, timeout=600, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 

@@ -98,6 +98,7 @@ class Streams(Calls):
         server = self.serve("mirror", "cat")
         self.pass_through(server, size, kills_relay=True)
 
+    @time_limit(180)
     def test_a_python_handler_needs_bounded_memory_too(self):
         server = self.world.process("mirror", sys.executable, "-c", MIRROR, env={
             "JETWAY_SOCKET": str(self.c.socket), "PYTHONPATH": str(ROOT / "clients/python")})

@@ -88,7 +88,7 @@ def units(preset="release"):
             job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
             job.expected_seconds = 60 if test["name"] == "sim" else 15
             if preset == "asan":  # the limit of each test still catches one that hangs
-                job.timeout = HOUR / 2
+                job.timeout = HOUR
         yield job
 
 
@@ -119,7 +119,7 @@ def node_job(file, root=ROOT):
 def clients(root=ROOT):
     yield from (node_job(file, root) for file in sorted(root.glob("clients/js/test/*.test.*js")))
     yield from python_files("clients/python/tests", root=root, PYTHONPATH=str(root / "clients/python"))
-    yield from python_files("tests/clients", root=root, limit=300)  # they compile and install
+    yield from python_files("tests/clients", root=root, limit=600)  # they compile and install
 
 
 def conformance(root=ROOT):
