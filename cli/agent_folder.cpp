@@ -46,7 +46,7 @@ std::vector<std::string> agent_places() {
         }
     }
     places.insert(places.end(), {"/var/tmp", "/tmp", "/dev/shm"});
-    std::ranges::stable_partition(places, is_safe_place);
+    std::stable_partition(places.begin(), places.end(), is_safe_place);
     return places;
 }
 

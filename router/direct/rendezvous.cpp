@@ -209,8 +209,8 @@ std::vector<std::string> Rendezvous::observers_for(const std::string& machine,
         });
     }
     if (!observers.empty()) {
-        std::ranges::rotate(observers,
-                            observers.begin() + (attempt.round - 1) % std::ssize(observers));
+        const auto first = observers.begin() + (attempt.round - 1) % std::ssize(observers);
+        std::rotate(observers.begin(), first, observers.end());
     }
     return observers;
 }

@@ -195,9 +195,10 @@ void Discovery::offer_direct_addresses() {
         }
     }
     own.obstacle = own.observers.empty() ? obstacle : "";
-    std::ranges::stable_partition(own.observers, [](const std::string& observer) {
+    const auto is_public = [](const std::string& observer) {
         return !router::is_private_host(router::host_in(observer));
-    });
+    };
+    std::stable_partition(own.observers.begin(), own.observers.end(), is_public);
     own.observers.resize(
         std::min<std::size_t>(own.observers.size(), router::Rendezvous::rounds_max));
     const auto note_seed = [&own](const std::string& host) {
