@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "base/near_miss.h"
-#include "cli/help_formatter.h"
-#include "cli/manual.h"
+#include "cli/help/help_formatter.h"
+#include "cli/help/manual.h"
+#include "cli/help/usage.h"
 #include "cli/output.h"
-#include "cli/usage.h"
 #include "cli/verbs.h"
 
 namespace jetway::cli {

@@ -6,7 +6,7 @@
 #include <cstdlib>
 
 #include "base/plain_text.h"
-#include "cli/machine_setup.h"
+#include "cli/membership/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
 #include "runtime/io/files/file.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "cli/machine_setup.h"
+#include "cli/membership/machine_setup.h"
 #include "envelope/digest.h"
 #include "runtime/io/files/file.h"
 

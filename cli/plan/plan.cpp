@@ -7,8 +7,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/deployment_file.h"
-#include "cli/ingress_options.h"
-#include "cli/ingress_questions.h"
+#include "cli/ingress/ingress_options.h"
+#include "cli/ingress/ingress_questions.h"
 #include "cli/options.h"
 #include "cli/output.h"
 #include "cli/plan/live.h"

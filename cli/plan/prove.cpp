@@ -7,7 +7,7 @@
 #include "cli/output.h"
 #include "cli/plan/live.h"
 #include "cli/plan/rehearsal.h"
-#include "cli/seeds.h"
+#include "cli/simulate/seeds.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
 #include "sim/proof.h"

@@ -1,4 +1,4 @@
-#include "cli/exec_pool.h"
+#include "cli/calls/exec_pool.h"
 
 #include <doctest/doctest.h>
 

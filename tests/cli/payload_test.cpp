@@ -1,4 +1,4 @@
-#include "cli/payload.h"
+#include "cli/calls/payload.h"
 
 #include <doctest/doctest.h>
 

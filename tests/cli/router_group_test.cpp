@@ -1,4 +1,4 @@
-#include "cli/router_group.h"
+#include "cli/machine/router_group.h"
 
 #include <doctest/doctest.h>
 

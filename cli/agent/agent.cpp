@@ -1,0 +1,235 @@
+// `jetway agent`: joins a mesh if it must, runs a router, and runs a command beside it.
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <cstdlib>
+#include <filesystem>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <sstream>
+
+#include "base/units.h"
+#include "cli/agent/agent_member.h"
+#include "cli/agent/agent_supervisor.h"
+#include "cli/options.h"
+#include "cli/verbs.h"
+#include "config/joined_file.h"
+#include "envelope/json.h"
+#include "runtime/io/files/file.h"
+
+namespace jetway::cli {
+
+namespace {
+
+struct AgentOptions {
+    std::string token_file;
+    std::string machine;
+    std::string state;
+    std::string listen;
+    std::string check;
+    std::vector<std::string> servers;   // SERVICE=ADDRESS
+    std::vector<std::string> forwards;  // LISTEN=SERVICE
+    std::vector<std::string> proxies;
+    std::vector<std::string> trusted_networks;
+    std::vector<std::string> stray_words;
+    std::string monitor;
+    base::Duration timeout{};
+    base::Duration drain_delay{};
+    base::Duration drain_timeout{};
+    daemon::RunOptions router;
+};
+
+// Turns the words of `jetway register --check` into the form of the deployment file.
+envelope::Json check_setting(const std::string& text) {
+    envelope::Json values = envelope::Json::object();
+    std::istringstream words(text);
+    for (std::string word; words >> word;) {
+        const std::size_t at = word.find('=');
+        values[word.substr(0, at)] = at == std::string::npos ? "" : word.substr(at + 1);
+    }
+    return values.contains("off") ? envelope::Json(false) : values;
+}
+
+std::string agent_deployment(const AgentOptions& options, const enrollment::Token& token,
+                             const std::string& machine) {
+    std::map<std::string, std::vector<std::string>> servers;
+    for (const std::string& pair : options.servers) {
+        const std::size_t at = pair.find('=');
+        servers[pair.substr(0, at)].push_back(pair.substr(at + 1));
+    }
+    envelope::Json services = envelope::Json::array();
+    for (const auto& [name, addresses] : servers) {
+        services.push_back({{"name", name}, {"address", addresses}});
+    }
+    envelope::Json forwards = envelope::Json::array();
+    for (const std::string& pair : options.forwards) {
+        const std::size_t at = pair.rfind('=');
+        forwards.push_back({{"listen", pair.substr(0, at)}, {"to", pair.substr(at + 1)}});
+    }
+    const config::JoinedFile joined{.machine = machine,
+                                    .issuer = token.issuer,
+                                    .seeds = token.addresses,
+                                    .listen = options.listen,
+                                    .state = "state",
+                                    .relays = false};
+    std::string text = joined.text();
+    text += "    services: " + envelope::write_json(services) + "\n";
+    text += "    forwards: " + envelope::write_json(forwards) + "\n";
+    text += "    names: {proxy: " + envelope::write_json(options.proxies) + "}\n";
+    text += "    trusted_networks: " + envelope::write_json(options.trusted_networks) + "\n";
+    text += options.check.empty()
+                ? ""
+                : "check: " + envelope::write_json(check_setting(options.check)) + "\n";
+    return text + "admin: {listen: []}\n";
+}
+
+// A port alone is one of loopback, as for a forward.
+std::optional<base::Address> monitor_address(const std::string& text) {
+    const auto address = base::parse_address(base::parse_count(text) ? "127.0.0.1:" + text : text);
+    return address && address->scheme == base::Address::Scheme::tcp ? std::optional(*address)
+                                                                    : std::nullopt;
+}
+
+// A router leaves these files beside its socket, for its successor.
+void remove_handover_files(const std::string& socket) {
+    const std::string folder = io::folder_of(config::ninep_socket(socket));
+    if (io::is_missing(socket)) {  // otherwise another router has that socket
+        for (const char* name : {"/services", "/handover"}) {
+            ::unlink((folder + name).c_str());
+        }
+        ::rmdir(folder.c_str());
+        ::rmdir(io::folder_of(config::debug_socket(socket)).c_str());
+    }
+}
+
+base::Result<AgentFolder> folder_of_agent(const AgentOptions& options,
+                                          const enrollment::Token& token) {
+    const char* name = std::getenv("JETWAY_MACHINE");
+    return !options.state.empty() ? AgentFolder::take_in(options.state)
+                                  : AgentFolder::find(id_of_token(token) + " " + options.machine +
+                                                      " " + (name != nullptr ? name : ""));
+}
+
+int run_agent(const AgentOptions& options, const std::vector<std::string>& command) {
+    if (!options.stray_words.empty()) {
+        complain(
+            "expected `--` before the command, and the token in JETWAY_JOIN_TOKEN or --token-file");
+        return exit_usage;
+    }
+    ::prctl(PR_SET_DUMPABLE, 0);  // so the command can't read the token from our memory
+    const base::Result<enrollment::Token> token = take_join_token(options.token_file);
+    if (const int code = token && !command.empty() ? check_agent_command(command.front()) : 0) {
+        return code;
+    }
+    base::Result<AgentFolder> folder = token ? folder_of_agent(options, *token) : token.error();
+    if (!folder) {
+        complain(folder.error().detail);
+        return exit_code_of(folder.error().code);
+    }
+    AgentMember member{.folder = *folder,
+                       .token = *token,
+                       .machine = options.machine,
+                       .deployment = std::bind_front(agent_deployment, options, *token),
+                       .router = options.router,
+                       .monitor = monitor_address(options.monitor),
+                       .drain_delay = options.drain_delay,
+                       .has_command = !command.empty()};
+    std::string& socket = member.router.socket;
+    std::error_code ignored;
+    socket =
+        socket.empty() ? folder->socket() : std::filesystem::absolute(socket, ignored).string();
+    ::setenv("JETWAY_SOCKET", socket.c_str(), 1);
+    const AgentEnd end =
+        supervise_agent({.router = std::bind_front(&AgentMember::run_router, &member),
+                         .check = std::bind_front(&AgentMember::check, &member),
+                         .command = command,
+                         .start_timeout = options.timeout,
+                         .drain_time_max = options.drain_delay + options.drain_timeout});
+    // With its folder, a revoked member stays out when it is restarted.
+    if (!end.is_revoked && folder->remove_if_disposable() && !options.router.socket.empty()) {
+        remove_handover_files(socket);
+    }
+    return end.exit_code;
+}
+
+void add_agent_pairs(CLI::App& verb, const char* name, const std::string& form,
+                     std::vector<std::string>& to, const char* help) {
+    verb.add_option(name, to, help)
+        ->type_name(form)
+        ->allow_extra_args(false)
+        ->check([form](const std::string& text) {
+            return text.find('=') == std::string::npos ? "expected " + form + ", not " + text : "";
+        });
+}
+
+void add_gateway_options(CLI::App& verb, AgentOptions& options) {
+    verb.add_option("--proxy", options.proxies,
+                    "serve a SOCKS5 and HTTP proxy that leads to the mesh's services")
+        ->type_name("LISTEN")
+        ->allow_extra_args(false);
+    verb.add_option("--trusted-network", options.trusted_networks,
+                    "an interface or address range that may use the forwards and the proxy; repeat "
+                    "it for more")
+        ->type_name("NETWORK")
+        ->allow_extra_args(false);
+    verb.add_option("--monitor", options.monitor, "serve only /healthz, /readyz and /metrics here")
+        ->type_name("LISTEN")
+        ->check([](const std::string& text) {
+            return monitor_address(text) ? "" : "expected PORT or HOST:PORT, not " + text;
+        });
+    add_duration(verb, "--drain-delay", options.drain_delay,
+                 "how long to keep serving after SIGTERM, while callers move to other instances")
+        ->default_str("");
+    add_duration(verb, "--drain-timeout", options.drain_timeout,
+                 "how long to wait for open connections after that delay")
+        ->default_str("");
+}
+
+}  // namespace
+
+void add_agent(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Joins with the token in JETWAY_JOIN_TOKEN, and runs a router. It needs no root, no\n"
+        "file and no open port. The command starts when the mesh's services are known, and\n"
+        "gets JETWAY_SOCKET and the agent's signals. When the command ends, the agent stops,\n"
+        "and returns its exit code. Without a command, SIGTERM or Ctrl-C stops the agent.\n\n"
+        "Examples:\n"
+        "  jetway agent -- python3 worker.py\n"
+        "  jetway agent --forward 15432=db -- psql -h 127.0.0.1 -p 15432\n"
+        "  jetway agent --token-file token --register web=http://127.0.0.1:8080");
+    const auto options = std::make_shared<AgentOptions>();
+    options->router.log_level = "warn";
+    verb.add_option("COMMAND", options->stray_words, "a program and its arguments, after `--`");
+    verb.add_option("--token-file", options->token_file,
+                    "read the token from this file; - for standard input")
+        ->type_name("FILE");
+    add_agent_pairs(verb, "--register", "SERVICE=ADDRESS", options->servers,
+                    "register a server, as `jetway register` does; repeat it for more");
+    verb.add_option("--check", options->check,
+                    "the health check of those servers, such as `http=/health interval=2s`")
+        ->type_name("CHECK");
+    add_agent_pairs(verb, "--forward", "LISTEN=SERVICE", options->forwards,
+                    "forward a local port, as `jetway forward` does; repeat it for more");
+    verb.add_option("--state", options->state,
+                    "keep the member's identity in this folder, also after a stop")
+        ->type_name("DIR");
+    verb.add_option("--socket", options->router.socket,
+                    "the Unix socket for services; by default a private one")
+        ->type_name("PATH");
+    verb.add_option("--machine", options->machine,
+                    "the name of a permanent member; by default JETWAY_MACHINE, or the host name")
+        ->type_name("NAME");
+    verb.add_option("--listen", options->listen,
+                    "where other machines connect for direct links; by default nowhere")
+        ->type_name("HOST:PORT");
+    add_duration(verb, "--timeout", options->timeout,
+                 "how long to wait for the mesh at the start; by default without end")
+        ->default_str("");
+    add_gateway_options(verb, *options);
+    add_log_options(verb, options->router.log_format, options->router.log_level);
+    verb.callback(
+        [options, &context] { context.exit_code = run_agent(*options, context.command); });
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,195 @@
+#include "cli/agent/agent_folder.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <ctime>
+#include <filesystem>
+#include <set>
+#include <vector>
+
+#include "cli/output.h"
+#include "envelope/digest.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr const char* agent_folder_prefix = ".jetway-agent-";
+
+// True if no other user can rename our folders there.
+bool is_safe_place(const std::string& place) {
+    struct stat found {};
+    return ::stat(place.c_str(), &found) == 0 &&
+           (found.st_uid == 0 || found.st_uid == ::geteuid()) &&
+           ((found.st_mode & (S_IWGRP | S_IWOTH)) == 0 || (found.st_mode & S_ISVTX) != 0);
+}
+
+// Places that outlast a reboot come first, because the member may be permanent.
+std::vector<std::string> agent_places() {
+    constexpr std::size_t place_bytes_max = 56;  // the path of a socket has at most 107
+    std::vector<std::string> places;
+    for (const char* variable : {"STATE_DIRECTORY", "XDG_STATE_HOME", "HOME", "TMPDIR"}) {
+        const char* value = std::getenv(variable);
+        if (value != nullptr && *value == '/' && std::strlen(value) <= place_bytes_max) {
+            places.emplace_back(value);
+        }
+    }
+    places.insert(places.end(), {"/var/tmp", "/tmp", "/dev/shm"});
+    std::stable_partition(places.begin(), places.end(), is_safe_place);
+    return places;
+}
+
+// On a network file system, the lock of a folder doesn't keep other hosts out.
+bool is_local_place(const std::string& place) {
+    constexpr std::array<std::uint32_t, 5> local = {
+        EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC, TMPFS_MAGIC, OVERLAYFS_SUPER_MAGIC};
+    struct statfs found {};
+    return ::statfs(place.c_str(), &found) == 0 &&
+           std::ranges::count(local, static_cast<std::uint32_t>(found.f_type)) > 0;
+}
+
+std::set<std::string> agent_folders_in(const std::string& place) {
+    std::set<std::string> paths;
+    std::error_code error;
+    for (std::filesystem::directory_iterator at(place, error), end; !error && at != end;
+         at.increment(error)) {
+        if (at->path().filename().string().starts_with(agent_folder_prefix)) {
+            paths.insert(at->path());
+        }
+    }
+    return paths;
+}
+
+// Each renewal changes the folder of certificates. After this time, the member can't return.
+bool is_long_unused(const std::string& path) {
+    constexpr std::time_t unused_seconds_max = std::time_t{8} * 24 * 3'600;
+    struct stat found {};
+    return (::stat((path + "/state/certs").c_str(), &found) == 0 ||
+            ::stat(path.c_str(), &found) == 0) &&
+           found.st_mtime < std::time(nullptr) - unused_seconds_max;
+}
+
+base::Error agent_folder_error(const std::string& path) {
+    const std::string why = std::strerror(errno);
+    return {"folder", "can't use the folder " + path + ": " + why};
+}
+
+}  // namespace
+
+base::Result<AgentFolder> AgentFolder::take(const std::string& path) {
+    auto lock = std::make_unique<io::Descriptor>(
+        ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    struct stat found {};
+    if (lock->get() < 0 || ::fstat(lock->get(), &found) != 0) {
+        return agent_folder_error(path);
+    }
+    if (found.st_uid != ::geteuid() || (found.st_mode & S_IWOTH) != 0) {
+        return base::Error{"unsafe-folder",
+                           path + " belongs to another user, or others can write to it"};
+    }
+    if (!io::lock_open_file(lock->get(), path, {})) {
+        return base::Error{"EBUSY",
+                           "another agent is using " + path + ": give each agent its own --state"};
+    }
+    // Kubernetes opens the folders of a volume to its `fsGroup`.
+    if (::fchmod(lock->get(), S_IRWXU) != 0) {
+        return agent_folder_error(path);
+    }
+    return AgentFolder(path, std::move(lock));
+}
+
+base::Result<AgentFolder> AgentFolder::take_in(const std::string& state) {
+    std::error_code ignored;
+    const std::string path = std::filesystem::absolute(state, ignored) / "agent";
+    const base::Result<void> made = io::make_private_folder(path);
+    base::Result<AgentFolder> folder = made ? take(path) : made.error();
+    if (folder) {
+        folder->is_kept_ = true;
+    }
+    return folder;
+}
+
+base::Result<AgentFolder> AgentFolder::find_in(const std::string& place, const std::string& key) {
+    constexpr int attempts_max = 100;
+    const std::string whole_key = key + (is_local_place(place) ? "" : " " + io::host_name());
+    const std::string stem =
+        std::filesystem::path(place) /
+        (agent_folder_prefix + envelope::sha256_hex(base::as_bytes(whole_key)).substr(0, 12) + "-");
+    const std::set<std::string> present = agent_folders_in(place);
+    for (const std::string& path : present) {
+        if (const auto old = is_long_unused(path) ? take(path) : base::Error()) {
+            old->remove_if_disposable();
+        }
+    }
+    for (const std::string& path : present) {
+        if (auto folder = path.starts_with(stem) ? take(path) : base::Error()) {
+            return folder;
+        }
+    }
+    // An agent that starts at the same time can take the new folder first.
+    for (int attempt = 1;; ++attempt) {
+        std::string path = stem + "XXXXXX";
+        if (::mkdtemp(path.data()) == nullptr) {
+            return agent_folder_error(place);
+        }
+        base::Result<AgentFolder> folder = take(path);
+        if (!folder && folder.error().code == "unsafe-folder") {
+            ::rmdir(path.c_str());  // this file system has no owners
+        } else if (!folder && attempt < attempts_max) {
+            continue;
+        }
+        return folder;
+    }
+}
+
+base::Result<AgentFolder> AgentFolder::find(const std::string& key) {
+    std::string tried;
+    for (const std::string& place : agent_places()) {
+        if (base::Result<AgentFolder> folder = find_in(place, key)) {
+            if (!is_safe_place(place)) {
+                complain(
+                    "warning: other users can replace the router's socket, because they can write "
+                    "to " +
+                    place);
+            }
+            return folder;
+        }
+        tried += (tried.empty() ? "" : ", ") + place;
+    }
+    return base::Error{"EACCES", "can't write to any of " + tried + ": name a folder with --state"};
+}
+
+base::Result<void> AgentFolder::enter() {
+    const io::FileLock lock = std::move(lock_);
+    return ::fchdir(lock->get()) == 0 ? base::Result<void>() : agent_folder_error(path_);
+}
+
+bool AgentFolder::remove_if_disposable() const {
+    const auto has = [this](const char* name) {
+        return ::faccessat(lock_->get(), name, F_OK, 0) == 0;
+    };
+    // An unfinished join may have taken a use of the token, and its key gets that use back.
+    const bool is_needed = has("deployment.yml")
+                               ? !has(ephemeral_mark)
+                               : has("state/certs/unfinished-join") && !is_long_unused(path_);
+    // Locking again checks that the path still leads to this folder.
+    if (is_kept_ || is_needed || !io::lock_open_file(lock_->get(), path_, {})) {
+        return false;
+    }
+    std::error_code ignored;
+    std::filesystem::remove_all(path_, ignored);
+    return true;
+}
+
+}  // namespace jetway::cli

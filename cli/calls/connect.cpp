@@ -1,0 +1,156 @@
+// `jetway connect`, which joins its input and output with a service, and `jetway forward`, which
+// opens a port that leads to one.
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <charconv>
+#include <csignal>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/listen_address.h"
+#include "cli/calls/piping.h"
+#include "cli/find_router.h"
+#include "cli/output.h"
+#include "cli/queued_output.h"
+#include "cli/verbs.h"
+#include "faces/console/text.h"
+#include "runtime/client/forwards.h"
+#include "runtime/client/service_dialler.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/lookup/lookup.h"
+#include "runtime/io/loop/signals.h"
+#include "runtime/io/sockets/listener.h"
+
+namespace jetway::cli {
+namespace {
+
+struct ConnectOptions {
+    RouterOptions router;
+    std::string service;
+    bool progress = false;
+};
+
+int run_connect(const ConnectOptions& options) {
+    int exit_code = exit_yes;
+    std::optional<RouterAccess> access = find_router(options.router, exit_code);
+    if (!access) {
+        return exit_code;
+    }
+    const std::string about = "connect to " + options.service;
+    client::Runtime runtime;
+    Piping piping(runtime, {.shows_progress = options.progress});
+    std::optional<base::Result<void>> dialled;
+    const client::ServiceDialler dialler(
+        runtime.loop(), std::move(access->router), std::move(access->options), options.service,
+        [&](auto service) {
+            dialled = service ? base::Result<void>() : service.error();
+            if (service) {
+                piping.start(std::move(*service));  // the same read may hold the first bytes
+            }
+        });
+    runtime.wait_until([&dialled] { return dialled.has_value(); }, base::never);
+    if (!*dialled) {
+        return fail(about, dialled->error());
+    }
+    std::optional<base::Error> broken = piping.run();
+    if (const std::optional<base::Error> unwritten = piping.finish()) {
+        broken = unwritten;
+    }
+    return broken ? fail(about, *broken) : exit_yes;
+}
+
+struct ForwardOptions {
+    RouterOptions router;
+    std::string listen;
+    std::string service;
+};
+
+// Where to listen: a port of 127.0.0.1, or an address. Port 0 is any that is free.
+base::Result<io::Endpoint> listen_at(const std::string& text) {
+    std::uint16_t port = 0;
+    const char* const end = text.data() + text.size();
+    if (const auto [stop, error] = std::from_chars(text.data(), end, port);
+        stop == end && error == std::errc()) {
+        return io::Endpoint::tcp("127.0.0.1", port);
+    }
+    const base::Result<base::Address> address = base::parse_address(base::with_listen_host(text));
+    if (!address || (address->scheme != base::Address::Scheme::tcp && !address->is_unix_socket())) {
+        return base::Error{"usage", "expected a port, `host:port` or `unix:///path`, not `" + text +
+                                        "`" + (address ? "" : ": " + address.error().detail)};
+    }
+    const auto endpoints =
+        io::look_up_now(transport::Target(*address).endpoint, std::chrono::seconds(5));
+    return endpoints ? endpoints->front() : base::Result<io::Endpoint>(endpoints.error());
+}
+
+int run_forward(const ForwardOptions& options) {
+    const base::Result<io::Endpoint> at = listen_at(options.listen);
+    if (!at) {
+        complain(at.error().detail);
+        return exit_usage;
+    }
+    int exit_code = exit_yes;
+    const std::optional<RouterAccess> access = find_router(options.router, exit_code);
+    if (!access) {
+        return exit_code;
+    }
+    client::Runtime runtime;
+    QueuedOutput output(runtime.loop());
+    bool signalled = false;
+    const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM}, [&](int) { signalled = true; });
+    io::raise_most_open_files();
+    client::Forwards forwards(
+        runtime.loop(), *access, options.service,
+        [&](const base::Error& why) { fail("connection to " + options.service, why); });
+    const auto listener = io::Listener::open(
+        runtime.loop(), *at,
+        [&forwards](std::unique_ptr<io::Stream> program) { forwards.add(std::move(program)); });
+    if (!listener) {
+        return fail("forward to " + options.service, listener.error());
+    }
+    print("listening on " + (*listener)->bound().text() + " for " + options.service + "\n");
+    runtime.wait_until([&signalled] { return signalled; }, base::never);
+    return exit_yes;
+}
+
+}  // namespace
+
+void add_connect(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Sends its input to the service, and prints what comes back. The service speaks its own\n"
+        "protocol, and needs an address: see `jetway help register`.\n\n"
+        "Examples:\n"
+        "  jetway connect db\n"
+        "  ssh -o ProxyCommand='jetway connect ssh@%h' machine-c\n"
+        "  jetway connect backup --progress < disk.img");
+    const auto options = std::make_shared<ConnectOptions>();
+    verb.add_option("SERVICE", options->service, "service or service@machine, perhaps with :port")
+        ->required()
+        ->check(connection_check());
+    verb.add_flag("--progress", options->progress, "show the bytes sent and received");
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = run_connect(*options); });
+}
+
+void add_forward(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Everybody who can connect to the port has your permissions. Ctrl-C ends it. To open a\n"
+        "port permanently, write `forwards:` into the deployment file.\n\n"
+        "Examples:\n"
+        "  jetway forward 15432 db\n"
+        "  jetway forward 127.0.0.1:8080 web@machine-c\n"
+        "  jetway forward unix:///tmp/db.sock db");
+    const auto options = std::make_shared<ForwardOptions>();
+    verb.add_option("LISTEN", options->listen, "a port of 127.0.0.1, host:port or unix:///path")
+        ->required();
+    verb.add_option("SERVICE", options->service, "service or service@machine, perhaps with :port")
+        ->required()
+        ->check(connection_check());
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = run_forward(*options); });
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,87 @@
+#include "cli/calls/exec_pool.h"
+
+#include <algorithm>
+#include <csignal>
+
+namespace jetway::cli {
+
+namespace {
+constexpr base::Duration kill_timeout = std::chrono::seconds(2);
+}  // namespace
+
+ExecPool::ExecPool(io::Loop& loop, ExecOptions options)
+    : loop_(loop), options_(std::move(options)) {}
+
+ExecPool::~ExecPool() = default;
+
+void ExecPool::start(std::uint64_t number, Job job) {
+    const bool is_streamed = job.output_socket >= 0;
+    io::SpawnOptions spawn;
+    spawn.args = {"/bin/sh", "-c", options_.command};
+    spawn.environment = std::move(job.environment);
+    spawn.stdio =
+        is_streamed ? io::SpawnOptions::Stdio::sockets : io::SpawnOptions::Stdio::exchange;
+    spawn.input_socket = job.input_socket;
+    spawn.output_socket = job.output_socket;
+    spawn.own_group = true;
+    spawn.input = std::move(job.input);
+    spawn.output_limit = options_.output_limit;
+    auto process = io::Process::spawn(
+        loop_, std::move(spawn),
+        [this, number](int status, int signal) { finished(number, status, signal); });
+    if (!process) {
+        job.on_done(base::Error{"failed", "cannot start the command: " + process.error().code +
+                                              ": " + process.error().detail});
+        return;
+    }
+    Running& running = running_[number];
+    running.on_done = std::move(job.on_done);
+    running.process = std::move(process.value());
+    running.limit = std::make_unique<io::Timer>(loop_, [this, number, deadline = job.deadline] {
+        Running& late = running_.at(number);
+        if (!late.ended_by && loop_.now() >= deadline) {
+            return cancel(number, {"timeout", "its caller no longer waits"});
+        }
+        late.ended_by = late.ended_by.value_or(
+            base::Error{"timeout", "the command ran over its time (`jetway serve --limit`)"});
+        late.process->kill(SIGKILL);
+    });
+    const bool has_limit = !is_streamed || options_.limits_streams;
+    running.limit->set(
+        std::min(job.deadline, has_limit ? loop_.now() + options_.time_limit : base::never));
+}
+
+void ExecPool::cancel(std::uint64_t number, const base::Error& why) {
+    const auto found = running_.find(number);
+    if (found != running_.end() && !found->second.ended_by) {
+        found->second.ended_by = why;
+        found->second.process->terminate();
+        found->second.limit->set(loop_.now() + kill_timeout);
+    }
+}
+
+void ExecPool::finished(std::uint64_t number, int status, int signal) {
+    const auto found = running_.find(number);
+    // Removed first, because on_done may start the next job.
+    const Running job = std::move(found->second);
+    running_.erase(found);
+    job.on_done(outcome(job, status, signal));
+}
+
+base::Result<base::Bytes> ExecPool::outcome(const Running& job, int status, int signal) const {
+    if (job.ended_by) {
+        return *job.ended_by;
+    }
+    if (job.process->output_exceeded()) {
+        return base::Error{"failed", "the command wrote more than an answer can hold"};
+    }
+    if (signal != 0) {
+        return base::Error{"failed", "the command was ended by signal " + std::to_string(signal)};
+    }
+    if (status != 0) {
+        return base::Error{"failed", "the command ended with exit code " + std::to_string(status)};
+    }
+    return job.process->output();
+}
+
+}  // namespace jetway::cli

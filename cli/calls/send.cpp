@@ -1,0 +1,319 @@
+// `jetway send`, and `jetway request`, which waits for the answer.
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "cli/calls/payload.h"
+#include "cli/calls/streamed_request.h"
+#include "cli/find_router.h"
+#include "cli/mesh_facts.h"
+#include "cli/output.h"
+#include "cli/verbs.h"
+#include "envelope/address.h"
+#include "envelope/packer.h"
+#include "faces/console/fields.h"
+#include "faces/console/text.h"
+#include "runtime/client/client.h"
+#include "runtime/client/control.h"
+
+namespace jetway::cli {
+
+// An envelope to send, without waiting for an answer.
+struct OutgoingEnvelope {
+    std::string destination;
+    std::string reply_to;
+    std::vector<std::string> headers;
+    std::uint64_t count = 1;
+};
+
+// DEST, --reply-to, --header and --count.
+void add_one_way(CLI::App& app, OutgoingEnvelope& what);
+
+// Sends it and waits until the router has read it. Prints what was refused by then, and returns the
+// exit code.
+int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data);
+
+namespace {
+
+struct SendOptions {
+    RouterOptions router;
+    PayloadOptions payload;
+    OutgoingEnvelope envelope;
+};
+
+int run_send(const SendOptions& options) {
+    const base::Result<base::Bytes> data = read_payload(options.payload);
+    if (!data) {
+        return fail("nothing sent", data.error());
+    }
+    client::Runtime runtime;
+    int exit_code = exit_yes;
+    const auto client = reach_router(runtime, options.router, exit_code);
+    return client ? send_one_way(*client, options.envelope, *data) : exit_code;
+}
+
+}  // namespace
+
+int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data) {
+    constexpr std::size_t window = std::size_t{64} << 10U;  // bytes
+    warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
+    base::Error refusal;
+    std::uint64_t refused = 0;
+    client.set_events({.refused = [&](const base::Error& why) {
+        refusal = why;
+        ++refused;
+    }});
+    const base::Bytes headers = pack_headers(with_trace_context(what.headers));
+    envelope::EnvelopeFields fields;
+    fields.destination = what.destination;
+    fields.reply_to = what.reply_to;
+    fields.headers = headers;
+    fields.data = data;
+    const std::string about = "send to " + what.destination;
+    std::uint64_t sent = 0;
+    while (sent < what.count && refused == 0) {
+        base::Bytes id;
+        envelope::Packer(id).number(++sent);
+        fields.id = id;
+        client.send(fields);
+        client.runtime().wait_until([&] { return client.unsent() < window; }, base::never);
+    }
+    const base::Result<void> settled = client.settle();
+    client.set_events({});
+    if (refused == 0) {
+        return settled ? exit_yes : fail(about, settled.error());
+    }
+    const std::string which = what.count == 1 ? std::string()
+                                              : " (" + console::format_count(refused) + " of " +
+                                                    console::format_count(sent) + ")";
+    return fail(about + which, refusal);
+}
+
+void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
+    verb.add_option("DEST", what.destination, "service, service@machine, service@* or service@**")
+        ->required()
+        ->check(destination_check());
+    verb.add_option("--reply-to", what.reply_to, "where the answer goes")
+        ->type_name("ADDRESS")
+        ->check(destination_check());
+    add_headers(verb, what.headers);
+    verb.add_option("--count", what.count, "how many times to send it; a failure stops it")
+        ->type_name("N")
+        ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1'000'000'000}));
+}
+
+void add_send(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Exit code 0 means that this machine's router took the envelopes, not that they\n"
+        "arrived.\n\n"
+        "Examples:\n"
+        "  jetway send display-server 'hello'\n"
+        "  jetway send gpu-server --file frame.bin --raw --reply-to display-server@machine-a\n"
+        "  echo '{\"n\": 1}' | jetway send parser-server --json-data --header trace=on\n"
+        "  jetway send log-server@* 'to every machine that has one'\n"
+        "  jetway send events@** 'to every instance'");
+    const auto options = std::make_shared<SendOptions>();
+    add_one_way(verb, options->envelope);
+    add_payload(verb, options->payload);
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = run_send(*options); });
+}
+
+namespace {
+
+using envelope::Json;
+
+struct RequestOptions {
+    RouterOptions router;
+    PayloadOptions payload;
+    OutgoingEnvelope envelope;
+    bool json = false;
+    bool stream = false;
+};
+
+class Requester {
+public:
+    Requester(client::Client& client, const RequestOptions& options, const base::Bytes& data,
+              bool to_terminal)
+        : client_(client),
+          options_(options),
+          headers_(pack_headers(with_trace_context(options.envelope.headers))),
+          to_terminal_(to_terminal) {
+        fields_.destination = options_.envelope.destination;
+        fields_.headers = headers_;
+        fields_.data = data;
+    }
+
+    int streamed() { return request_streamed(client_, fields_, options_.router.timeout); }
+
+    int one() {
+        const base::Instant start = client_.runtime().now();
+        const base::Result<client::Answer> answer = [this] {
+            const CancelOnSignal cancel(client_);
+            return client_.request(fields_, options_.router.timeout);
+        }();
+        if (!answer) {
+            return fail("request to " + options_.envelope.destination, answer.error());
+        }
+        if (options_.json) {
+            print_json(answer->source, answer->headers, answer->data,
+                       client_.runtime().loop().now() - start);
+        } else if (const base::Result<void> checked = check_showable(answer->data); !checked) {
+            return fail("request to " + options_.envelope.destination, checked.error());
+        } else {
+            print(show_data(answer->data, to_terminal_));
+        }
+        return exit_yes;
+    }
+
+    // Asks first which machines have the service, to know when all have answered.
+    int everywhere() {
+        const std::string about = "request to " + options_.envelope.destination;
+        const base::Result<Json> services =
+            client::control(client_, {"services", {}, {}}, options_.router.timeout);
+        if (!services) {
+            return fail(about, services.error());
+        }
+        std::multiset<std::string> missing = machines_with(*services);
+        const std::size_t expected = missing.size();
+        std::size_t answered = 0;
+        std::size_t came = 0;
+        base::Error refusal;
+        const base::Instant start = client_.runtime().now();
+        const base::Instant deadline = start + options_.router.timeout;
+        bool ended = false;
+        const std::uint64_t asked =
+            client_.ask(fields_, deadline, [&](const base::Result<envelope::EnvelopeView>& answer) {
+                if (!answer) {
+                    ended = !client_.waits_for(asked);
+                    if (!ended) {
+                        complain(about + ": " + answer.error().code + ": " + answer.error().detail);
+                    }
+                    if (refusal.code.empty() || answer.error().code != "timeout") {
+                        refusal = answer.error();
+                    }
+                } else {
+                    ++answered;
+                    missing.extract(std::string(envelope::split_address(answer->source).machine));
+                    show_one(*answer, client_.runtime().loop().now() - start);
+                }
+                ended = ended || ++came >= expected;
+                return !ended;
+            });
+        client_.runtime().wait_until([&] { return ended; }, base::never);
+        if (answered >= std::max<std::size_t>(1, expected)) {
+            return exit_yes;
+        }
+        if (answered == 0) {
+            return fail(about, refusal);
+        }
+        const char* what_is_missing = options_.envelope.destination.ends_with("@**")
+                                          ? " answered; no answer from an instance on "
+                                          : " answered; no answer from ";
+        std::string names;
+        for (const std::string& machine : missing) {
+            names += (names.empty() ? "" : ", ") + machine;
+        }
+        complain(about + ": " + std::to_string(answered) + " of " + std::to_string(expected) +
+                 what_is_missing + names);
+        return exit_some_missing;
+    }
+
+private:
+    // A machine stands there once for each answer.
+    std::multiset<std::string> machines_with(const Json& services) const {
+        const envelope::Address to = envelope::split_address(options_.envelope.destination);
+        std::multiset<std::string> machines;
+        for (const Json& service : console::list_at(services, "services")) {
+            if (console::text_at(service, "name") == to.service &&
+                (to.every_instance() ||
+                 !machines.contains(console::text_at(service, "machineId"))) &&
+                console::flag_at(service, "reachable") &&
+                console::text_at(service, "health") == "up") {
+                machines.insert(console::text_at(service, "machineId"));
+            }
+        }
+        return machines;
+    }
+
+    void show_one(const envelope::EnvelopeView& answer, base::Duration took) const {
+        if (options_.json) {
+            print_json(answer.source, answer.headers, answer.data, took);
+        } else {
+            print(console::printable(answer.source) + ": " + show_line(answer.data) + "\n");
+        }
+    }
+
+    static void print_json(std::string_view source, base::ByteView headers, base::ByteView data,
+                           base::Duration took) {
+        envelope::EnvelopeView view;
+        view.source = source;
+        view.headers = headers;
+        view.data = data;
+        Json object{{"schema", "jetway.answer/1"}, {"microseconds", base::to_microseconds(took)}};
+        object.update(show_envelope(view));
+        print(envelope::write_json(object) + "\n");
+    }
+
+    client::Client& client_;
+    const RequestOptions& options_;
+    base::Bytes headers_;
+    bool to_terminal_;
+    envelope::EnvelopeFields fields_;
+};
+
+int run_request(const RequestOptions& options, const Context& context) {
+    const base::Result<base::Bytes> data =
+        options.stream ? prepare_streamed_input(options.payload) : read_payload(options.payload);
+    if (!data) {
+        return fail("nothing sent", data.error());
+    }
+    client::Runtime runtime;
+    int exit_code = exit_yes;
+    const auto client = reach_router(runtime, options.router, exit_code);
+    if (!client) {
+        return exit_code;
+    }
+    if (!options.envelope.reply_to.empty()) {
+        complain("the answer goes to " + options.envelope.reply_to);
+        return send_one_way(*client, options.envelope, *data);
+    }
+    Requester requester(*client, options, *data, context.to_terminal);
+    if (options.stream) {
+        return requester.streamed();
+    }
+    const bool everywhere = envelope::split_address(options.envelope.destination).everywhere();
+    for (std::uint64_t i = 0; i < options.envelope.count && exit_code == exit_yes; ++i) {
+        exit_code = everywhere ? requester.everywhere() : requester.one();
+    }
+    return exit_code;
+}
+
+}  // namespace
+
+void add_request(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Prints strings and bytes as they are, and everything else as JSON. With @* it prints a\n"
+        "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
+        "answer. With --reply-to it does not wait for the answer. Ctrl-C cancels the request.\n\n"
+        "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
+        "for the handler to begin. The exit code is 0 only if the whole answer has come.\n\n"
+        "Examples:\n"
+        "  jetway request gpu-server 'render'\n"
+        "  jetway request parser-server@machine-b --json-data '{\"depth\": 3}' --timeout 200ms\n"
+        "  jetway request --stream encoder-server < in.raw > out.mp4\n"
+        "  jetway request gpu-server@* 'who is there?' --timeout 1s");
+    const auto options = std::make_shared<RequestOptions>();
+    add_one_way(verb, options->envelope);
+    add_payload(verb, options->payload);
+    add_router_options(verb, options->router);
+    verb.add_flag("--json", options->json, "print the whole answer as JSON");
+    verb.add_flag("--stream", options->stream, "make a streamed call")
+        ->excludes("--json", "--reply-to", "--count");
+    verb.callback([options, &context] { context.exit_code = run_request(*options, context); });
+}
+
+}  // namespace jetway::cli

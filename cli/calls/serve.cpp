@@ -1,0 +1,474 @@
+// `jetway listen`, a service that prints what arrives, and `jetway serve`, one that answers.
+#include <CLI/CLI.hpp>
+#include <csignal>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+
+#include "base/time.h"
+#include "cli/calls/exec_pool.h"
+#include "cli/calls/payload.h"
+#include "cli/calls/streamed_command.h"
+#include "cli/find_router.h"
+#include "cli/output.h"
+#include "cli/queued_output.h"
+#include "cli/verbs.h"
+#include "envelope/address.h"
+#include "envelope/cursor.h"
+#include "faces/console/text.h"
+#include "protocols/tracing/context.h"
+#include "runtime/client/client.h"
+#include "runtime/io/loop/signals.h"
+
+namespace jetway::cli {
+
+namespace {
+
+// Offers one service until a signal comes. It waits for its router, at the start and after a restart.
+class Service {
+public:
+    struct Options {
+        const RouterOptions& router;
+        envelope::ServiceEntry entry;
+        std::string doing;  // "serving"
+        int concurrency = 1;
+        base::Duration time_limit{};        // zero: none
+        base::Duration shutdown_timeout{};  // the same
+    };
+
+    explicit Service(Options options)
+        : options_(std::move(options)),
+          deadline_(options_.time_limit == base::Duration::zero()
+                        ? base::never
+                        : runtime_.now() + options_.time_limit),
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int number) {
+              stopping_ = true;
+              if (client_) {
+                  client_->on_stop_signal(number, options_.shutdown_timeout);
+              }
+          }) {}
+
+    io::Loop& loop() { return runtime_.loop(); }
+    client::Client& client() { return *client_; }
+
+    void on_cancelled(std::function<void(std::uint64_t job)> callback) {
+        on_cancelled_ = std::move(callback);
+    }
+
+    // Finishes what has come, and then lets run() return.
+    void stop() {
+        stopping_ = true;
+        if (client_) {
+            client_->stop(options_.shutdown_timeout);
+        }
+    }
+
+    // Returns the exit code.
+    int run(client::Client::Handler handler) {
+        wait_for_socket();
+        int exit_code = exit_yes;
+        const auto access = stopping_ ? std::nullopt : find_router(options_.router, exit_code);
+        if (!access) {
+            return exit_code;
+        }
+        client_.emplace(runtime_, access->router, access->options);
+        if (const base::Result<void> attached = attach(access->router, std::move(handler));
+            !attached && !stopping_) {
+            return fail_to_connect(access->router, options_.router, attached.error());
+        }
+        if (!runtime_.wait_until([this] { return client_->has_stopped(); }, deadline_)) {
+            complain("timeout: not enough envelopes arrived in time");
+            return exit_timeout;
+        }
+        runtime_.wait_until([this] { return loop().lingering() == 0; },
+                            runtime_.now() + std::chrono::milliseconds(500));
+        return client_->has_given_up_jobs() ? exit_negative : exit_yes;
+    }
+
+private:
+    static void say_waiting(const std::string& where) {
+        complain("waiting for a router at " + where +
+                 ": start one with `jetway run`, or name another with --socket");
+    }
+
+    // If no router is named, it can only be found once it has a socket.
+    void wait_for_socket() {
+        for (bool first = true; !stopping_ && runtime_.now() < deadline_; first = false) {
+            const Environment here = read_environment();
+            if (!options_.router.socket.empty() || !here.socket_variable.empty() ||
+                !here.sockets.empty() || (here.fault && here.fault->code != "ENOENT")) {
+                return;
+            }
+            if (first) {
+                say_waiting(here.directory);
+            }
+            runtime_.wait_until([this] { return stopping_; },
+                                runtime_.now() + std::chrono::milliseconds(200));
+        }
+    }
+
+    // Waits until the router has the name. Fails if waiting wouldn't help.
+    base::Result<void> attach(const transport::Target& router, client::Client::Handler handler) {
+        client_->on_cancelled(on_cancelled_);
+        client_->serve(options_.entry, options_.concurrency, std::move(handler),
+                       [this](const base::Result<void>& result) { on_attached(result); });
+        const base::Error& failure = client_->why_closed();
+        const auto is_decided = [&] {
+            return attached_ || failure.code == "bad-frame" ||
+                   exit_code_of(failure.code) == exit_not_permitted;
+        };
+        runtime_.wait_until([&] { return attached_ || !failure.code.empty(); }, deadline_);
+        if (!is_decided()) {
+            say_waiting(router.text() + " (" + failure.detail + ")");
+            runtime_.wait_until(is_decided, deadline_);
+        }
+        return attached_.value_or(failure);
+    }
+
+    void on_attached(const base::Result<void>& result) {
+        attached_.emplace(result);
+        if (result) {
+            complain(options_.doing + " as " +
+                     envelope::make_address(options_.entry.name, client_->machine_id()));
+            client_->set_events({.connected = [] { complain("connected again"); },
+                                 .refused = [](const base::Error& why) { fail("refused", why); },
+                                 .warning = complain});
+        }
+    }
+
+    const Options options_;
+    client::Runtime runtime_;
+    const base::Instant deadline_;
+    io::Signals signals_;
+    std::function<void(std::uint64_t job)> on_cancelled_;
+    bool stopping_ = false;
+    std::optional<base::Result<void>> attached_;
+    std::optional<client::Client> client_;
+};
+
+base::Error no_streams(const std::string& command) {
+    return {"unsupported", "`" + command + "` takes no streamed calls"};
+}
+
+struct ListenOptions {
+    RouterOptions router;
+    std::string name;
+    std::uint64_t count = 0;
+    base::Duration time_limit{};
+    bool json = false;
+};
+
+std::string line_of(const envelope::EnvelopeView& view, bool json, bool is_duplicate) {
+    if (json) {
+        envelope::Json shown = show_envelope(view);
+        if (is_duplicate) {
+            shown["duplicate"] = true;
+        }
+        return envelope::write_json(shown) + "\n";
+    }
+    std::string line = console::printable(view.source) + ": ";
+    if (!view.error.empty()) {
+        const base::Error error = envelope::error_of(view);
+        return line + console::printable("error " + error.code + ": " + error.detail) + "\n";
+    }
+    line += show_line(view.data);
+    if (!view.reply_to.empty() && view.reply_to != view.source) {
+        line += "  (reply to " + console::printable(view.reply_to) + ")";
+    }
+    return line + "\n";
+}
+
+int run_listen(const ListenOptions& options) {
+    Service service({.router = options.router,
+                     .entry = {.name = options.name, .capabilities = {}, .version = {}},
+                     .doing = "listening",
+                     .time_limit = options.time_limit});
+    std::uint64_t seen = 0;
+    return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        if (++seen > options.count && options.count != 0) {
+            service.client().answer(job, base::Error{"no-instance", "the service ends"});
+            return;
+        }
+        if (!view.stream.empty()) {
+            --seen;
+            service.client().answer(job, no_streams("jetway listen"));
+            return;
+        }
+        service.client().skip(job);
+        print(line_of(view, options.json, service.client().is_duplicate()));
+        if (seen == options.count) {
+            service.stop();
+        }
+    });
+}
+
+}  // namespace
+
+void add_listen(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Ctrl-C ends it. When the router restarts, it reconnects.\n"
+        "With --json, `duplicate` marks an envelope that may have come before.\n\n"
+        "Examples:\n"
+        "  jetway listen display-server\n"
+        "  jetway listen display-server --json --count 1 --for 10s");
+    const auto options = std::make_shared<ListenOptions>();
+    verb.add_option("NAME", options->name, "the name of the service")
+        ->required()
+        ->check(service_name_check());
+    verb.add_option("--count", options->count, "exit after N envelopes")->type_name("N");
+    add_duration(verb, "--for", options->time_limit, "exit after this time, with exit code 5")
+        ->default_str("");
+    verb.add_flag("--json", options->json, "print each envelope as a line of JSON");
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = run_listen(*options); });
+}
+
+namespace {
+
+struct ServeOptions {
+    RouterOptions router;
+    envelope::ServiceEntry entry;
+    std::vector<std::string> headers;
+    std::vector<std::string> kept_headers;
+    bool echo = false;
+    ExecOptions exec;
+    int jobs = 1;
+    bool json = false;
+    bool raw = false;
+    bool always_finishes = false;
+    base::Duration shutdown_timeout{};
+};
+
+base::Result<base::Bytes> pack_output(const base::Bytes& output, const ServeOptions& options) {
+    const std::string content(base::as_text(output));
+    base::Result<base::Bytes> data =
+        pack_payload(content, options.json, options.raw || !console::is_utf8(content));
+    if (!data) {
+        return base::Error{"failed", "the command's answer can't be sent: " + data.error().detail};
+    }
+    return data;
+}
+
+// The headers of the answer to an envelope.
+base::Bytes headers_for(const envelope::EnvelopeView& view, const ServeOptions& options) {
+    std::vector<std::string> headers = options.headers;
+    for (const std::string& name : options.kept_headers) {
+        const std::string_view value = envelope::find_header(view.headers, name);
+        if (value.data() != nullptr) {
+            std::erase_if(headers,
+                          [&](const std::string& one) { return one.starts_with(name + "="); });
+            headers.push_back(std::string(name).append("=").append(value));
+        }
+    }
+    return pack_headers(with_trace_context(
+        std::move(headers), envelope::find_header(view.headers, tracing::header_name),
+        envelope::find_header(view.headers, tracing::state_header_name)));
+}
+
+// `x-frame` becomes JETWAY_HEADER_X_FRAME. Headers that no environment can hold are left out.
+void add_header_variables(base::ByteView headers, ExecPool::Job& job) {
+    std::size_t room = std::size_t{64} << 10U;
+    envelope::Cursor cursor(headers);
+    std::uint32_t count = 0;
+    std::string_view name;
+    std::string_view value;
+    for (cursor.read_map(count); count > 0 && cursor.read_text(name) && cursor.read_text(value);
+         --count) {
+        std::string variable = "JETWAY_HEADER_";
+        for (const char c : name) {
+            const auto byte = static_cast<unsigned char>(c);
+            variable += std::isalnum(byte) != 0 ? static_cast<char>(std::toupper(byte)) : '_';
+        }
+        if (variable.size() + value.size() > room || value.find('\0') != std::string_view::npos) {
+            complain("a header is too long for the environment, or has a NUL: it is left out");
+            continue;
+        }
+        room -= variable.size() + value.size();
+        job.environment.emplace_back(std::move(variable), value);
+        if (name == tracing::header_name || name == tracing::state_header_name) {
+            job.environment.emplace_back(
+                name == tracing::header_name ? "TRACEPARENT" : "TRACESTATE", value);
+        }
+    }
+}
+
+// Runs the command for one envelope, and answers with its output. An answer gets no answer.
+ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
+                          client::Client& client, const ServeOptions& options) {
+    const std::string input = show_exactly(view.data);
+    const std::string asker(view.answer_to());
+    const bool is_answer = view.is_answer();
+    const bool is_streamed = !view.stream.empty();
+    const bool has_input =
+        !is_streamed || envelope::Cursor(view.data).type() != envelope::Cursor::Type::nil;
+    ExecPool::Job command{
+        .input = has_input ? base::Bytes(input.begin(), input.end()) : base::Bytes(),
+        .environment = {{"JETWAY_SOURCE", std::string(view.source)},
+                        {"JETWAY_DESTINATION", std::string(view.destination)},
+                        {"JETWAY_REPLY_TO", asker},
+                        {"JETWAY_ATTEMPT", std::to_string(client.attempt())}},
+        .on_done = [&client, &options, job, asker, is_answer, is_streamed,
+                    headers = headers_for(view, options)](const base::Result<base::Bytes>& output) {
+            if (is_streamed) {
+                if (!output) {
+                    fail("the command for a streamed call from " + asker, output.error());
+                }
+                return;
+            }
+            if (is_answer) {
+                if (!output) {
+                    fail("the command for an answer from " + asker, output.error());
+                }
+                client.skip(job);
+                return;
+            }
+            const auto data = output ? pack_output(*output, options) : output;
+            if (data) {
+                client.answer(job, base::ByteView(*data), headers);
+                return;
+            }
+            const base::Error& error = data.error();
+            complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
+            client.answer(job, error, headers);
+        }};
+    add_header_variables(view.headers, command);
+    if (view.timeout_at != 0 && !is_answer && !is_streamed && !options.always_finishes) {
+        command.deadline =
+            client.runtime().loop().now() + std::chrono::milliseconds(view.timeout_ms);
+    }
+    return command;
+}
+
+// A command must not take our own caller's headers for those of its request.
+void unset_header_variables() {
+    std::vector<std::string> names;
+    for (char** entry = environ; *entry != nullptr; ++entry) {
+        const std::string_view variable = *entry;
+        if (variable.starts_with("JETWAY_HEADER_") || variable.starts_with("TRACEPARENT=") ||
+            variable.starts_with("TRACESTATE=")) {
+            names.emplace_back(variable.substr(0, variable.find('=')));
+        }
+    }
+    for (const std::string& name : names) {
+        ::unsetenv(name.c_str());
+    }
+}
+
+int run_serve(const ServeOptions& options) {
+    unset_header_variables();
+    Service service({.router = options.router,
+                     .entry = options.entry,
+                     .doing = "serving",
+                     .concurrency = options.jobs,
+                     .shutdown_timeout = options.shutdown_timeout});
+    QueuedOutput output(service.loop());
+    std::map<std::uint64_t, StreamedCommand> streams;  // their commands end before they do
+    ExecPool pool(service.loop(), options.exec);
+    service.on_cancelled([&](std::uint64_t job) {
+        const auto stream = streams.find(job);
+        if (stream != streams.end()) {
+            stream->second.cancel();
+        } else if (!options.always_finishes) {
+            pool.cancel(job, {"cancelled", "the caller has cancelled"});
+        }
+    });
+    const auto start_stream = [&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        client::Client& client = service.client();
+        streams.try_emplace(job, service.loop(), client.access(), std::string(view.stream), pool,
+                            job, command_for(view, job, client, options),
+                            [&streams, &client, job](const base::Result<void>& done) {
+                                client.answer(job,
+                                              done ? base::Result(base::ByteView()) : done.error());
+                                streams.erase(job);
+                            });
+    };
+    return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        if (!view.error.empty()) {
+            fail("an error came from " + std::string(view.source), envelope::error_of(view));
+        }
+        if (!view.error.empty() || (options.echo && view.is_answer())) {
+            service.client().skip(job);
+        } else if (options.echo && !view.stream.empty()) {
+            service.client().answer(job, no_streams("jetway serve --echo"));
+        } else if (options.echo) {
+            service.client().answer(job, view.data, headers_for(view, options));
+        } else if (const base::Result<void> showable = check_showable(view.data); !showable) {
+            fail("data from " + std::string(view.source), showable.error());
+            service.client().answer(job, showable.error());
+        } else if (!view.stream.empty()) {
+            start_stream(view, job);
+        } else {
+            pool.start(job, command_for(view, job, service.client(), options));
+        }
+    });
+}
+
+}  // namespace
+
+void add_serve(CLI::App& verb, Context& context) {
+    verb.footer(
+        "--exec runs `/bin/sh -c CMD` for each envelope. The command reads the data from\n"
+        "stdin and writes the answer to stdout. JETWAY_SOURCE, JETWAY_DESTINATION and\n"
+        "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
+        "the sender gets the error failed. The command also runs for an answer that comes by\n"
+        "--reply-to; its output is then discarded. JETWAY_ATTEMPT is 1, or more if a pool runs\n"
+        "the job again.\n\n"
+        "The header x-frame is in JETWAY_HEADER_X_FRAME. A streamed call is piped through the\n"
+        "command. When the caller cancels or times out, the command gets SIGTERM, unless you\n"
+        "give --always-finish. A stream that breaks always ends its command.\n\n"
+        "The service waits for its router, and reconnects when the router restarts.\n"
+        "After SIGTERM or Ctrl-C, it takes no new jobs, and finishes those that it has. A second\n"
+        "signal or --shutdown-timeout gives them up; the exit code is then 1.\n\n"
+        "Examples:\n"
+        "  jetway serve pty-server --echo\n"
+        "  jetway serve upper --exec 'tr a-z A-Z'\n"
+        "  jetway serve sums --exec 'jq add' --json-data --jobs 8 --limit 2s");
+    const auto options = std::make_shared<ServeOptions>();
+    verb.add_option("NAME", options->entry.name, "the name of the service")
+        ->required()
+        ->check(service_name_check());
+    CLI::Option_group* how = verb.add_option_group("Answer");
+    how->add_flag("--echo", options->echo, "answer with the data that came");
+    how->add_option("--exec", options->exec.command, "answer with the output of this command")
+        ->type_name("CMD");
+    how->require_option(1);
+    verb.add_option("--jobs", options->jobs, "how many commands run at once; 1 keeps the order")
+        ->type_name("N")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 1'000));
+    const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
+                                            "how long a command may run; streams have no default");
+    add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
+                 "how long jobs may go on after SIGTERM; by default they all finish")
+        ->default_str("");
+    verb.add_flag("--always-finish", options->always_finishes,
+                  "let a command finish after its caller's timeout or cancel; --limit still holds");
+    verb.add_option("--version", options->entry.version, "the version, for split and rollout")
+        ->type_name("VERSION");
+    verb.add_option("--capabilities", options->entry.capabilities,
+                    "what it can do, such as gpu,h264")
+        ->type_name("LIST")
+        ->delimiter(',')
+        ->allow_extra_args(false);
+    verb.add_option("--weight", options->entry.weight, "its share, for the policy weighted")
+        ->type_name("N")
+        ->check(CLI::Range(1U, envelope::max_weight));
+    add_headers(verb, options->headers);
+    verb.add_option("--keep-header", options->kept_headers, "copy this header into the answer")
+        ->type_name("KEY")
+        ->allow_extra_args(false);
+    CLI::Option* json =
+        verb.add_flag("--json-data", options->json, "the command prints JSON; streams carry bytes");
+    verb.add_flag("--raw", options->raw, "the command prints bytes")->excludes(json);
+    add_router_options(verb, options->router);
+    verb.callback([options, limit, &verb, &context] {
+        options->entry.own = {.weight = verb.count("--weight") > 0,
+                              .version = verb.count("--version") > 0,
+                              .capabilities = verb.count("--capabilities") > 0};
+        options->exec.limits_streams = limit->count() > 0;
+        context.exit_code = run_serve(*options);
+    });
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,124 @@
+#include "cli/help/help_formatter.h"
+
+#include <CLI/CLI.hpp>
+#include <set>
+#include <sstream>
+
+#include "cli/help/command_tree.h"
+#include "cli/help/usage.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr std::size_t description_column = 30;
+constexpr std::size_t line_width_max = 100;
+
+template <typename Texts>
+std::string joined(const Texts& texts, const std::string& separator) {
+    std::string all;
+    for (const std::string& text : texts) {
+        all += (all.empty() ? "" : separator) + text;
+    }
+    return all;
+}
+
+// CLI11 keeps these options in the order of their addresses.
+std::set<std::string> sorted_names(const std::set<CLI::Option*>& options) {
+    std::set<std::string> names;
+    for (const CLI::Option* option : options) {
+        names.insert(option->get_name());
+    }
+    return names;
+}
+
+// "1 to 1000" for the type "N:INT in [1 - 1000]". A limit that only guards an integer is left out.
+std::string range_of(const CLI::Option& option) {
+    constexpr std::size_t digits_shown_max = 7;
+    const std::string type = option.get_type_name();
+    const std::size_t open = type.find(" in [");
+    std::istringstream range(open == std::string::npos ? "" : type.substr(open + 5));
+    std::string least;
+    std::string dash;
+    std::string most;
+    if (!(range >> least >> dash) || !std::getline(range >> std::ws, most, ']')) {
+        return {};
+    }
+    return most.size() > digits_shown_max ? "" : least + " to " + most;
+}
+
+std::string description_of(const CLI::Option& option) {
+    std::vector<std::string> notes;
+    const auto note = [&notes](const std::string& before, const std::string& text) {
+        if (!text.empty()) {
+            notes.push_back(before + text);
+        }
+    };
+    std::string usual = takes_value(option) ? option.get_default_str() : "";
+    if (usual.starts_with('[') && usual.ends_with(']')) {  // a list
+        usual = usual.substr(1, usual.size() - 2);
+    }
+    note("", option.get_required() && !option.get_positional() ? "required" : "");
+    note("", range_of(option));
+    note("default: ", usual);
+    note("environment: ", option.get_envname());
+    note("needs ", joined(sorted_names(option.get_needs()), ", "));
+    note("not with ", joined(sorted_names(option.get_excludes()), ", "));
+    return option.get_description() + (notes.empty() ? "" : " (" + joined(notes, "; ") + ")");
+}
+
+// A name, and its description in a column to the right.
+std::string entry(const std::string& name, const std::string& description) {
+    std::string text;
+    std::string line = "  " + name;
+    std::istringstream words(description);
+    bool is_first = true;
+    for (std::string word; words >> word; is_first = false) {
+        if (line.size() >= (is_first ? description_column - 1 : line_width_max - word.size())) {
+            text += std::exchange(line, {}) + "\n";
+        }
+        line.resize(std::max(line.size() + 1, description_column), ' ');
+        line += word;
+    }
+    return text + line + "\n";
+}
+
+class HelpFormatter final : public CLI::Formatter {
+public:
+    std::string make_usage(const CLI::App* app, std::string /*name*/) const override {
+        return usage_of(*app) + "\n";
+    }
+
+    std::string make_group(std::string group, bool is_positional,
+                           std::vector<const CLI::Option*> options) const override {
+        std::string text = "\n" + (is_positional ? "Arguments" : group) + ":\n";
+        for (const CLI::Option* option : options) {
+            text += make_option(option, is_positional);
+        }
+        return text;
+    }
+
+    std::string make_option(const CLI::Option* option, bool is_positional) const override {
+        std::string name = is_positional ? option->get_name(true) : joined(names_of(*option), ",");
+        if (is_positional ? !choices_of(*option).empty() : takes_value(*option)) {
+            name += " " + value_name_of(*option);
+        }
+        return entry(name, description_of(*option));
+    }
+
+    // Only for groups of options, of which a verb needs exactly one.
+    std::string make_expanded(const CLI::App* group) const override {
+        return make_group(group->get_group() + " (give one of these)", false,
+                          group->get_options([group](const CLI::Option* option) {
+                              return option != group->get_help_ptr();
+                          }));
+    }
+};
+
+}  // namespace
+
+std::shared_ptr<CLI::FormatterBase> help_formatter() {
+    return std::make_shared<HelpFormatter>();
+}
+
+}  // namespace jetway::cli

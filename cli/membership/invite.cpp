@@ -1,0 +1,253 @@
+// `jetway invite`: makes a token, and leaves its invitation where the issuer's router finds it.
+#include <sys/stat.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+
+#include "base/hex.h"
+#include "base/in_quotes.h"
+#include "base/units.h"
+#include "cli/deployment_file.h"
+#include "cli/membership/join_client.h"
+#include "cli/membership/machine_setup.h"
+#include "cli/membership/token_warnings.h"
+#include "cli/options.h"
+#include "cli/verbs.h"
+#include "envelope/address.h"
+#include "envelope/digest.h"
+#include "envelope/pattern.h"
+#include "protocols/enrollment/admission.h"
+#include "protocols/enrollment/ephemeral.h"
+#include "protocols/enrollment/token.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/mesh_copies.h"
+#include "runtime/io/files/file.h"
+#include "runtime/io/sockets/listener.h"
+
+namespace jetway::cli {
+
+namespace {
+
+struct InviteOptions {
+    std::string name;
+    std::string file = packaged_deployment;
+    std::vector<std::string> addresses;
+    std::vector<std::string> hosts;
+    std::vector<std::string> roles;
+    bool is_ephemeral = false;
+    std::uint64_t uses = 1;
+    base::Duration expires = std::chrono::hours(1);
+};
+
+base::Result<void> check_invited_name(const InviteOptions& options) {
+    constexpr std::size_t hosts_max = 8;  // each signed record carries the certificate
+    for (const std::string& host : options.hosts) {
+        const bool is_numeric = host.find_first_not_of("0123456789.") == std::string::npos;
+        if ((is_numeric || !envelope::valid_name(host)) && io::canonical_ip(host).empty()) {
+            return base::Error{"usage",
+                               "--host " + base::in_quotes(host) +
+                                   ": expected a DNS name or an IP address, without a port"};
+        }
+    }
+    if (options.hosts.size() > hosts_max) {
+        return base::Error{"usage", "--host: expected at most " + std::to_string(hosts_max)};
+    }
+    if (const auto roles = enrollment::checked_roles(options.roles); !roles) {
+        return roles.error();
+    }
+    if (options.is_ephemeral) {
+        return options.hosts.empty()
+                   ? enrollment::check_ephemeral_pattern(options.name)
+                   : base::Error{"usage", "ephemeral members have no host names: leave out --host"};
+    }
+    if (options.name.find('*') != std::string::npos) {
+        return envelope::valid_name_pattern(options.name)
+                   ? base::Result<void>()
+                   : base::Error{"usage", base::in_quotes(options.name) +
+                                              ": expected a pattern of names such as `edge-*`"};
+    }
+    if (options.uses > 1) {
+        return base::Error{"usage",
+                           "one name is for one machine: with --uses, give a pattern such "
+                           "as 'edge-*'"};
+    }
+    return enrollment::check_machine_name(options.name);
+}
+
+base::Result<std::vector<base::Address>> token_addresses(const InviteOptions& options,
+                                                         const config::MachineConfig& machine) {
+    std::vector<std::string> texts = options.addresses;
+    for (const base::Address& seed : machine.seeds) {
+        if (options.addresses.empty() && seed.is_encrypted() &&
+            texts.size() < enrollment::Token::addresses_max) {
+            texts.push_back(seed.text());
+        }
+    }
+    if (texts.empty()) {
+        return base::Error{"usage", options.file +
+                                        " has no `seeds` with TLS: say with --address "
+                                        "where other machines reach the issuer"};
+    }
+    return parse_issuer_addresses(texts);
+}
+
+base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
+                                                const config::MachineConfig& machine) {
+    constexpr std::size_t secret_bytes = 16;
+    const std::string& issuer = machine.security.issuer;
+    if (issuer.empty()) {
+        return base::Error{
+            "usage",
+            options.file + " has no `security.issuer`: " +
+                (is_replaceable(options.file) ? "run `jetway init` first"
+                 : machine.security.complete()
+                     ? "write `issuer: MACHINE` there, for the machine that has ca.key, and reload"
+                     : "move it away, and run `jetway init`")};
+    }
+    const daemon::CaFolder folder(ca_folder_of(machine, options.file));
+    const AsOwnerOf owner(ca_folder_of(machine, options.file));
+    const base::Result<io::Issuer> ca = folder.issuer();
+    if (!ca) {
+        return ca.error().code == "ENOENT" && machine.name != issuer
+                   ? base::Error{"forbidden", "only " + issuer + " has the CA: invite there"}
+                   : ca.error();
+    }
+    if (const base::Result<void> valid = daemon::check_ca_is_valid(ca->certificate()); !valid) {
+        return valid.error();
+    }
+    const auto addresses = token_addresses(options, machine);
+    const base::Result<std::string> ca_text = folder.ca_text();
+    const auto revocations = folder.revocations();
+    if (!addresses || !ca_text || !revocations) {
+        return !addresses ? addresses.error() : !ca_text ? ca_text.error() : revocations.error();
+    }
+    if (const auto free = folder.check_name_is_free(options.name, *revocations, options.hosts);
+        !free) {
+        return free.error();
+    }
+    const enrollment::Token token{.addresses = *addresses,
+                                  .issuer = issuer,
+                                  .ca_hash = envelope::sha256_hex(base::as_bytes(*ca_text)),
+                                  .secret = io::random_secret(secret_bytes)};
+    const std::int64_t now = daemon::unix_seconds();
+    folder.remove_invitations_expired_before(now - enrollment::kept_after_expiry);
+    const base::Result<void> stored = folder.store_invitation(
+        base::to_hex(token.secret),
+        {.name = options.name,
+         .expires = now + std::chrono::ceil<std::chrono::seconds>(options.expires).count(),
+         .uses_left = options.uses,
+         .hosts = options.hosts,
+         .roles = *enrollment::checked_roles(options.roles),
+         .is_ephemeral = options.is_ephemeral,
+         .uses = options.uses,
+         .salt = base::to_hex(io::random_secret(secret_bytes))});
+    return stored ? base::Result<enrollment::Token>(token) : stored.error();
+}
+
+// A token can be made before the router starts, so these are warnings.
+void warn_if_unusable(const enrollment::Token& token, const config::MachineConfig& machine,
+                      const std::string& file) {
+    const std::string folder = ca_folder_of(machine, file);
+    struct stat found {};
+    if (::stat(folder.c_str(), &found) == 0 && found.st_uid == 0 && has_packaged_unit(file)) {
+        complain("warning: the router can't use the token until you run `chown -R jetway: " +
+                 folder + "`");
+    }
+    const auto listener = std::ranges::find_if(machine.listen, &base::Address::is_encrypted);
+    if (listener == machine.listen.end()) {
+        return;  // behind a reverse proxy
+    }
+    base::Address address = *listener;
+    if (base::is_wildcard_host(address.host)) {
+        // A machine with IPv6 switched off can listen at ::, but doesn't have the address ::1.
+        const bool is_ipv6_only =
+            address.host == "::" && io::ipv6_support() == io::Ipv6Support::separate;
+        address.host = is_ipv6_only ? "::1" : "127.0.0.1";
+    }
+    if (const base::Result<void> answered = probe_issuer(token, address);
+        !answered && answered.error().code != "overloaded") {
+        complain("warning: the token works only while the router of " + token.issuer +
+                 " runs with this file (" + answered.error().detail + "): start it with `" +
+                 start_command(file) + "`");
+    }
+}
+
+void warn_of_named_machines(const enrollment::Token& token, const config::MachineConfig& machine,
+                            const std::string& file) {
+    const AsOwnerOf owner(ca_folder_of(machine, file));
+    const std::string id = enrollment::token_id(base::to_hex(token.secret));
+    const auto invitation = daemon::CaFolder(ca_folder_of(machine, file)).invitation_of(id);
+    if (!invitation) {
+        return;
+    }
+    const config::MachineConfig combined =
+        daemon::with_stored_mesh_file(machine, io::folder_of(file));
+    for (const std::string& warning :
+         token_warnings({{id, *invitation}}, combined.router.access.rules)) {
+        complain("warning: " + warning);
+    }
+}
+
+int invite_machine(const InviteOptions& options) {
+    if (const base::Result<void> valid = check_invited_name(options); !valid) {
+        return fail_setup(valid.error());
+    }
+    if (options.expires <= base::Duration::zero()) {
+        return fail_setup({"usage", "--expires: expected a time above 0, such as 1h"});
+    }
+    int exit_code = exit_yes;
+    const std::optional<config::Deployment> deployment = read_deployment(options.file, exit_code);
+    if (!deployment) {
+        return exit_code;
+    }
+    const config::MachineConfig machine = own_machine_of(*deployment);
+    const base::Result<enrollment::Token> token = make_invitation(options, machine);
+    if (!token) {
+        return fail_setup(token.error());
+    }
+    warn_if_unusable(*token, machine, options.file);
+    warn_of_named_machines(*token, machine, options.file);
+    complain(
+        "run this on " +
+        (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +
+        " within " + base::format_duration(options.expires) + ", and keep it secret:");
+    print("sudo jetway join " + enrollment::token_text(*token) + "\n");
+    if (options.is_ephemeral) {
+        complain("or give the token to `jetway agent`, in the variable JETWAY_JOIN_TOKEN");
+    }
+    return exit_yes;
+}
+
+}  // namespace
+
+void add_invite(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Run it on the machine of `jetway init`. It prints the line for the new machine.\n\n"
+        "Examples:\n"
+        "  sudo jetway invite laptop\n"
+        "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token\n"
+        "  sudo jetway invite 'gpu-*' --role gpu --ephemeral --uses 10000 --expires 90d");
+    const auto options = std::make_shared<InviteOptions>();
+    verb.add_option("NAME", options->name, "the new machine, or a pattern with *")->required();
+    verb.add_option("--uses", options->uses, "how many machines can join with the token")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 1'000'000));
+    add_duration(verb, "--expires", options->expires, "how long the token is valid");
+    verb.add_option("--address", options->addresses,
+                    "where the new machine reaches this one; the seeds by default")
+        ->type_name("HOST:PORT")
+        ->allow_extra_args(false);
+    verb.add_option("--host", options->hosts,
+                    "a DNS name or IP address for the new machine's certificate; may be repeated")
+        ->type_name("HOST")
+        ->allow_extra_args(false);
+    verb.add_option("--role", options->roles, "a role for access rules; may be repeated")
+        ->type_name("ROLE")
+        ->allow_extra_args(false);
+    verb.add_flag("--ephemeral", options->is_ephemeral,
+                  "the issuer names the machines, and the mesh forgets them when they stop");
+    add_file_option(verb, options->file);
+    verb.callback([options, &context] { context.exit_code = invite_machine(*options); });
+}
+
+}  // namespace jetway::cli

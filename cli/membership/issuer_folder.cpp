@@ -1,0 +1,83 @@
+#include "cli/membership/issuer_folder.h"
+
+#include "cli/deployment_file.h"
+#include "config/state_files.h"
+#include "runtime/daemon/state_folders.h"
+#include "runtime/io/files/file.h"
+
+namespace jetway::cli {
+
+std::unique_ptr<IssuerFolder> IssuerFolder::open(const std::string& file, int& exit_code) {
+    const std::optional<config::Deployment> deployment = read_deployment(file, exit_code);
+    if (!deployment) {
+        return nullptr;
+    }
+    const config::MachineConfig machine = own_machine_of(*deployment);
+    const std::string& issuer = machine.security.issuer;
+    if (issuer.empty()) {
+        exit_code = fail_setup(
+            {"usage",
+             file + " has no `security.issuer`: run this command on the machine of `jetway init`"});
+        return nullptr;
+    }
+    auto folder = std::make_unique<IssuerFolder>(machine, file);
+    if (const base::Result<io::Issuer> ca = folder->files().issuer(); !ca) {
+        exit_code = fail_setup(
+            ca.error().code == "ENOENT" && machine.name != issuer
+                ? base::Error{"forbidden", "only " + issuer + " has the CA: run this command there"}
+                : ca.error());
+        return nullptr;
+    }
+    return folder;
+}
+
+IssuerFolder::IssuerFolder(config::MachineConfig machine, std::string file)
+    : machine_(std::move(machine)),
+      file_(std::move(file)),
+      path_(ca_folder_of(machine_, file_)),
+      owner_(path_),
+      members_(daemon::CaFolder(path_), revocations_) {}
+
+base::Result<io::FileLock> IssuerFolder::begin_change(const client::Client& router) {
+    const std::string& issuer = machine_.security.issuer;
+    if (router.machine_id() != issuer) {
+        return base::Error{"usage", "this command needs the router of " + issuer +
+                                        ", not that of " + router.machine_id() +
+                                        ": name it with --socket"};
+    }
+    base::Result<io::FileLock> lock = files().lock(std::chrono::minutes(2));
+    if (const base::Result<void> read = lock ? read_revocations() : lock.error(); !read) {
+        return read.error();
+    }
+    members_.list();
+    return lock;
+}
+
+base::Result<void> IssuerFolder::read_revocations() {
+    constexpr std::size_t copy_bytes_max = std::size_t{256} << 20U;
+    const std::string& issuer = machine_.security.issuer;
+    auto all = files().revocations();
+    if (!all) {
+        return all.error();
+    }
+    // A folder from a backup lacks the revocations that the router has got from the members.
+    for (const std::string& copy : daemon::state_folders(machine_.state, io::folder_of(file_))
+                                       .existing(issuer + ".revocations.json")) {
+        const base::Result<std::string> text = io::read_regular_file(copy, copy_bytes_max);
+        if (const auto more = text ? config::parse_revocations(*text) : text.error()) {
+            all->insert(all->end(), more->begin(), more->end());
+        }
+    }
+    for (const envelope::Revocation& revocation : *all) {
+        revocations_.restore(revocation);
+    }
+    return {};
+}
+
+enrollment::Facts IssuerFolder::facts() {
+    enrollment::Facts known = members_.facts();
+    known.lifetime = machine_.security.lifetime;
+    return known;
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,204 @@
+#include "cli/membership/join_client.h"
+
+#include <optional>
+
+#include "base/units.h"
+#include "cli/output.h"
+#include "faces/console/causes.h"
+#include "protocols/enrollment/validity.h"
+#include "runtime/client/runtime.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/enroll_channel.h"
+#include "runtime/transport/dialler.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr base::Duration join_dial_timeout = std::chrono::seconds(10);
+constexpr base::Duration join_notice_delay = std::chrono::seconds(15);
+
+// A machine whose clock refuses the issuer's certificate would use up its token, and get no link.
+base::Result<void> check_clocks(const io::Certificate& issuer, const enrollment::Message& answer) {
+    const std::int64_t now = daemon::unix_seconds();
+    if (enrollment::Validity{issuer.not_before, issuer.not_after}.includes(now)) {
+        return {};
+    }
+    const std::string name = issuer.subject();
+    const std::string remedy = ", and run this command again. The token is unused";
+    const base::Result<std::uint64_t> theirs = base::parse_count(answer.time);
+    if (!theirs) {  // an issuer before 0.2.0
+        return base::Error{"certificate", "the certificate of " + name + " is valid from " +
+                                              io::date_and_time_of(issuer.not_before) + " until " +
+                                              io::date_and_time_of(issuer.not_after) +
+                                              ", and it is " + io::date_and_time_of(now) +
+                                              " here: set the clocks, or upgrade " + name + remedy};
+    }
+    const auto time = static_cast<std::int64_t>(*theirs);
+    if (time >= now - enrollment::clock_skew_max && time <= now + enrollment::clock_skew_max) {
+        return {};  // its clock has just been set, and it is about to renew its certificate
+    }
+    return base::Error{"certificate", "it is " + io::date_and_time_of(time) + " at " + name +
+                                          ", and " + io::date_and_time_of(now) +
+                                          " here, so no link would work: set the wrong clock" +
+                                          remedy};
+}
+
+// One connection to one address. Without a request, it ends when the issuer is checked.
+class JoinAttempt {
+public:
+    JoinAttempt(io::Loop& loop, const base::Address& address, const enrollment::Token& token,
+                const enrollment::Message& request, const transport::ProxySettings& proxy)
+        : token_(token),
+          request_(request),
+          dialler_(
+              loop, address,
+              {.tls = io::TlsContext::without_trust(),
+               .machine = token.issuer,
+               .any_certificate = true,
+               .inner_tls = transport::InnerTls::offered},
+              join_dial_timeout,
+              [this, &loop](base::Result<std::unique_ptr<io::Stream>> stream) {
+                  if (!stream) {
+                      result_.emplace(stream.error());
+                      return;
+                  }
+                  channel_.emplace(loop, std::move(*stream),
+                                   [this](const auto& message) { on_message(message); });
+                  channel_->send({.request = "ca"});
+              },
+              proxy) {}
+
+    const std::optional<base::Result<enrollment::Message>>& result() const { return result_; }
+    bool has_sent_secret() const { return !ca_.empty(); }
+
+private:
+    void on_message(const base::Result<enrollment::Message>& message) {
+        if (result_) {
+            return;
+        }
+        if (!message && has_sent_secret() && channel_->is_lost()) {
+            result_.emplace(base::Error{message.error().code,
+                                        "the issuer " + token_.issuer + " has not answered (" +
+                                            message.error().detail + "). It is safe to try again"});
+        } else if (!message) {
+            result_.emplace(message.error().code == "certificate"
+                                ? base::Error{"certificate", "that router is not the issuer"}
+                                : message.error());
+        } else if (has_sent_secret()) {
+            result_.emplace(enrollment::Message{.machine = message->machine,
+                                                .ca = ca_,
+                                                .certificate = message->certificate,
+                                                .mesh = message->mesh});
+        } else if (const base::Result<void> trusted = check_issuer(message->ca); !trusted) {
+            result_.emplace(trusted.error());
+        } else if (request_.request.empty()) {
+            result_.emplace(*message);
+        } else if (const base::Result<void> in_time = check_times(*message); !in_time) {
+            result_.emplace(in_time.error());
+        } else {
+            ca_ = message->ca;
+            enrollment::Message request = request_;
+            request.large_mesh = "yes";
+            channel_->expect_mesh_document();
+            if (request.request == "join") {
+                channel_->expect_queueing();
+            }
+            channel_->send(request);
+        }
+    }
+
+    // Every member has the CA's certificate, and one of its own. Only the issuer may get the secret.
+    base::Result<void> check_issuer(const std::string& ca) const {
+        const std::string not_sent = ", so the secret was not sent";
+        if (!token_.is_for_ca(ca)) {
+            return base::Error{"certificate", "its CA is not that of the token" + not_sent +
+                                                  ". If ca.pem has changed, get a new token"};
+        }
+        const auto trust = io::TlsContext::trusting(ca);
+        const io::Certificate* peer = channel_->stream().peer_certificate();
+        if (!trust || peer == nullptr || !channel_->stream().is_trusted_by(**trust) ||
+            !peer->names_dns(token_.issuer)) {
+            return base::Error{"certificate",
+                               "it has not proved to be " + token_.issuer + not_sent};
+        }
+        return {};
+    }
+
+    base::Result<void> check_times(const enrollment::Message& answer) const {
+        base::Result<void> valid = check_clocks(*channel_->stream().peer_certificate(), answer);
+        // A file with several CAs can have one that is no longer used.
+        const base::Result<io::Certificate> ca = io::parse_certificate(answer.ca);
+        const bool is_only_ca = answer.ca.find("-----BEGIN") == answer.ca.rfind("-----BEGIN");
+        return valid && ca && is_only_ca ? daemon::check_ca_is_valid(*ca) : valid;
+    }
+
+    const enrollment::Token& token_;
+    const enrollment::Message& request_;
+    std::string ca_;  // once it is checked
+    std::optional<base::Result<enrollment::Message>> result_;
+    std::optional<daemon::EnrollChannel> channel_;
+    transport::Dialler dialler_;
+};
+
+base::Result<enrollment::Message> ask_each_address(const enrollment::Token& token,
+                                                   const enrollment::Message& request,
+                                                   const transport::ProxySettings& proxy) {
+    client::Runtime runtime;
+    base::Error failure{"no-router", request.request == "join" ? "can't join" : "no answer"};
+    for (const base::Address& address : token.addresses) {
+        const JoinAttempt attempt(runtime.loop(), address, token, request, proxy);
+        const auto has_ended = [&attempt] { return attempt.result().has_value(); };
+        runtime.wait_until(has_ended, runtime.now() + join_notice_delay);
+        if (!has_ended() && attempt.has_sent_secret() && request.request == "join") {
+            complain("still waiting for the issuer " + token.issuer +
+                     ", which may be busy with other joins");
+        }
+        runtime.wait_until(has_ended, base::never);
+        base::Result<enrollment::Message> result = attempt.result().value_or(failure);
+        if (!result && attempt.has_sent_secret() &&
+            console::cause_of_refused_join(result.error()).code == base::cause::storage) {
+            return base::Error{"issuer",
+                               "at " + token.issuer + ", the router " + result.error().detail +
+                                   ". It must be able to write to its folder of certificates"};
+        }
+        if (result || attempt.has_sent_secret() || result.error().code == "overloaded") {
+            return result;
+        }
+        failure.code = result.error().code == "certificate" ? "certificate" : failure.code;
+        failure.detail += (&address == &token.addresses.front() ? " at " : "; at ") +
+                          address.text() + ": " + result.error().detail;
+    }
+    return failure;
+}
+
+}  // namespace
+
+base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
+                                              const enrollment::Message& request,
+                                              const transport::ProxySettings& proxy) {
+    base::Result<enrollment::Message> answer = ask_each_address(token, request, proxy);
+    if (answer) {
+        return answer;
+    }
+    const base::Error& error = answer.error();
+    const bool is_final = error.code == "forbidden" || error.code == "certificate" ||
+                          error.code == "too-large" || error.code == "damaged" ||
+                          error.code == "usage";
+    return is_final ? error
+                    : base::Error{error.code, error.detail, base::Cause::of(issuer_unavailable)};
+}
+
+base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address) {
+    constexpr base::Duration probe_timeout = std::chrono::seconds(5);
+    client::Runtime runtime;
+    const enrollment::Message no_request;
+    const JoinAttempt attempt(runtime.loop(), address, token, no_request, {.url = "none"});
+    runtime.wait_until([&attempt] { return attempt.result().has_value(); },
+                       runtime.now() + probe_timeout);
+    const base::Result<enrollment::Message> result =
+        attempt.result().value_or(base::Error{"timeout", "it doesn't answer"});
+    return result ? base::Result<void>() : result.error();
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,125 @@
+#include "cli/membership/revoking.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "base/spelling.h"
+#include "cli/membership/machine_setup.h"
+#include "cli/verbs.h"
+#include "envelope/digest.h"
+#include "faces/console/fields.h"
+#include "protocols/enrollment/ephemeral.h"
+#include "router/links/expiry_countdown.h"
+#include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/io/files/file.h"
+
+namespace jetway::cli {
+
+namespace {
+
+std::optional<envelope::Expiry> expiry_for(const RevocationOrder& order,
+                                           const daemon::CaFolder& folder) {
+    constexpr std::chrono::seconds second(1);
+    const auto earlier = folder.revocations();
+    const auto outlasting = io::read_certificate(folder.outlasting_path());
+    if (order.lifetime < second || !earlier ||
+        (!outlasting && !io::is_missing(folder.outlasting_path()))) {
+        return std::nullopt;
+    }
+    router::Coverage coverage{.lifetime = order.lifetime / second, .kept_until = order.kept_until};
+    if (order.covers_ephemeral) {
+        coverage.lifetime =
+            std::max<std::int64_t>(coverage.lifetime, enrollment::ephemeral_lifetime_max / second +
+                                                          enrollment::return_seconds_max);
+    }
+    std::ranges::transform(order.covered, std::back_inserter(coverage.known),
+                           daemon::peer_certificate);
+    if (outlasting) {
+        coverage.known.push_back(daemon::peer_certificate(*outlasting));
+    }
+    for (const envelope::Revocation& one : *earlier) {
+        if (envelope::is_horizon(one)) {
+            coverage.horizon = std::max(coverage.horizon, one.issued_until);
+        }
+    }
+    return router::choose_expiry(coverage, daemon::unix_seconds());
+}
+
+base::Result<envelope::Revocation> sign_revocation(const std::string& folder_path,
+                                                   const RevocationOrder& order) {
+    const AsOwnerOf owner(folder_path);
+    const daemon::CaFolder folder(folder_path);
+    envelope::Revocation revocation = order.revocation;
+    if (const std::optional<envelope::Expiry> expiry = expiry_for(order, folder)) {
+        revocation.keys.push_back(envelope::expiry_key(*expiry));
+    }
+    revocation.statement = envelope::revocation_statement(revocation);
+    const base::Result<io::Issuer> ca = folder.issuer();
+    const base::Result<base::Bytes> signature = ca ? ca->sign(revocation.statement) : ca.error();
+    if (!signature) {
+        return signature.error();
+    }
+    revocation.signature = *signature;
+    return revocation;
+}
+
+base::Result<void> publish_revocation(client::Client& router,
+                                      const envelope::Revocation& revocation,
+                                      base::Duration timeout) {
+    const auto status = client::control(router, {"status", nullptr, {}}, timeout);
+    if (status &&
+        base::lower_case(console::text_at(console::object_at(*status, "certificate"), "issuer")) ==
+            base::lower_case(revocation.machine)) {
+        return base::Error{"forbidden", revocation.machine +
+                                            " has the CA's key, so revoking can't "
+                                            "lock it out: replace the CA"};
+    }
+    const envelope::Json arguments = {
+        {"revoke", envelope::base64(envelope::pack_revocation(revocation))}};
+    const auto answer = client::control(router, {"certificates", arguments, {}}, timeout);
+    if (!answer) {
+        return answer.error();
+    }
+    if (status && console::number_at(*status, "machines") < 2) {
+        complain(router.machine_id() +
+                 " has no links now: the others learn of it when they connect");
+    }
+    return {};
+}
+
+}  // namespace
+
+base::Result<void> issue_revocation(client::Client& router, const std::string& folder,
+                                    const RevocationOrder& order, base::Duration timeout) {
+    const base::Result<envelope::Revocation> revocation = sign_revocation(folder, order);
+    const base::Result<void> published =
+        revocation ? publish_revocation(router, *revocation, timeout) : revocation.error();
+    if (!published) {
+        return published.error();
+    }
+    const AsOwnerOf owner(folder);
+    const base::Result<void> noted = daemon::CaFolder(folder).add_revocation(*revocation);
+    return noted ? noted
+                 : base::Error{noted.error().code,
+                               "the revocation is in force, but the CA's folder lacks it: " +
+                                   noted.error().detail};
+}
+
+bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
+                         const std::string& machine, base::Duration timeout) {
+    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
+    const auto is_link = [&machine](const envelope::Json& row) {
+        return console::text_at(row, "machineId") == machine &&
+               console::text_at(row, "state") == "up";
+    };
+    for (const base::Instant until = runtime.now() + timeout; runtime.now() < until;) {
+        const auto answer = client::control(router, {"neighbours", nullptr, {}}, timeout);
+        if (!answer || std::ranges::none_of(console::list_at(*answer, "neighbours"), is_link)) {
+            return true;
+        }
+        runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
+    }
+    return false;
+}
+
+}  // namespace jetway::cli
