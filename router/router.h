@@ -1,6 +1,6 @@
 // Router: a whole router without its sockets. The daemon tells it what happened and when. The
 // router answers what to write, dial and close. It opens nothing and waits for nothing. In the
-// simulator, sim/world.h takes the place of the daemon.
+// simulator, sim/world/world.h takes the place of the daemon.
 //
 //   One turn of the daemon:
 //     accepted(), dialled(), on_bytes(), on_closed(), on_dial_failed(), on_deadline()

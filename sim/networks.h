@@ -3,8 +3,8 @@
 
 #include "base/random.h"
 #include "router/connections/options.h"
-#include "sim/topology.h"
-#include "sim/world.h"
+#include "sim/world/topology.h"
+#include "sim/world/world.h"
 
 namespace jetway::sim {
 

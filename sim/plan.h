@@ -8,9 +8,9 @@
 
 #include "base/random.h"
 #include "router/connections/options.h"
-#include "sim/access.h"
+#include "sim/checks/access.h"
+#include "sim/faults/timeline.h"
 #include "sim/networks.h"
-#include "sim/timeline.h"
 
 namespace jetway::sim {
 

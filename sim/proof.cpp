@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/checker.h"
+#include "sim/checks/checker.h"
 
 namespace jetway::sim {
 

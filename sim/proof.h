@@ -8,7 +8,7 @@
 
 #include "base/time.h"
 #include "router/connections/options.h"
-#include "sim/topology.h"
+#include "sim/world/topology.h"
 
 namespace jetway::sim {
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "sim/faults.h"
-#include "sim/message_load.h"
-#include "sim/recovery.h"
-#include "sim/servers.h"
+#include "sim/checks/recovery.h"
+#include "sim/faults/faults.h"
+#include "sim/workloads/message_load.h"
+#include "sim/workloads/servers.h"
 
 namespace jetway::sim {
 

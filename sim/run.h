@@ -13,9 +13,9 @@
 #include <string>
 #include <vector>
 
-#include "sim/exemptions.h"
+#include "sim/checks/exemptions.h"
+#include "sim/faults/timeline.h"
 #include "sim/networks.h"
-#include "sim/timeline.h"
 
 namespace jetway::sim {
 

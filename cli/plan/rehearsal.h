@@ -11,9 +11,9 @@
 #include "cli/plan/reach.h"
 #include "config/deployment.h"
 #include "router/connections/options.h"
-#include "sim/checker.h"
-#include "sim/topology.h"
-#include "sim/world.h"
+#include "sim/checks/checker.h"
+#include "sim/world/topology.h"
+#include "sim/world/world.h"
 
 namespace jetway::cli {
 

@@ -13,7 +13,7 @@
 #include "cli/plan/reach.h"
 #include "cli/plan/rehearsal.h"
 #include "config/deployment.h"
-#include "sim/topology.h"
+#include "sim/world/topology.h"
 
 namespace jetway::cli {
 

@@ -3,7 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 
-#include "sim/checker.h"
+#include "sim/checks/checker.h"
 #include "tests/bench/full_table.h"
 #include "tests/bench/load.h"
 

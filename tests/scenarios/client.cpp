@@ -4,7 +4,7 @@
 #include "envelope/envelope.h"
 #include "envelope/hello.h"
 #include "envelope/packer.h"
-#include "sim/service.h"
+#include "sim/world/service.h"
 #include "tests/scenarios/words.h"
 
 namespace jetway::scenarios {

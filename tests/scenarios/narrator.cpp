@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/service.h"
+#include "sim/world/service.h"
 #include "tests/scenarios/speech.h"
 #include "tests/scenarios/words.h"
 

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "sim/checker.h"
-#include "sim/world.h"
+#include "sim/checks/checker.h"
+#include "sim/world/world.h"
 
 namespace jetway::scenarios {
 

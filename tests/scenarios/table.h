@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/world.h"
+#include "sim/world/world.h"
 #include "tests/scenarios/narrator.h"
 
 namespace jetway::scenarios {

@@ -1,10 +1,10 @@
-#include "sim/choices.h"
+#include "sim/checks/choices.h"
 
 #include <doctest/doctest.h>
 
 #include "envelope/envelope.h"
 #include "envelope/packer.h"
-#include "sim/service.h"
+#include "sim/world/service.h"
 
 namespace jetway::sim {
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "sim/world.h"
+#include "sim/world/world.h"
 
 namespace jetway::sim {
 

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "sim/program.h"
+#include "sim/world/program.h"
 #include "tests/sim/sites.h"
 
 namespace jetway::sim::ephemeral {

@@ -1,7 +1,7 @@
 // The times that docs/jobs.md promises, in a joined mesh and in a line.
 #include <doctest/doctest.h>
 
-#include "sim/program.h"
+#include "sim/world/program.h"
 #include "tests/sim/scenario.h"
 #include "tests/sim/sites.h"
 

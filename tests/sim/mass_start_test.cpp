@@ -1,7 +1,7 @@
 // Many routers that start at once, and know only their seeds.
 #include <doctest/doctest.h>
 
-#include "sim/world.h"
+#include "sim/world/world.h"
 
 namespace jetway::sim {
 

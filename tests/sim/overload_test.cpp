@@ -1,8 +1,8 @@
 // Routers that wait for a CPU after each turn.
 #include <doctest/doctest.h>
 
-#include "sim/checker.h"
-#include "sim/service.h"
+#include "sim/checks/checker.h"
+#include "sim/world/service.h"
 
 namespace jetway::sim {
 

@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/digest.h"
-#include "sim/world.h"
+#include "sim/world/world.h"
 
 namespace jetway::sim {
 

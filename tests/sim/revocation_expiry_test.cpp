@@ -5,7 +5,7 @@
 
 #include "envelope/digest.h"
 #include "router/links/expiry_countdown.h"
-#include "sim/world.h"
+#include "sim/world/world.h"
 #include "tests/sim/sites.h"
 
 namespace jetway::sim {

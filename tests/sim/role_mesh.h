@@ -6,7 +6,7 @@
 #include <list>
 
 #include "envelope/digest.h"
-#include "sim/service.h"
+#include "sim/world/service.h"
 #include "tests/sim/sites.h"
 
 namespace jetway::sim {

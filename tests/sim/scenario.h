@@ -6,7 +6,7 @@
 #include <list>
 
 #include "sim/networks.h"
-#include "sim/service.h"
+#include "sim/world/service.h"
 
 namespace jetway::sim {
 

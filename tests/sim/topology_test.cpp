@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "sim/checker.h"
+#include "sim/checks/checker.h"
 
 namespace jetway::sim {
 

@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/direct.h"
-#include "sim/service.h"
+#include "sim/world/service.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {

@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/digest.h"
-#include "sim/host_records.h"
+#include "sim/world/host_records.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {

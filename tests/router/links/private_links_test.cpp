@@ -1,7 +1,7 @@
 // Protected envelopes between neighbours with mutual TLS, which need no tunnel.
 #include <doctest/doctest.h>
 
-#include "sim/service.h"
+#include "sim/world/service.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {

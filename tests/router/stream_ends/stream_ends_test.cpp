@@ -5,7 +5,7 @@
 
 #include <list>
 
-#include "sim/world.h"
+#include "sim/world/world.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {

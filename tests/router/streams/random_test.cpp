@@ -2,7 +2,7 @@
 // must hold. All bytes arrive, in order and each once, or both programs see a broken connection.
 #include <doctest/doctest.h>
 
-#include "sim/stream_programs.h"
+#include "sim/workloads/stream_programs.h"
 #include "tests/router/streams/mesh.h"
 
 namespace jetway::streams::testing {

@@ -1,0 +1,152 @@
+#include "sim/checks/job_ledger.h"
+
+#include <algorithm>
+
+namespace jetway::sim {
+
+namespace {
+
+// The checker follows envelopes by their numbers, so these differ from those of Ledger.
+constexpr std::uint64_t first_job_number = 1'000'001;
+
+}  // namespace
+
+bool JobLedger::Entry::is_done() const {
+    return has_outcome ? outcomes > 0 : unmarked_runs.size() >= takers || !call.error.code.empty();
+}
+
+std::uint64_t JobLedger::add(Entry entry) {
+    const std::uint64_t number = first_job_number + entries_.size();
+    Failure& call = entry.call;
+    call.what = std::string(work_names[static_cast<std::size_t>(entry.work)]) + ": " +
+                std::to_string(number) + " to " + entry.destination;
+    call.client = Failure::Client::library;
+    call.has_reruns = call.is_job && stage_.plan.has_reruns && entry.work != Work::streamed_calls;
+    call.sent = call.ended = stage_.world.now();
+    stage_.note_call(envelope::split_address(entry.destination).service, call.caller);
+    stage_.world.story(call.what + " leaves " + stage_.name(call.caller));
+    entries_.push_back(std::move(entry));
+    return number;
+}
+
+JobLedger::Entry* JobLedger::find(std::uint64_t number) {
+    if (number - first_job_number < entries_.size()) {
+        return &entries_[number - first_job_number];
+    }
+    stage_.judge.fail_unless_corrupted("a program has got a job that nobody has sent");
+    return nullptr;
+}
+
+void JobLedger::on_run(Entry& entry, const Program::Job& job, HostId host, std::uint64_t taker) {
+    Failure& call = entry.call;
+    stage_.world.story(call.what + " begins at " + stage_.name(host));
+    stage_.note_served(envelope::split_address(entry.destination).service, call.caller, host);
+    call.began = std::min(call.began, stage_.world.now());
+    call.ended = entry.has_outcome ? call.ended : stage_.world.now();
+    call.ran_at = host;
+    entry.last_began = stage_.world.now();
+    ++entry.running;
+    ++entry.runs;
+    std::uint32_t& unmarked = entry.unmarked_runs[call.needs_every_instance ? taker : 0];
+    if (!job.is_duplicate && ++unmarked > 1) {
+        stage_.judge.fail_unless_corrupted(call.what + " runs twice, and is not marked");
+    }
+}
+
+void JobLedger::on_finished(std::uint64_t number) {
+    if (Entry* entry = find(number)) {
+        entry->running -= std::min(entry->running, 1U);
+        entry->call.finished = stage_.world.now();
+    }
+}
+
+void JobLedger::on_cancelled(std::uint64_t number) {
+    if (Entry* entry = find(number);
+        entry != nullptr && entry->call.error.code.empty() && !entry->call.is_job) {
+        stage_.world.story(entry->call.what + " is cancelled");
+        entry->call.error = {"cancelled", "at its worker, and its caller has not asked for that"};
+        entry->call.ended = stage_.world.now();
+    }
+}
+
+void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool is_duplicate) {
+    Entry* entry = find(number);
+    if (entry == nullptr) {
+        return;
+    }
+    Failure& call = entry->call;
+    stage_.world.story(call.what +
+                       (error.code.empty() ? " is answered" : " fails: " + error.detail));
+    if (++entry->outcomes > 1 && call.is_job) {
+        Failure again = call;
+        again.error = {std::string(Failure::second_outcome), "its receiver had one already"};
+        again.ended = stage_.world.now();
+        stage_.judge.on_failure(again);
+    }
+    if (call.error.code.empty()) {
+        call.error = error;
+        call.ended = stage_.world.now();
+    }
+    if (error.code == Program::wrong_answer) {
+        stage_.judge.fail_unless_corrupted(call.what + " has got " + error.detail);
+    }
+    if (error.code.empty() && !is_duplicate && ++entry->unmarked_answers > entry->runs) {
+        stage_.judge.fail_unless_corrupted(call.what + " has more unmarked answers than runs");
+    }
+}
+
+// An error for a message without an id names only the destination, so it goes to the oldest one.
+void JobLedger::on_refused(HostId caller, const std::string& destination, std::uint64_t number,
+                           const base::Error& error) {
+    if (number - first_job_number < entries_.size()) {
+        return on_outcome(number, error, false);
+    }
+    const auto entry = std::ranges::find_if(entries_, [&](const Entry& one) {
+        return !one.has_outcome && !one.is_reviewed && !one.is_done() &&
+               one.call.caller == caller && one.destination == destination;
+    });
+    if (number == 0 && entry != entries_.end()) {
+        entry->call.error = error;
+        entry->call.ended = stage_.world.now();
+    }
+}
+
+void JobLedger::on_power_loss(HostId host) {
+    for (Entry& entry : entries_) {
+        entry.running = entry.call.ran_at == host ? 0 : entry.running;
+    }
+}
+
+bool JobLedger::has_running(base::Duration length_max) const {
+    return std::ranges::any_of(entries_, [&](const Entry& entry) {
+        return entry.running > 0 && entry.length <= length_max &&
+               stage_.world.now() < entry.last_began + 2 * entry.length;
+    });
+}
+
+std::size_t JobLedger::unfinished(base::Duration length_max) const {
+    return static_cast<std::size_t>(std::ranges::count_if(entries_, [&](const Entry& entry) {
+        return !entry.is_reviewed && !entry.is_done() && entry.length <= length_max;
+    }));
+}
+
+void JobLedger::review(base::Duration length_max) {
+    for (Entry& entry : entries_) {
+        if (entry.length > length_max || std::exchange(entry.is_reviewed, true)) {
+            continue;
+        }
+        Failure call = entry.call;
+        stage_.timeline.note_use(entry.work, call.sent, call.ended);
+        if (entry.work != Work::pool_jobs && call.is_job) {
+            stage_.timeline.note_use(Work::pool_jobs, call.sent, call.ended);
+        }
+        const bool has_reached_all =
+            !entry.has_outcome && entry.unmarked_runs.size() >= entry.takers;
+        if (!entry.is_done() || (!call.error.code.empty() && !has_reached_all)) {
+            call.ended = entry.is_done() && entry.has_outcome ? call.ended : stage_.world.now();
+            stage_.judge.on_failure(call);
+        }
+    }
+}
+
+}  // namespace jetway::sim

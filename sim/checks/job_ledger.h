@@ -1,0 +1,66 @@
+// JobLedger: what has become of every call between programs with the client library.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <string>
+
+#include "sim/workloads/workload.h"
+#include "sim/world/program.h"
+
+namespace jetway::sim {
+
+class JobLedger {
+public:
+    struct Entry {
+        Work work{};
+        std::string destination;
+        base::Duration length{};
+        std::size_t takers = 1;    // how many handlers, or for `@*` machines, must get it
+        bool has_outcome = false;  // it is no one-way message
+        Failure call{};            // for the judge, should it fail
+
+        std::map<std::uint64_t, std::uint32_t> unmarked_runs{};  // by taker
+        base::Instant last_began{};
+        std::uint32_t runs = 0;
+        std::uint32_t running = 0;
+        std::uint32_t outcomes = 0;
+        std::uint32_t unmarked_answers = 0;
+        bool is_reviewed = false;
+
+        bool is_done() const;
+    };
+
+    // `stage` must outlive this object.
+    explicit JobLedger(Stage& stage) : stage_(stage) {}
+
+    // Returns the job's number.
+    std::uint64_t add(Entry entry);
+    // Returns nullptr, and tells the judge, if no job has that number.
+    Entry* find(std::uint64_t number);
+
+    // `taker` matters only for events.
+    void on_run(Entry& entry, const Program::Job& job, HostId host, std::uint64_t taker);
+    void on_finished(std::uint64_t number);
+    void on_cancelled(std::uint64_t number);
+    void on_outcome(std::uint64_t number, const base::Error& error, bool is_duplicate);
+    void on_refused(HostId caller, const std::string& destination, std::uint64_t number,
+                    const base::Error& error);
+    // The handlers at this machine have ended in the midst of their jobs.
+    void on_power_loss(HostId host);
+
+    // A job that takes longer than `length_max` doesn't count in these two.
+    bool has_running(base::Duration length_max) const;
+    std::size_t unfinished(base::Duration length_max) const;
+    // Passes the jobs that have failed or are still unfinished to the judge. Leaves longer ones
+    // for later.
+    void review(base::Duration length_max);
+
+    std::size_t size() const { return entries_.size(); }
+
+private:
+    Stage& stage_;
+    std::deque<Entry> entries_;
+};
+
+}  // namespace jetway::sim

@@ -1,0 +1,92 @@
+// Judge: keeps the first violation of a run, and decides whether an exemption covers a failed call.
+//
+// It reads the call's error code, the plan and the timeline. It never reads an error's text.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/checks/exemptions.h"
+#include "sim/faults/timeline.h"
+#include "sim/plan.h"
+
+namespace jetway::sim {
+
+struct Instance {
+    HostId host = 0;
+    std::size_t worker = 0;  // the number of its program in CallLoad, or 0
+};
+
+// A call of any kind that has got an error, or no outcome at all.
+struct Failure {
+    enum class Client : std::uint8_t { without_session, library, stream };
+    static constexpr std::string_view second_outcome = "second-outcome";  // a code
+
+    std::string what;     // names the call
+    base::Error error{};  // the code is empty if nobody was told
+    Client client = Client::without_session;
+    base::Instant sent{};
+    base::Instant ended{};
+    HostId caller = 0;
+    HostId receiver = 0;                // of its answer
+    std::vector<Instance> instances{};  // that it may use. If there are none, it must be refused
+    bool needs_every_instance = false;  // it is an event
+    bool has_breaker = false;
+    bool is_in_heavy_load = false;
+    bool is_hairpin = false;
+    bool is_job = false;      // of a pool
+    bool has_reruns = false;  // so it must be answered
+    // When a handler began and finished it, and where.
+    base::Instant began = base::never;
+    base::Instant finished = base::never;
+    HostId ran_at = 0;
+    std::optional<base::Instant> had_direct_link_at{};  // the last time before it was sent
+};
+
+class Judge {
+public:
+    // The three references must outlive this object. The exemptions `without` cover nothing.
+    Judge(const Plan& plan, const World& world, const Timeline& timeline,
+          std::set<Exemption> without)
+        : plan_(plan), world_(world), timeline_(timeline), without_(std::move(without)) {}
+
+    // Notes a violation, unless the text is empty.
+    void fail(const std::string& what);
+    // The same, unless the exemption is given and turned on.
+    void fail_unless(std::optional<Exemption> exemption, const std::string& what);
+    // Says that a check about contents has failed. Only corrupted bytes can explain that.
+    void fail_unless_corrupted(const std::string& what);
+    // Says that something did not happen between `since` and now. An outage can explain that.
+    void fail_unless_disturbed(base::Instant since, const std::string& what);
+    void on_failure(const Failure& failure);
+    // Returns true, and counts it, if a check may be left out.
+    bool grants(Exemption exemption);
+
+    const std::string& violation() const { return violation_; }
+    const ExemptionCounts& counts() const { return counts_; }
+
+private:
+    using Incidents = std::vector<const Incident*>;
+
+    std::optional<Exemption> exemption_for(const Failure& failure) const;
+    std::optional<Exemption> by_settings(const Failure& failure) const;
+    Incidents outages_among(const Incidents& incidents) const;
+    std::optional<Exemption> by_outages(const Failure& failure, const Incidents& outages) const;
+    std::optional<Exemption> by_other_incidents(const Failure& failure,
+                                                const Incidents& incidents) const;
+    std::optional<Exemption> by_short_faults(const Failure& failure,
+                                             const Incidents& incidents) const;
+    bool had_working_direct_link(const Failure& failure, const Incidents& outages) const;
+    bool is_beyond_hop_limit(HostId from, HostId to) const;
+
+    const Plan& plan_;
+    const World& world_;
+    const Timeline& timeline_;
+    std::set<Exemption> without_;
+    ExemptionCounts counts_{};
+    std::string violation_;
+};
+
+}  // namespace jetway::sim

@@ -1,0 +1,317 @@
+#include "sim/workloads/call_load.h"
+
+#include <algorithm>
+#include <set>
+
+namespace jetway::sim {
+
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+constexpr base::Duration usual_job_max = seconds(15);
+constexpr base::Duration long_job = std::chrono::hours(1);
+constexpr int unlimited_slots = 1'000;
+constexpr std::size_t backlog_jobs = 90;
+
+bool is_worker(const CallLoad::Role& role) {
+    return role.service == service_name::pool || role.service == service_name::plain;
+}
+
+}  // namespace
+
+CallLoad::CallLoad(Stage& stage, StreamLoad& streams, std::uint64_t seed)
+    : stage_(stage), streams_(streams), random_(seed), ledger_(stage) {
+    for (const Work work :
+         {Work::requests, Work::hairpins, Work::pool_jobs, Work::events, Work::streamed_calls}) {
+        if (stage.plan.has(work)) {
+            works_.push_back(work);
+        }
+    }
+    const int spare = stage.plan.has_long_job ? 1 : 0;
+    for (std::uint64_t left = 1 + static_cast<std::uint64_t>(spare) + random_.below(3); left > 0;
+         --left) {
+        add_roles(service_name::pool, 1, 1 + spare + static_cast<int>(random_.below(2)));
+    }
+    add_roles(service_name::plain, 1 + random_.below(3), unlimited_slots);
+    add_roles({}, 1 + random_.below(2), 0);
+    add_roles(service_name::collector, 1, unlimited_slots);
+    add_roles(service_name::events, stage.plan.has(Work::events) ? 2 + random_.below(3) : 0,
+              unlimited_slots);
+}
+
+// A rogue machine may have callers. The rules let it offer nothing. Seeds have few programs, and most
+// callers are at another site than the pool's workers.
+HostId CallLoad::any_host_for(const std::string& name) {
+    for (;;) {
+        const HostId host = stage_.any_host(random_);
+        const bool is_seed = host < stage_.plan.topology.seeds.size();
+        const std::vector<Machine>& machines = stage_.plan.topology.machines;
+        const auto is_near_worker = [&](const Role& role) {
+            return role.service == service_name::pool &&
+                   machines[role.host].site == machines[host].site;
+        };
+        const bool is_unusual =
+            is_seed || (name.empty() && std::ranges::any_of(roles_, is_near_worker));
+        if ((name.empty() || !stage_.plan.access.is_rogue(stage_.name(host))) &&
+            (!is_unusual || random_.below(6) == 0)) {
+            return host;
+        }
+    }
+}
+
+void CallLoad::add_roles(const std::string& name, std::uint64_t count, int slots) {
+    for (; count > 0; --count) {
+        start(roles_.emplace_back(Role{roles_.size() + 1, name, slots, any_host_for(name)}));
+    }
+}
+
+void CallLoad::start(Role& role) {
+    if (stage_.world.host(role.host).is_gone) {
+        role.host = any_host_for(role.service);
+    }
+    Program::Events events{
+        .on_job = [this, &role](const Program::Job& job) { return on_job(role, job); },
+        .on_finished = [this](std::uint64_t number) { ledger_.on_finished(number); },
+        .on_cancelled = [this](std::uint64_t number) { ledger_.on_cancelled(number); },
+        .on_refused =
+            [this, &role](const auto& destination, std::uint64_t number, const base::Error& error) {
+                if (role.service.empty()) {
+                    ledger_.on_refused(role.host, destination, number, error);
+                }
+            },
+        .on_second_outcome =
+            [this, &role] {
+                stage_.judge.on_failure(
+                    {.what = "a job",
+                     .error = {std::string(Failure::second_outcome), "its caller had one already"},
+                     .client = Failure::Client::library,
+                     .sent = stage_.world.now(),
+                     .ended = stage_.world.now(),
+                     .caller = role.host,
+                     .receiver = role.host,
+                     .instances = {{role.host}},
+                     .is_job = true});
+            }};
+    role.program = programs_
+                       .emplace_back(std::make_unique<Program>(
+                           stage_.world, role.host, static_cast<std::uint32_t>(random_.next()),
+                           std::move(events)))
+                       .get();
+    if (!role.service.empty()) {
+        role.program->serve(role.service, role.slots);
+    }
+}
+
+void CallLoad::on_power_loss(HostId host) {
+    ledger_.on_power_loss(host);
+    for (Role& role : roles_) {
+        if (role.host == host) {
+            role.program->kill();
+            start(role);
+        }
+    }
+}
+
+base::Duration CallLoad::on_job(const Role& role, const Program::Job& job) {
+    if (job.is_answer) {
+        ledger_.on_outcome(job.number, job.error, job.is_duplicate);
+        return {};
+    }
+    JobLedger::Entry* entry = ledger_.find(job.number);
+    if (entry == nullptr) {
+        return {};
+    }
+    if (role.program->jobs() > static_cast<std::size_t>(role.slots)) {
+        stage_.judge.fail_unless_disturbed(
+            entry->call.sent,
+            "a worker at " + stage_.name(role.host) + " has more jobs than slots");
+    }
+    ledger_.on_run(*entry, job, role.host,
+                   entry->destination.ends_with("@*") ? role.host : role.number << 32U | role.host);
+    if (!job.ticket.empty()) {
+        stage_.world.at(stage_.world.now(), [this, job, &role, call = entry->call] {
+            streams_.answer_call(role.host, job.ticket, role.service, call);
+        });
+    }
+    return entry->length;
+}
+
+CallLoad::Role& CallLoad::any_role(const std::string& name) {
+    for (;;) {
+        if (Role& role = roles_[random_.below(roles_.size())]; role.service == name) {
+            return role;
+        }
+    }
+}
+
+CallLoad::Role& CallLoad::any_worker() {
+    return any_role(random_.below(2) == 0 ? service_name::pool : service_name::plain);
+}
+
+JobLedger::Entry CallLoad::entry_for(Work work, const std::string& destination, const Role& caller,
+                                     base::Duration length) const {
+    const std::string_view name = envelope::split_address(destination).service;
+    JobLedger::Entry entry{.work = work, .destination = destination, .length = length};
+    entry.call.caller = entry.call.receiver = caller.host;
+    for (const Role& role : roles_) {
+        if (role.service == name &&
+            stage_.plan.access.promises(name, stage_.name(caller.host), stage_.name(role.host))) {
+            entry.call.instances.push_back({role.host, role.number});
+        }
+    }
+    return entry;
+}
+
+// The caller of a streamed call waits at its router with a ticket, until the handler connects.
+void CallLoad::send_request(Work work, const std::string& to, Role& caller, base::Duration length) {
+    World& world = stage_.world;
+    Host& host = world.host(caller.host);
+    Program::Request request{.destination = to};
+    if (work == Work::streamed_calls) {
+        if (!world.runs(caller.host) || host.router->is_stopping()) {
+            return;  // the library waits for the next router
+        }
+        const base::Result<std::string> ticket =
+            host.router->stream_ends(world.now())
+                .issue_ticket(to, "caller", "secret" + std::to_string(ledger_.size()), false);
+        if (!ticket) {
+            return stage_.judge.fail("a streamed call gets no ticket: " + ticket.error().detail);
+        }
+        request.ticket = *ticket;
+    }
+    JobLedger::Entry entry = entry_for(work, to, caller, length);
+    entry.has_outcome = true;
+    entry.call.is_job = to == service_name::pool;
+    request.number = ledger_.add(std::move(entry));
+    caller.program->request(request, [this, number = request.number](const base::Error& error) {
+        ledger_.on_outcome(number, error, false);
+    });
+}
+
+void CallLoad::send_hairpin(const std::string& to, Role& caller, base::Duration length,
+                            std::size_t padding) {
+    const HostId collector = any_role(service_name::collector).host;
+    JobLedger::Entry entry = entry_for(Work::hairpins, to, caller, length);
+    entry.has_outcome = entry.call.is_hairpin = true;
+    entry.call.is_job = to == service_name::pool;
+    entry.call.is_in_heavy_load = padding > 0;
+    entry.call.receiver = collector;
+    const std::string reply_to =
+        service_name::collector + (random_.below(2) == 0 ? "@" + stage_.name(collector) : "");
+    caller.program->send({.destination = to,
+                          .number = ledger_.add(std::move(entry)),
+                          .reply_to = reply_to,
+                          .padding = padding});
+}
+
+void CallLoad::send_event(Role& caller) {
+    const bool is_for_machines = random_.below(2) == 0;
+    const std::string to = service_name::events + (is_for_machines ? "@*" : "@**");
+    JobLedger::Entry entry = entry_for(Work::events, to, caller, {});
+    std::set<std::uint64_t> takers;
+    for (const Instance& listener : entry.call.instances) {
+        takers.insert(is_for_machines ? listener.host : listener.worker);
+    }
+    entry.takers = takers.size();
+    entry.call.needs_every_instance = true;
+    caller.program->send({.destination = to, .number = ledger_.add(std::move(entry))});
+}
+
+// More bytes than a queue can hold. The sender must be slowed down, and not refused.
+void CallLoad::send_backlog() {
+    Role& caller = any_role({});
+    const std::string& to = random_.below(4) == 0 ? service_name::plain : service_name::pool;
+    const std::size_t padding = stage_.plan.options.terminal.queue * 4 / 3 / backlog_jobs;
+    for (std::size_t i = 0; i < backlog_jobs; ++i) {
+        stage_.world.at(stage_.world.now() + milliseconds(i), [this, &caller, &to, padding] {
+            send_hairpin(to, caller, milliseconds(40), padding);
+        });
+    }
+}
+
+void CallLoad::send(Work work, base::Duration length) {
+    Role& caller = any_role({});
+    if (stage_.world.host(caller.host).is_off) {
+        return;
+    }
+    const bool may_use_pool = stage_.plan.has(Work::pool_jobs) && work != Work::requests;
+    const std::string& to = work == Work::pool_jobs || (may_use_pool && random_.below(2) == 0)
+                                ? service_name::pool
+                                : service_name::plain;
+    if (work == Work::events) {
+        send_event(caller);
+    } else if (work == Work::hairpins) {
+        send_hairpin(to, caller, length, 0);
+    } else if (work == Work::requests && random_.below(3) == 0) {
+        caller.program->send(
+            {.destination = to, .number = ledger_.add(entry_for(work, to, caller, length))});
+    } else {
+        send_request(work, to, caller, length);
+    }
+}
+
+void CallLoad::begin(const Period& period) {
+    const Plan& plan = stage_.plan;
+    if (!period.is_calm && !std::exchange(has_begun_, true) && plan.has_long_job) {
+        send(works_[random_.below(works_.size())], long_job);
+    }
+    // A few long jobs leave the links idle, so that nobody notices a fault.
+    const bool is_sparse = plan.has_lone_faults && random_.below(2) == 0;
+    const std::uint64_t count = period.is_calm ? 2 * works_.size()
+                                : is_sparse    ? works_.size() * (2 + random_.below(3))
+                                               : 10 + random_.below(60);
+    const std::uint64_t long_one_in = is_sparse ? 1 : plan.has_lone_faults ? 2 : 4;
+    for (std::uint64_t i = 0; i < count; ++i) {
+        const base::Duration most =
+            !period.is_calm && random_.below(long_one_in) == 0 ? usual_job_max : milliseconds(300);
+        const base::Duration least = is_sparse && !period.is_calm ? most / 2 : base::Duration{};
+        const base::Duration length =
+            least +
+            base::Duration(random_.below(static_cast<std::uint64_t>((most - least).count())));
+        stage_.world.at(stage_.any_time(random_, period.until),
+                        [this, work = works_[i % works_.size()], length] { send(work, length); });
+    }
+    const bool has_fast_links = std::ranges::all_of(plan.topology.links, [](const Link& link) {
+        return link.bandwidth == 0 || link.bandwidth >= 20'000'000;
+    });
+    const bool is_large = plan.options.terminal.queue >= (1U << 20U);
+    if (!period.is_calm && plan.has(Work::hairpins) && plan.has(Work::pool_jobs) &&
+        (has_fast_links || !is_large) && random_.below(is_large ? 16 : 2) == 0) {
+        stage_.world.at(stage_.any_time(random_, period.until), [this] { send_backlog(); });
+    }
+}
+
+bool CallLoad::is_connected() const {
+    return std::ranges::all_of(roles_,
+                               [](const Role& role) { return role.program->is_connected(); });
+}
+
+bool CallLoad::is_busy() const {
+    return ledger_.has_running(usual_job_max);
+}
+
+bool CallLoad::has_jobs(std::optional<HostId> host) const {
+    return std::ranges::any_of(roles_, [host](const Role& role) {
+        return is_worker(role) && host.value_or(role.host) == role.host && role.program->jobs() > 0;
+    });
+}
+
+std::size_t CallLoad::unfinished() const {
+    return ledger_.unfinished(usual_job_max);
+}
+
+void CallLoad::review() {
+    ledger_.review(usual_job_max);
+}
+
+void CallLoad::finish() {
+    while (ledger_.has_running(long_job) && stage_.is_good()) {
+        stage_.pass(seconds(10));
+    }
+    stage_.pass(seconds(10));  // a second outcome would come by then
+    ledger_.review(long_job);
+}
+
+}  // namespace jetway::sim
