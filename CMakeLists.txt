@@ -43,7 +43,7 @@ function(jetway_room path profile)
   jetway_use_profile(jetway_${name} ${profile})
 endfunction()
 
-set(router_folders connections links table jobs calls forwarding stream_ends direct events)
+set(router_folders connections links table jobs pools calls forwarding stream_ends direct events)
 set(routing_modules base envelope terminal gossip services streams router)
 set(daemon_folders admin certificates discovery dns streams)
 set(sim_folders world workloads faults checks)

@@ -16,9 +16,9 @@
 #include "router/calls/in_flight.h"
 #include "router/calls/service_meters.h"
 #include "router/calls/tracer.h"
-#include "router/calls/worker_pools.h"
 #include "router/forwarding/access_check.h"
 #include "router/forwarding/decision.h"
+#include "router/pools/worker_pools.h"
 
 namespace jetway::router {
 

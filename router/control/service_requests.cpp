@@ -5,8 +5,8 @@
 
 #include "base/in_quotes.h"
 #include "base/units.h"
-#include "router/calls/pool_workers.h"
 #include "router/control/rows.h"
+#include "router/pools/pool_workers.h"
 #include "router/services/words.h"
 
 namespace jetway::router {

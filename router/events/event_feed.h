@@ -18,9 +18,9 @@
 #include "base/report.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "router/calls/worker_pools.h"
 #include "router/control/control_requests.h"
 #include "router/events/event_log.h"
+#include "router/pools/worker_pools.h"
 #include "router/services/attachments.h"
 
 namespace jetway::router {

@@ -23,6 +23,7 @@ foreach(folder ${io_folders})
   jetway_forward_headers(runtime/io runtime/io/${folder})
 endforeach()
 jetway_forward_headers(router/calls router/jobs)
+jetway_forward_headers(router/calls router/pools)
 jetway_forward_headers(faces/http protocols/http)
 foreach(folder router/services router/streams router/discovery faces/mounts faces/ingress protocols/http
                protocols/ninep protocols/names protocols/tracing protocols/enrollment)

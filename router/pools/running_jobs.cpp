@@ -1,10 +1,10 @@
-#include "router/calls/running_jobs.h"
+#include "router/pools/running_jobs.h"
 
 #include <algorithm>
 
 #include "router/calls/in_flight.h"
-#include "router/calls/pool_workers.h"
 #include "router/jobs/job_peers.h"
+#include "router/pools/pool_workers.h"
 
 namespace jetway::router {
 

@@ -1,7 +1,7 @@
 // The part of WorkerPools that matches jobs with slots: wants, grants and declines.
 #include <algorithm>
 
-#include "router/calls/worker_pools.h"
+#include "router/pools/worker_pools.h"
 
 namespace jetway::router {
 

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "envelope/work.h"
-#include "router/calls/worker_breakers.h"
 #include "router/forwarding/transit.h"
 #include "router/jobs/pool_jobs.h"
+#include "router/pools/worker_breakers.h"
 #include "router/table/returning.h"
 
 namespace jetway::router {

@@ -1,5 +1,5 @@
 // The part of WorkerPools that keeps the jobs: from their arrival until they leave for a worker.
-#include "router/calls/worker_pools.h"
+#include "router/pools/worker_pools.h"
 
 #include <algorithm>
 

@@ -3,7 +3,7 @@
 #include <map>
 #include <set>
 
-#include "tests/router/calls/pool_peers.h"
+#include "tests/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

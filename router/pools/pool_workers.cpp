@@ -1,4 +1,4 @@
-#include "router/calls/pool_workers.h"
+#include "router/pools/pool_workers.h"
 
 #include <algorithm>
 #include <charconv>

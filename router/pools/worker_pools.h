@@ -21,15 +21,15 @@
 #include <vector>
 
 #include "envelope/call.h"
-#include "router/calls/pool_workers.h"
-#include "router/calls/running_jobs.h"
 #include "router/calls/sent_copies.h"
-#include "router/calls/sent_wants.h"
-#include "router/calls/started_jobs.h"
-#include "router/calls/want_queue.h"
 #include "router/connections/counters.h"
 #include "router/forwarding/flow_control.h"
 #include "router/jobs/job_keeper.h"
+#include "router/pools/pool_workers.h"
+#include "router/pools/running_jobs.h"
+#include "router/pools/sent_wants.h"
+#include "router/pools/started_jobs.h"
+#include "router/pools/want_queue.h"
 
 namespace jetway::router {
 

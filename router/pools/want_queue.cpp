@@ -1,4 +1,4 @@
-#include "router/calls/want_queue.h"
+#include "router/pools/want_queue.h"
 
 #include <algorithm>
 

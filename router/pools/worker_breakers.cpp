@@ -1,4 +1,4 @@
-#include "router/calls/worker_breakers.h"
+#include "router/pools/worker_breakers.h"
 
 namespace jetway::router {
 

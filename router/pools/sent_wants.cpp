@@ -1,4 +1,4 @@
-#include "router/calls/sent_wants.h"
+#include "router/pools/sent_wants.h"
 
 #include <algorithm>
 #include <utility>
