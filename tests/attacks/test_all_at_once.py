@@ -5,23 +5,18 @@ import contextlib
 import hashlib
 import itertools
 import os
-import pathlib
 import select
 import socket
 import struct
-import sys
 import time
 import unittest
 
 import msgpack
 
-import attacker
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
-
-from harness import Client, JetwayError, TestCase  # noqa: E402
-from plain import ANNOUNCE, ATTACH, ENVELOPE, HELLO, frame  # noqa: E402
-from mesh import JetwayMesh, lost, pause_for, stream_of  # noqa: E402
+from tests.fixtures.harness import Client, JetwayError, TestCase
+from tests.fixtures.meshes.numbered_mesh import JetwayMesh, lost, pause_for, stream_of
+from tests.fixtures.peers import attacker
+from tests.fixtures.peers.plain import ANNOUNCE, ATTACH, ENVELOPE, HELLO, frame
 
 RATE = 400       # honest requests a second
 SECONDS = 10

@@ -2,8 +2,8 @@
 
 import unittest
 
-from attacker import Attack, open_to_everybody
-from harness import BINARY, SLOW, Client, JetwayError, TestCase, cut, run_jetway, until
+from tests.fixtures.harness import BINARY, SLOW, Client, JetwayError, TestCase, cut, run_jetway, until
+from tests.fixtures.peers.attacker import Attack, open_to_everybody
 
 DRAIN = {"request": "drain", "args": {"all": True}}
 

@@ -4,9 +4,9 @@ import threading
 import time
 
 import msgpack
-from attacker import Attack, open_to_everybody
-from harness import SLOW, Client, TestCase, free_addresses, until
-from plain import ATTACH, ENVELOPE, frame
+from tests.fixtures.harness import SLOW, Client, TestCase, free_addresses, until
+from tests.fixtures.peers.attacker import Attack, open_to_everybody
+from tests.fixtures.peers.plain import ATTACH, ENVELOPE, frame
 
 KNOWN = 10_000  # services of the mesh
 PAIR = """\

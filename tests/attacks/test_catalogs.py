@@ -8,10 +8,10 @@ import unittest
 
 import msgpack
 
-from attacker import Attack, open_to_everybody  # first: it finds the modules of tests/e2e
-import hostile
-from harness import Client, JetwayError, TestCase, free_addresses, plain, run_jetway, until
-from peers import Peer
+from tests.fixtures.harness import Client, JetwayError, TestCase, free_addresses, plain, run_jetway, until
+from tests.fixtures.peers import hostile
+from tests.fixtures.peers.attacker import Attack, open_to_everybody
+from tests.fixtures.peers.peers import Peer
 
 SHARE = 2 << 20  # of the catalog, for the first user who asks
 

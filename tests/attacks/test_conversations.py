@@ -1,15 +1,10 @@
 """Conversations under /svc belong to whoever opened them, and nobody can use up the places of the others."""
 
-import pathlib
-import sys
 import unittest
 
-from attacker import Attack, open_to_everybody
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "ninep"))
-
-from raw9p import ORDWR, Client, Refused  # noqa: E402
-from routers import OneRouter, run_jetway, until  # noqa: E402
+from tests.fixtures.ninep.raw9p import ORDWR, Client, Refused
+from tests.fixtures.ninep.routers import OneRouter, run_jetway, until
+from tests.fixtures.peers.attacker import Attack, open_to_everybody
 
 MOST = 1024  # conversations of one user
 

@@ -10,8 +10,8 @@ import unittest
 
 import msgpack
 
-from attacker import NOBODY, Attack
-from harness import BINARY, SLOW, TestCase, plain, until
+from tests.fixtures.harness import BINARY, SLOW, TestCase, plain, until
+from tests.fixtures.peers.attacker import NOBODY, Attack
 
 
 def pretend(folder):

@@ -8,8 +8,7 @@ import struct
 import threading
 import unittest
 
-import attacker  # noqa: F401  (finds the harness)
-from harness import TestCase, free_addresses, run_jetway, until
+from tests.fixtures.harness import TestCase, free_addresses, run_jetway, until
 
 SILENT = [f"nobody-{number}.example" for number in range(12)]
 

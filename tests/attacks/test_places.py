@@ -11,8 +11,8 @@ import unittest
 
 import msgpack
 
-from attacker import NOBODY, Attack, open_to_everybody
-from harness import SLOW, Client, TestCase, free_addresses, run_jetway, until
+from tests.fixtures.harness import SLOW, Client, TestCase, free_addresses, run_jetway, until
+from tests.fixtures.peers.attacker import NOBODY, Attack, open_to_everybody
 
 HELLO, GOODBYE, ANNOUNCE = 1, 11, 3
 MIB = 1 << 20

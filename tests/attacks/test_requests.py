@@ -5,8 +5,8 @@ import socket
 import struct
 import unittest
 
-from attacker import Attack, open_to_everybody
-from harness import ROOT, Client, SLOW, TestCase, plain, on_loopback, run_jetway, until
+from tests.fixtures.harness import ROOT, Client, SLOW, TestCase, plain, on_loopback, run_jetway, until
+from tests.fixtures.peers.attacker import Attack, open_to_everybody
 
 import msgpack
 

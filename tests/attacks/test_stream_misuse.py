@@ -5,9 +5,9 @@ import socket
 import threading
 import unittest
 
-from attacker import NOBODY, Attack, open_to_everybody
-from harness import SLOW, TestCase, free_addresses, run_jetway, until
-from test_places import Siege
+from tests.attacks.test_places import Siege
+from tests.fixtures.harness import SLOW, TestCase, free_addresses, run_jetway, until
+from tests.fixtures.peers.attacker import NOBODY, Attack, open_to_everybody
 
 STREAM_MEMORY = 128 << 20  # limits.stream_memory. Buffers that are partly used need some more
 SILENT = 10_000  # connections

@@ -6,8 +6,7 @@ import pathlib
 import signal
 import unittest
 
-import attacker  # noqa: F401  (finds the harness)
-from harness import BINARY, TestCase, on_loopback, until
+from tests.fixtures.harness import BINARY, TestCase, on_loopback, until
 
 DEPLOYMENT = on_loopback((pathlib.Path(__file__).parents[2] / "deploy" / "line.yml").read_text())
 

@@ -5,8 +5,7 @@ import http.client
 import json
 import unittest
 
-import attacker  # noqa: F401  (sets the path of harness)
-from harness import SLOW, Netns, TestCase, in_namespace, run_jetway
+from tests.fixtures.harness import SLOW, Netns, TestCase, in_namespace, run_jetway
 
 WHY_NOT = Netns.why_not()
 ADDRESS, PORT = "10.0.0.1", 7930

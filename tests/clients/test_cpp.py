@@ -1,13 +1,9 @@
 """Installs the C++ client, and builds and runs its examples in another project."""
 
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import ROOT, TestCase, until  # noqa: E402
+from tests.fixtures.harness import ROOT, TestCase, until
 
 PROJECT = f"""\
 cmake_minimum_required(VERSION 3.14)

@@ -1,11 +1,6 @@
 """The example of a program with a router inside, as a machine of a mesh."""
 
-import pathlib
-import sys
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import BINARY, TestCase, free_addresses, run_jetway, until
+from tests.fixtures.harness import BINARY, TestCase, free_addresses, run_jetway, until
 
 EXAMPLE = BINARY.parents[1] / "clients/embedded/jetway-embedded"
 

@@ -2,15 +2,12 @@
 
 import json
 import os
-import pathlib
 import shutil
 import subprocess
 import sys
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import ROOT, TestCase, until
+from tests.fixtures.harness import ROOT, TestCase, until
 
 JS_SERVICE = """
 import { Client } from "jetway-client";

@@ -1,7 +1,6 @@
 """Packs the JavaScript client, installs it, and runs the README's programs and the example page with it."""
 
 import os
-import pathlib
 import re
 import shutil
 import signal
@@ -9,9 +8,7 @@ import subprocess
 import sys
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import ROOT, TestCase, free_addresses, until  # noqa: E402
+from tests.fixtures.harness import ROOT, TestCase, free_addresses, until
 
 CLIENT = ROOT / "clients/js"
 

@@ -1,16 +1,13 @@
 """Makes a wheel of the Python client, installs it, and runs the programs of the READMEs with it."""
 
 import os
-import pathlib
 import re
 import shutil
 import subprocess
 import sys
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import ROOT, TestCase, until  # noqa: E402
+from tests.fixtures.harness import ROOT, TestCase, until
 
 
 def programs_in(readme):

@@ -5,17 +5,13 @@ import collections
 import itertools
 import logging
 import os
-import pathlib
 import signal
-import sys
 import threading
 import time
 import unittest
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / path) for path in ("tests/e2e", "clients/python")]
-
-import jetway  # noqa: E402
-from harness import BINARY, TestCase, free_addresses, until  # noqa: E402
+import jetway
+from tests.fixtures.harness import BINARY, TestCase, free_addresses, until
 
 logging.getLogger("jetway").setLevel(logging.ERROR)  # lost connections are expected here
 

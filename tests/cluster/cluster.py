@@ -6,9 +6,9 @@ import pathlib
 import time
 import unittest
 
-import engine as engines
-from engine import BINARY, PREFIX, ROOT, Unusable, run
-from harness import Client
+from tests.fixtures.harness import Client
+from tests.fixtures.systems import engine as engines
+from tests.fixtures.systems.engine import BINARY, PREFIX, ROOT, Unusable, run
 
 COMPOSE = ROOT / "deploy" / "compose"
 NUMBERED = pathlib.Path(os.environ.get("JETWAY_NUMBERED", BINARY.parents[1] / "tests" / "faults" / "jetway-numbered"))

@@ -8,9 +8,9 @@ import subprocess
 import threading
 import time
 
-from cluster import COMPOSE, NUMBERED, Cluster, Machines
-from engine import FAKETIME, until
-from load import Load
+from tests.cluster.cluster import COMPOSE, NUMBERED, Cluster, Machines
+from tests.cluster.load import Load
+from tests.fixtures.systems.engine import FAKETIME, until
 
 LETTERS = "abcde"
 MACHINES = [f"machine-{letter}" for letter in LETTERS]

@@ -13,16 +13,12 @@ import collections
 import functools
 import itertools
 import struct
-import sys
 import threading
 import time
 from dataclasses import dataclass, field
 
-from engine import ROOT
 
-sys.path.insert(0, str(ROOT / "clients/python"))
-
-from jetway import Client  # noqa: E402
+from jetway import Client
 
 TIMEOUT = 60  # seconds: outlasts every fault
 LATE = 0.25  # seconds: a later answer counts as a disturbance, like a refusal

@@ -5,8 +5,8 @@ import os
 import shutil
 import unittest
 
-from cluster import COMPOSE, Cluster, TestCase
-from engine import run, until
+from tests.cluster.cluster import COMPOSE, Cluster, TestCase
+from tests.fixtures.systems.engine import run, until
 
 
 class Cells(TestCase):

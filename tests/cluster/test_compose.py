@@ -2,8 +2,8 @@
 
 import unittest
 
-from cluster import Cluster, TestCase
-from engine import until
+from tests.cluster.cluster import Cluster, TestCase
+from tests.fixtures.systems.engine import until
 
 DOCUMENT = {  # machine-a's routes, as the document prints them
     "pty-server": ("machine-a", "local", 0),

@@ -14,9 +14,9 @@ import threading
 import time
 import unittest
 
-from cluster import TestCase
-from engine import BASE, BINARY, until
-from harness import Client
+from tests.cluster.cluster import TestCase
+from tests.fixtures.harness import Client
+from tests.fixtures.systems.engine import BASE, BINARY, until
 
 RATE = 200  # requests a second
 TIMEOUT = 3.0  # of a request, in seconds

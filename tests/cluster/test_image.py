@@ -4,8 +4,8 @@ import re
 import time
 import unittest
 
-from cluster import COMPOSE, TestCase
-from engine import until
+from tests.cluster.cluster import COMPOSE, TestCase
+from tests.fixtures.systems.engine import until
 
 MEGABYTE = 1_000_000
 HARDENED = ["--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--tmpfs", "/run/jetway:uid=10001"]

@@ -11,11 +11,11 @@ import re
 import time
 import unittest
 
-import five
-import load
-from cluster import TestCase
-from engine import ROOT, until
-from five import FAKETIME, MACHINES, Five, pause_for
+from tests.cluster import five
+from tests.cluster import load
+from tests.cluster.cluster import TestCase
+from tests.cluster.five import FAKETIME, MACHINES, Five, pause_for
+from tests.fixtures.systems.engine import ROOT, until
 
 COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "around", "back", "links")
 PAGE = ROOT / "docs" / "reliability.md"

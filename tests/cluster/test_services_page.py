@@ -12,8 +12,8 @@ import threading
 import time
 import unittest
 
-from cluster import TestCase
-from engine import BASE, BINARY, ROOT, until
+from tests.cluster.cluster import TestCase
+from tests.fixtures.systems.engine import BASE, BINARY, ROOT, until
 
 PAGE = ROOT / "docs" / "services.md"
 RESOLVER = "nameserver 127.0.0.1\nsearch mesh.internal\n"

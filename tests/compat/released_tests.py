@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 
-import releases
+from tests.fixtures import releases
 
 LIBRARIES = ["clients/python/jetway", "clients/js/src", "clients/browser", "clients/cpp/include"]
 MANIFESTS = [

@@ -16,9 +16,7 @@ import subprocess
 import sys
 import textwrap
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import BINARY, TestCase, World, free_addresses, until
+from tests.fixtures.harness import BINARY, TestCase, World, free_addresses, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 MESH = """\

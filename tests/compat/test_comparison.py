@@ -2,16 +2,13 @@
 
 import pathlib
 import shutil
-import sys
 import tempfile
 import unittest
 
+from tests.compat.surface import commands, facts, parts, sources, svc
+from tests.fixtures.harness import ROOT, time_limit
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
-
-from harness import ROOT, time_limit  # noqa: E402
-from surface import commands, facts, parts, sources, svc  # noqa: E402
-
 RELEASE = "4a35586"
 
 

@@ -3,15 +3,10 @@
 The router is at 10.0.0.1 and the servers at 10.0.0.2 to 10.0.0.4, each in a network namespace of the test.
 """
 
-import pathlib
 import shlex
-import sys
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / "e2e"), str(TESTS / "ninep")]
-
-from harness import Netns, TestCase, run_jetway, until  # noqa: E402
-from servers import Diod  # noqa: E402
+from tests.fixtures.harness import Netns, TestCase, run_jetway, until
+from tests.fixtures.ninep.servers import Diod
 
 HOSTS = {"a": "10.0.0.1", "two": "10.0.0.2", "three": "10.0.0.3", "four": "10.0.0.4"}
 SERVERS = {"two", "three", "four"}

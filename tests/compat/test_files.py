@@ -3,13 +3,10 @@
 import pathlib
 import re
 import signal
-import sys
+
+from tests.fixtures.harness import Netns, TestCase, run_jetway, until
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
-
-from harness import Netns, TestCase, run_jetway, until  # noqa: E402
-
 WEB = {"9p://10.0.0.2:564/srv/web", "9p://10.0.0.3:564", "9p+unix:///nonexistent/web.sock!/srv/web"}
 
 # The values that the files of both releases have for machine-a. None is a default.

@@ -10,16 +10,13 @@ import pathlib
 import shutil
 import socket
 import subprocess
-import sys
 import time
 import unittest.mock
 
+from tests.fixtures.harness import run_jetway, time_limit, until
+from tests.fixtures.meshes.joined_mesh import JoinedMesh
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
-
-from harness import run_jetway, time_limit, until  # noqa: E402
-from joined_mesh import JoinedMesh  # noqa: E402
-
 STORED = HERE / "4a35586/joined"
 CLOCK = datetime.datetime(2010, 1, 1, 14, tzinfo=datetime.timezone.utc)
 POLICIES = [

@@ -6,7 +6,6 @@ environment names its program: see releases.py.
 
 import json
 import os
-import pathlib
 import signal
 import socket
 import subprocess
@@ -14,14 +13,12 @@ import sys
 import unittest
 import unittest.mock
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-import harness
-import releases
-from harness import SLOW, TestCase, free_addresses, until
-from joined_mesh import JoinedMesh
-from test_checks import Web
-from test_streams import Service, echo, read_all, reset
+from tests.e2e.services.test_checks import Web
+from tests.e2e.streams.test_streams import Service, echo, read_all, reset
+from tests.fixtures import harness
+from tests.fixtures import releases
+from tests.fixtures.harness import SLOW, TestCase, free_addresses, until
+from tests.fixtures.meshes.joined_mesh import JoinedMesh
 
 MACHINES = ["old-1", "new-1", "old-2", "new-2"]
 DIRECTIONS = [("old", "new"), ("new", "old")]

@@ -1,17 +1,13 @@
 """Revocations that expire, with a router of 0.2.0 in the mesh. It runs as test_mixed_mesh.py does."""
 
-import pathlib
-import sys
 import unittest
 import unittest.mock
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-import harness
-from access_mesh import logged
-from harness import time_limit, until
-from test_mixed_mesh import WithRelease
-from test_revocation_expiry import RevokingMesh
+from tests.compat.test_mixed_mesh import WithRelease
+from tests.e2e.membership.test_revocation_expiry import RevokingMesh
+from tests.fixtures import harness
+from tests.fixtures.harness import time_limit, until
+from tests.fixtures.meshes.access_mesh import logged
 
 
 class WithEf14ef45(WithRelease, RevokingMesh):

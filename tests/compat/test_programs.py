@@ -7,9 +7,7 @@ import signal
 import subprocess
 import sys
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import BINARY, ROOT, TestCase, free_addresses, time_limit, until
+from tests.fixtures.harness import BINARY, ROOT, TestCase, free_addresses, time_limit, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILD = BINARY.parents[1]

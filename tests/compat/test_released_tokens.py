@@ -1,15 +1,11 @@
 """The tokens, certificates and folders of 0.2.0 at today's issuer, and the reverse. See test_mixed_mesh.py."""
 
 import contextlib
-import pathlib
-import sys
 import unittest.mock
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-import harness
-from issuer_mesh import IssuerMesh
-from test_mixed_mesh import WithRelease
+from tests.compat.test_mixed_mesh import WithRelease
+from tests.fixtures import harness
+from tests.fixtures.meshes.issuer_mesh import IssuerMesh
 
 
 class ReleasedTokens(WithRelease, IssuerMesh):

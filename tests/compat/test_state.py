@@ -3,14 +3,11 @@
 import http.client
 import pathlib
 import shutil
-import sys
 
 import dns.message
 import dns.query
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import BINARY, SLOW, TestCase, free_addresses, run_jetway, until
+from tests.fixtures.harness import BINARY, SLOW, TestCase, free_addresses, run_jetway, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 

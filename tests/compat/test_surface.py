@@ -1,14 +1,12 @@
 """Today's program and clients have everything that the record of each release has. `record` adds a release."""
 
 import pathlib
-import sys
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
+from tests.compat.surface import facts, parts
+from tests.fixtures.harness import ROOT, time_limit
 
-from harness import ROOT, time_limit  # noqa: E402
-from surface import facts, parts  # noqa: E402
+HERE = pathlib.Path(__file__).resolve().parent
 
 
 def corrections():

@@ -1,13 +1,10 @@
 """Where joined machines listen, and at which addresses the others find them: docs/discovery.md."""
 
-import pathlib
 import socket
-import sys
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-from harness import TestCase, in_namespace, until
-from sites import SiteMesh, why_no_sites
+from tests.fixtures.harness import TestCase, in_namespace, until
+from tests.fixtures.meshes.sites import SiteMesh, why_no_sites
 
 
 @unittest.skipIf(why_no_sites(), why_no_sites())

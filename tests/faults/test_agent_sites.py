@@ -4,13 +4,11 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-from agent_sites import AgentSites
-from harness import TestCase, until
-from sites import Requests, path, why_no_sites
+from tests.fixtures.harness import TestCase, until
+from tests.fixtures.meshes.agent_sites import AgentSites
+from tests.fixtures.meshes.sites import Requests, path, why_no_sites
 
 POSTGRES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), default=pathlib.Path("/missing"))
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "--chdir=/"]

@@ -3,7 +3,7 @@
 import time
 import unittest
 
-from mesh import DEAD_AFTER, LONG, MESH, TestCase, Wire, pause_for, until
+from tests.fixtures.meshes.numbered_mesh import DEAD_AFTER, LONG, MESH, TestCase, Wire, pause_for, until
 
 
 class BadWire(TestCase):

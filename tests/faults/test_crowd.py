@@ -7,7 +7,7 @@ import socket
 import threading
 import unittest
 
-from mesh import LONG, MESH, TestCase, pause_for, until
+from tests.fixtures.meshes.numbered_mesh import LONG, MESH, TestCase, pause_for, until
 
 CROWD = 2_000 if LONG else 400
 HELLO_TIMEOUT = 2.0

@@ -2,7 +2,7 @@
 
 import unittest
 
-from mesh import LONG, MESH, TestCase, Wire, arrived, lost, pause_for, until, why_no_cut
+from tests.fixtures.meshes.numbered_mesh import LONG, MESH, TestCase, Wire, arrived, lost, pause_for, until, why_no_cut
 
 RATE = 20_000
 WHY_NO_CUT = why_no_cut()

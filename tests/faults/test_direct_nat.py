@@ -6,16 +6,13 @@ With JETWAY_LONG=1, the stream has 2 GiB. tests/bench/direct counts how often th
 import contextlib
 import hashlib
 import os
-import pathlib
 import random
 import socket
-import sys
 import threading
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-from harness import BINARY, TestCase, in_namespace, time_limit, until
-from sites import Requests, SiteMesh, path, why_no_sites
+from tests.fixtures.harness import BINARY, TestCase, in_namespace, time_limit, until
+from tests.fixtures.meshes.sites import Requests, SiteMesh, path, why_no_sites
 
 
 @unittest.skipIf(why_no_sites(), why_no_sites())

@@ -11,15 +11,12 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import threading
 import time
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import Netns, TestCase, time_limit, until  # noqa: E402
-from packages import unpack  # noqa: E402
+from tests.fixtures.harness import Netns, TestCase, time_limit, until
+from tests.fixtures.programs.packages import unpack
 
 COUNT = 50
 DEPLOYMENT = """\

@@ -8,15 +8,13 @@ import itertools
 import os
 import pathlib
 import re
-import sys
 import time
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-from harness import TestCase, time_limit, until
-from pool_mesh import ANSWERED, HAIRPINS, PATIENCE, REQUESTS, PoolMesh, PythonClients
-from relayed_mesh import wait_until_time
-from sites import why_no_sites
+from tests.fixtures.harness import TestCase, time_limit, until
+from tests.fixtures.meshes.pool_mesh import ANSWERED, HAIRPINS, PATIENCE, REQUESTS, PoolMesh, PythonClients
+from tests.fixtures.meshes.relayed_mesh import wait_until_time
+from tests.fixtures.meshes.sites import why_no_sites
 
 SLOTS = 8
 # In each round, the oldest worker's machine loses power and another starts. Times are in seconds.

@@ -2,7 +2,7 @@
 
 import unittest
 
-from mesh import LONG, MESH, TestCase, arrived, lost, pause_for, until
+from tests.fixtures.meshes.numbered_mesh import LONG, MESH, TestCase, arrived, lost, pause_for, until
 
 RATE = 10_000
 QUEUE = 1 << 20  # limits.queue of the killed router, in bytes

@@ -7,13 +7,11 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import time
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-from harness import TestCase, run_jetway, time_limit, until
-from sites import Requests, SiteMesh, path, why_no_sites
+from tests.fixtures.harness import TestCase, run_jetway, time_limit, until
+from tests.fixtures.meshes.sites import Requests, SiteMesh, path, why_no_sites
 
 POSTGRES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), default=None)
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "--chdir=/"]

@@ -3,7 +3,7 @@
 import statistics
 import unittest
 
-from mesh import LONG, MESH, TestCase, arrived, lost, pause_for, stream_of, until
+from tests.fixtures.meshes.numbered_mesh import LONG, MESH, TestCase, arrived, lost, pause_for, stream_of, until
 
 SERVICES = [f"service-{number}" for number in range(1, 20)]
 RATE = 500 if LONG else 300  # envelopes a second, to each service

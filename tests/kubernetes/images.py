@@ -3,13 +3,10 @@
 import functools
 import re
 import shutil
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
-
-from engine import BASE, BINARY, PREFIX, ROOT, Engine, Unusable, run, shared
+from tests.fixtures.systems.engine import BASE, BINARY, PREFIX, ROOT, Engine, Unusable, run, shared
 
 EXAMPLE = ROOT / "deploy/compose/agents"
 BUNDLE = "/etc/ssl/certs/ca-certificates.crt"

@@ -10,11 +10,9 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e"))
-
-import images
-import node
-from harness import ROOT, until
+from tests.fixtures.harness import ROOT, until
+from tests.kubernetes import images
+from tests.kubernetes import node
 
 VERSION = "1.34"
 CHART = ROOT / "deploy/helm/jetway"

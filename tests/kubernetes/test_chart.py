@@ -5,8 +5,8 @@ import subprocess
 import unittest
 
 import yaml
-from images import BINARY, run
-from kube import CHART, Object, tools
+from tests.kubernetes.images import BINARY, run
+from tests.kubernetes.kube import CHART, Object, tools
 
 
 def render(values: Object) -> subprocess.CompletedProcess[str]:

@@ -6,8 +6,8 @@ import shlex
 import tarfile
 import unittest
 
-from images import AGENT, BUNDLE, EXAMPLE, PREFIX, engine_with_images, run, with_test_images
-from kube import until
+from tests.kubernetes.images import AGENT, BUNDLE, EXAMPLE, PREFIX, engine_with_images, run, with_test_images
+from tests.kubernetes.kube import until
 
 
 class Compose(unittest.TestCase):

@@ -4,19 +4,15 @@ import contextlib
 import itertools
 import json
 import signal
-import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e"))
-
-import images
-import node
-from applied_mesh import AppliedMesh
-from harness import run_jetway, until
-from kube import CHART, Kubernetes, Object
+from tests.fixtures.harness import run_jetway, until
+from tests.fixtures.meshes.applied_mesh import AppliedMesh
+from tests.kubernetes import images
+from tests.kubernetes import node
+from tests.kubernetes.kube import CHART, Kubernetes, Object
 
 GATEWAY, WORKERS = "app.kubernetes.io/name=jetway", "app=workers"
 MESH = """

@@ -4,8 +4,8 @@ import threading
 import time
 import unittest
 
-from raw9p import ORDWR
-from routers import SLOW, OneRouter, Row, run_jetway, until
+from tests.fixtures.ninep.raw9p import ORDWR
+from tests.fixtures.ninep.routers import SLOW, OneRouter, Row, run_jetway, until
 
 CONVERSATIONS = 1000
 

@@ -2,7 +2,7 @@
 
 import unittest
 
-from routers import OneRouter
+from tests.fixtures.ninep.routers import OneRouter
 
 
 class Events(OneRouter):

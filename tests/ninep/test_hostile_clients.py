@@ -4,9 +4,9 @@ import random
 import struct
 import unittest
 
-import raw9p
-from raw9p import NOFID, NOTAG, ORDWR, Closed, Wire, encode, frame
-from routers import LONG, OneRouter, until
+from tests.fixtures.ninep import raw9p
+from tests.fixtures.ninep.raw9p import NOFID, NOTAG, ORDWR, Closed, Wire, encode, frame
+from tests.fixtures.ninep.routers import LONG, OneRouter, until
 
 FIDS = 16_384  # the limit for one connection
 

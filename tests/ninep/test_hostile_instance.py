@@ -3,9 +3,9 @@
 import time
 import unittest
 
-from instance9p import LIES
-from raw9p import Refused
-from routers import SLOW, OneRouter, until
+from tests.fixtures.ninep.instance9p import LIES
+from tests.fixtures.ninep.raw9p import Refused
+from tests.fixtures.ninep.routers import SLOW, OneRouter, until
 
 TIMEOUT = 1.0  # request_timeout in seconds
 

@@ -2,11 +2,11 @@
 
 import unittest
 
-import kernel
-from instance9p import BIG, LISTED, Instance
-from raw9p import Client, Refused
-from routers import LONG, TestCase
-from servers import Diod, Ganesha, run_tool
+from tests.fixtures.ninep import kernel
+from tests.fixtures.ninep.instance9p import BIG, LISTED, Instance
+from tests.fixtures.ninep.raw9p import Client, Refused
+from tests.fixtures.ninep.routers import LONG, TestCase
+from tests.fixtures.ninep.servers import Diod, Ganesha, run_tool
 
 FILES = {"health": "ok\n", "who": "real", "big": BIG, **{f"many/{number}": str(number) for number in range(300)}}
 

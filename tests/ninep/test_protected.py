@@ -2,10 +2,9 @@
 
 import unittest
 
-import raw9p  # noqa: F401  (it makes the end-to-end harness importable)
-from access_mesh import AccessMesh
-from harness import run_jetway, until
-from instance9p import Instance
+from tests.fixtures.harness import run_jetway, until
+from tests.fixtures.meshes.access_mesh import AccessMesh
+from tests.fixtures.ninep.instance9p import Instance
 
 
 class Protected(AccessMesh):

@@ -4,8 +4,8 @@ import collections
 import threading
 import unittest
 
-from routers import LONG, Row, quick_switches, until, who_answers
-from servers import Diod, Ganesha
+from tests.fixtures.ninep.routers import LONG, Row, quick_switches, until, who_answers
+from tests.fixtures.ninep.servers import Diod, Ganesha
 
 REQUESTS = 10000 if LONG else 1200
 

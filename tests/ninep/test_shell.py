@@ -3,10 +3,10 @@
 import textwrap
 import unittest
 
-import kernel
-from instance9p import LISTED
-from routers import OneRouter, until
-from servers import Diod, run_tool
+from tests.fixtures.ninep import kernel
+from tests.fixtures.ninep.instance9p import LISTED
+from tests.fixtures.ninep.routers import OneRouter, until
+from tests.fixtures.ninep.servers import Diod, run_tool
 
 
 class WithServices(OneRouter):

@@ -3,9 +3,9 @@
 import time
 import unittest
 
-import servers
-from instance9p import BIG, LIES, LISTED, Instance
-from routers import SLOW, Ninep, run_jetway
+from tests.fixtures.ninep import servers
+from tests.fixtures.ninep.instance9p import BIG, LIES, LISTED, Instance
+from tests.fixtures.ninep.routers import SLOW, Ninep, run_jetway
 
 FILES = {"who": "real", "big": BIG, "sub/one": "1", "sub/two": "22", **{f"many/{n:04}": "" for n in range(1000)}}
 

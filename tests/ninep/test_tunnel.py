@@ -2,9 +2,9 @@
 
 import unittest
 
-from instance9p import BIG
-from raw9p import Refused
-from routers import Row, until
+from tests.fixtures.ninep.instance9p import BIG
+from tests.fixtures.ninep.raw9p import Refused
+from tests.fixtures.ninep.routers import Row, until
 
 
 class Tunnel(Row):

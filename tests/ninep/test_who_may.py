@@ -7,9 +7,9 @@ import subprocess
 import sys
 import unittest
 
-import raw9p
-from raw9p import NOFID, ORDWR, Client
-from routers import ROOT, OneRouter, run_jetway, until
+from tests.fixtures.ninep import raw9p
+from tests.fixtures.ninep.raw9p import NOFID, ORDWR, Client
+from tests.fixtures.ninep.routers import ROOT, OneRouter, run_jetway, until
 
 CHANGES = (("/route/ctl", b"register web 9p://127.0.0.1:1/x\n"), ("/route/policy", b"quick random\n"))
 
@@ -47,12 +47,10 @@ class Looking(OneRouter):
         self.unix.chmod(0o777)
         # That user may not be allowed to read this checkout.
         library = self.world.folder / "library"
-        for part in ("tests/ninep", "tests/e2e"):
-            shutil.copytree(ROOT / part, library / part, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(ROOT / "tests/fixtures", library / "tests/fixtures",
+                        ignore=shutil.ignore_patterns("__pycache__"))
         script = f"""
-import sys
-sys.path[:0] = ["{library}/tests/ninep", "{library}/tests/e2e"]
-from raw9p import Client, Refused
+from tests.fixtures.ninep.raw9p import Client, Refused
 client = Client.at("{self.unix}")
 print(client.rdwr("/quick/request", "asked").decode())
 for path, line in {CHANGES!r}:
@@ -63,7 +61,7 @@ for path, line in {CHANGES!r}:
         print(error.what)
 """
         done = subprocess.run([sys.executable, "-c", script], user=65534, group=65534, extra_groups=[], timeout=20,
-                              capture_output=True, text=True, check=False, env={"JETWAY": "/nonexistent"})
+                              capture_output=True, text=True, check=False, cwd=library, env={"JETWAY": "/nonexistent"})
         self.assertEqual(done.stdout.split("\n")[:3], ["asked", "permission denied", "permission denied"], done.stderr)
 
 

@@ -10,8 +10,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from old_debian import unpack_debian_11
-from system import PREFIX, ROOT, run
+from tests.fixtures.systems.old_debian import unpack_debian_11
+from tests.fixtures.systems.system import PREFIX, ROOT, run
 
 # Makes the folder $0 the root of a new namespace. Its mounts are shared, as systemd's are, so leaked ones would show.
 ENTER = """

@@ -13,8 +13,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from old_debian import unpack_debian_11
-from system import BINARY, PREFIX, ROOT, System, Unusable, check_tools, run, until
+from tests.fixtures.systems.old_debian import unpack_debian_11
+from tests.fixtures.systems.system import BINARY, PREFIX, ROOT, System, Unusable, check_tools, run, until
 
 FILE = "/etc/jetway/deployment.yml"
 NSSWITCH = "passwd: systemd files\ngroup: systemd files\nhosts: myhostname files dns\n"

@@ -5,8 +5,8 @@ import json
 import time
 import unittest
 
-from internet import Internet
-from system import System, jetway_packages, libraries_of, router_package, until
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
 
 SITES = {"hub": None, "second": None, "store": "office", "app": "office", "printer": "office", "shop": "town",
          "laptop": "home", "late": "home"}

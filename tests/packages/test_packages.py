@@ -9,8 +9,10 @@ import tempfile
 import time
 import unittest
 
-from internet import Internet
-from system import PREFIX, ROOT, System, jetway_packages, libraries_of, router_package, run, until
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import (
+    PREFIX, ROOT, System, jetway_packages, libraries_of, router_package, run, until,
+)
 
 HERE = pathlib.Path(__file__).parent
 OF_APT = ("var/lib/dpkg", "var/lib/apt", "var/cache", "var/log", "run", "tmp", "proc", "sys", "dev", "root")

@@ -1,16 +1,11 @@
 """Runs each operation of the rehearsal once, and checks that its ledger notices what goes wrong."""
 
 import contextlib
-import sys
 import unittest
 
-from system import ROOT
-
-sys.path.append(str(ROOT / "tests/rehearsal"))
-
-from ledger import Ledger  # noqa: E402
-from predictions import KILL, POWER_LOSS, SILENCE, Fault  # noqa: E402
-from rehearsal import rehearse  # noqa: E402
+from tests.rehearsal.ledger import Ledger
+from tests.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, Fault
+from tests.rehearsal.rehearsal import rehearse
 
 
 class Rehearsal(unittest.TestCase):

@@ -4,8 +4,8 @@ import re
 import subprocess
 import unittest
 
-from internet import Internet
-from system import ROOT, System, jetway_packages, libraries_of, router_package, until
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import ROOT, System, jetway_packages, libraries_of, router_package, until
 
 POSTGRES = ["postgresql", "postgresql-client"]
 # The README's first examples take this mesh for granted.

@@ -4,8 +4,8 @@ import json
 import subprocess
 import unittest
 
-from internet import Internet
-from system import ROOT, System, jetway_packages, libraries_of, router_package, until
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import ROOT, System, jetway_packages, libraries_of, router_package, until
 
 FILE = "/etc/jetway/deployment.yml"
 UNITS = "jetway-names jetway-ingress jetway-haproxy jetway.socket jetway"

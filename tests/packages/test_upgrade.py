@@ -1,15 +1,11 @@
 """Installs the package over that of each release that can join, in a mesh that `init` and `join` have made."""
 
 import json
-import sys
 import unittest
 
-from internet import Internet
-from system import ROOT, System, jetway_packages, libraries_of, router_package, until
-
-sys.path.append(str(ROOT / "tests/compat"))
-
-import releases  # noqa: E402
+from tests.fixtures import releases
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
 
 
 def members(system):

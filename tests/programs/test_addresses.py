@@ -3,8 +3,8 @@
 import json
 import unittest
 
-from square import CURL_RESET
-from web_mesh import GOOD, OTHER, WebMesh
+from tests.fixtures.meshes.square import CURL_RESET
+from tests.fixtures.meshes.web_mesh import GOOD, OTHER, WebMesh
 
 MAIL = f'{{name: mail, address: "tcp://127.0.0.1:{GOOD}", ports: [{GOOD}, {OTHER}, 9], capabilities: [tls, imap]}}'
 RELAY = f'{{name: relay, address: "tcp://127.0.0.1:{GOOD}", capabilities: [tls]}}'

@@ -8,7 +8,7 @@ import threading
 import time
 import unittest
 
-from square import ADDRESSES, LONG, Client, JetwayError, Square, in_namespace, until
+from tests.fixtures.meshes.square import ADDRESSES, LONG, Client, JetwayError, Square, in_namespace, until
 
 SECONDS = 20 if LONG else 6
 EVERY = 0.005  # seconds between two questions

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from square import WHY_NOT, Netns, TestCase, until
+from tests.fixtures.meshes.square import WHY_NOT, Netns, TestCase, until
 
 DEPLOYMENT = """\
 insecure: true

@@ -8,10 +8,9 @@ import socket
 import subprocess
 import unittest
 
-from proxied import Proxied
-from square import BINARY, SLOW, until
-
-from harness import run_jetway  # isort: skip
+from tests.fixtures.harness import run_jetway
+from tests.fixtures.meshes.proxied import Proxied
+from tests.fixtures.meshes.square import BINARY, SLOW, until
 
 
 class Stopping(Proxied):

@@ -12,11 +12,10 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from square import BINARY, time_limit, until
-from web_mesh import BROKEN, GOOD, OTHER, PROXIED, SILENT, WebMesh, service
-
-from access_mesh import logged  # isort: skip
-from certificates import jetway_certs  # isort: skip
+from tests.fixtures.certificates import jetway_certs
+from tests.fixtures.meshes.access_mesh import logged
+from tests.fixtures.meshes.square import BINARY, time_limit, until
+from tests.fixtures.meshes.web_mesh import BROKEN, GOOD, OTHER, PROXIED, SILENT, WebMesh, service
 
 WEB = "http://web/"
 INGRESS = "http://127.0.0.1:8080/"

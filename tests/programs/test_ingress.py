@@ -14,8 +14,8 @@ import threading
 import time
 import unittest
 
-from square import BINARY, LONG, WHY_NOT, Netns, TestCase, until
-from harness import Client, free_addresses, run_jetway, stop_haproxy, time_limit
+from tests.fixtures.harness import Client, free_addresses, run_jetway, stop_haproxy, time_limit
+from tests.fixtures.meshes.square import BINARY, LONG, WHY_NOT, Netns, TestCase, until
 
 CELL = """\
 import http.server, json, sys, time

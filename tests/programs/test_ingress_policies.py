@@ -6,10 +6,9 @@ import select
 import unittest
 import urllib.request
 
-from proxied import Proxied
-from square import SLOW, until
-
-from harness import run_jetway  # isort: skip
+from tests.fixtures.harness import run_jetway
+from tests.fixtures.meshes.proxied import Proxied
+from tests.fixtures.meshes.square import SLOW, until
 
 
 class Policies(Proxied):

@@ -10,10 +10,9 @@ import sys
 import unittest
 import urllib.request
 
-from square import BINARY, SLOW, time_limit, until
-
-from collector import Collector, ObservedLine  # isort: skip
-from harness import ROOT, free_addresses  # isort: skip
+from tests.fixtures.harness import ROOT, free_addresses
+from tests.fixtures.meshes.square import BINARY, SLOW, time_limit, until
+from tests.fixtures.programs.collector import Collector, ObservedLine
 
 SERVICE = """
 import asyncio, sys, jetway

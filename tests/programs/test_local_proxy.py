@@ -6,7 +6,7 @@ import pathlib
 import shutil
 import sys
 
-from square import BINARY, Square, until
+from tests.fixtures.meshes.square import BINARY, Square, until
 
 AS_NOBODY = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "env", "-i", "PATH=/usr/bin:/bin"]
 HTTP, SOCKS = "http://127.0.0.1:1080", "socks5h://127.0.0.1:1080"

@@ -5,7 +5,7 @@ import subprocess
 import sys
 import unittest
 
-from square import BINARY, CURL_RESET, POSTGRES, Square, until
+from tests.fixtures.meshes.square import BINARY, CURL_RESET, POSTGRES, Square, until
 
 
 class Names(Square):

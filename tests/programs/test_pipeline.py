@@ -5,9 +5,8 @@ import shutil
 import subprocess
 import unittest
 
-from square import BINARY, SLOW, Netns, TestCase, until
-
-from harness import ROOT  # isort: skip
+from tests.fixtures.harness import ROOT
+from tests.fixtures.meshes.square import BINARY, SLOW, Netns, TestCase, until
 
 PIPELINE = ROOT / "deploy/pipeline"
 ADDRESSES = {f"machine-{letter}": f"10.0.0.{number}" for number, letter in enumerate("abc", 1)}

@@ -7,7 +7,7 @@ import re
 import subprocess
 import unittest
 
-from square import BINARY, LONG, Square, time_limit, until
+from tests.fixtures.meshes.square import BINARY, LONG, Square, time_limit, until
 
 MIB = 1 << 20
 SIZE = (1024 if LONG else 64) * MIB

@@ -6,10 +6,9 @@ import signal
 import socket
 import unittest
 
-from proxied import Proxied
-from square import SLOW, until
-
-from certificates import jetway_certs  # isort: skip
+from tests.fixtures.certificates import jetway_certs
+from tests.fixtures.meshes.proxied import Proxied
+from tests.fixtures.meshes.square import SLOW, until
 
 
 class HalfClose(Proxied):

@@ -6,8 +6,8 @@ import ssl
 import subprocess
 import unittest
 
-from proxied import Proxied
-from square import until
+from tests.fixtures.meshes.proxied import Proxied
+from tests.fixtures.meshes.square import until
 
 TRACE, SPAN = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 

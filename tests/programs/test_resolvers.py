@@ -6,8 +6,8 @@ import signal
 import subprocess
 import unittest
 
-from square import BINARY, WHY_NOT, Netns, TestCase, time_limit, until
-from packages import MULTIARCH, libraries, unpack
+from tests.fixtures.meshes.square import BINARY, WHY_NOT, Netns, TestCase, time_limit, until
+from tests.fixtures.programs.packages import MULTIARCH, libraries, unpack
 
 PACKAGES = ("unbound", "dnsmasq-base", "systemd-resolved", "libsystemd-shared")
 MACHINE = """\

@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from square import LONG, PATIENCE, SERVICES, Square, in_namespace, until
+from tests.fixtures.meshes.square import LONG, PATIENCE, SERVICES, Square, in_namespace, until
 
 MIB = 1 << 20
 KILLS = 10 if LONG else 3

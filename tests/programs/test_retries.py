@@ -7,8 +7,8 @@ import select
 import shutil
 import unittest
 
-from proxied import Proxied
-from square import SLOW, until
+from tests.fixtures.meshes.proxied import Proxied
+from tests.fixtures.meshes.square import SLOW, until
 
 RETRY = {"attempts": 4, "on": ["5xx"], "budget": "100%"}
 POLICIES = ("round-robin", "weighted", "nearest", "random", "least-conn", "fastest", "sticky source",

@@ -12,9 +12,8 @@ import string
 import subprocess
 import unittest
 
-from square import BINARY, SLOW, TestCase, time_limit, until
-
-from harness import free_addresses, run_jetway  # isort: skip
+from tests.fixtures.harness import free_addresses, run_jetway
+from tests.fixtures.meshes.square import BINARY, SLOW, TestCase, time_limit, until
 
 try:
     import grpc

@@ -5,7 +5,7 @@ import signal
 import time
 import unittest
 
-from square import POSTGRES, SLOW, Square, until
+from tests.fixtures.meshes.square import POSTGRES, SLOW, Square, until
 
 INTERVAL = SLOW  # seconds between two checks
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "--chdir=/"]

@@ -1,21 +1,16 @@
 """The page at /ui, in Chromium: docs/web-page.md."""
 
 import json
-import pathlib
 import signal
-import sys
 import threading
 import time
 import unittest
 
-from browser import WHY_NOT, Browser
-from square import LONG, SLOW, TestCase, time_limit, until
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "faults"))
-
-from harness import free_addresses, run_jetway  # noqa: E402  # isort: skip
-from joined_mesh import JoinedMesh  # noqa: E402  # isort: skip
-from mesh import Wire  # noqa: E402  # isort: skip
+from tests.fixtures.harness import free_addresses, run_jetway
+from tests.fixtures.meshes.joined_mesh import JoinedMesh
+from tests.fixtures.meshes.numbered_mesh import Wire
+from tests.fixtures.meshes.square import LONG, SLOW, TestCase, time_limit, until
+from tests.fixtures.programs.browser import WHY_NOT, Browser
 
 #   a - b - c - d      A triangle with a tail. The page is that of a.
 #    \_____/

@@ -5,8 +5,8 @@ import dataclasses
 import math
 from collections.abc import Iterable, Iterator
 
-from layout import CALLERS, SERVERS
-from predictions import TRANSIT_SECONDS, Failure, Fault, predicts
+from tests.rehearsal.layout import CALLERS, SERVERS
+from tests.rehearsal.predictions import TRANSIT_SECONDS, Failure, Fault, predicts
 
 # What docs/reliability.md calls each kind.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",

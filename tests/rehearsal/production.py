@@ -4,16 +4,13 @@ import concurrent.futures
 import json
 import pathlib
 import shutil
-import sys
 import time
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("packages", "cluster", "compat")]
-
-import releases
-from engine import FAKETIME
-from internet import Internet
-from layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
-from system import System, jetway_packages, libraries_of, router_package, until
+from tests.fixtures import releases
+from tests.fixtures.systems.engine import FAKETIME
+from tests.fixtures.systems.internet import Internet
+from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
+from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
 RELEASE = "ef14ef45"
 AGENTS = ["agent@1", "agent@2"]

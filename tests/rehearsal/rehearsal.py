@@ -15,12 +15,12 @@ import time
 import unittest
 from collections.abc import Iterable, Iterator
 
-from growth import Growth
-from layout import MEMBERS
-from ledger import Call, Ledger
-from operations import NAMES, UPGRADES, Operations
-from production import Production
-from system import ROOT, jetway_packages, until
+from tests.fixtures.systems.system import ROOT, jetway_packages, until
+from tests.rehearsal.growth import Growth
+from tests.rehearsal.layout import MEMBERS
+from tests.rehearsal.ledger import Call, Ledger
+from tests.rehearsal.operations import NAMES, UPGRADES, Operations
+from tests.rehearsal.production import Production
 
 TROUBLES_SHOWN_MAX = 40
 

@@ -20,16 +20,16 @@ RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in o
 RELEASED_TESTS = ROOT / "build/released-tests"
 
 # Each of these fills two cores.
-ALONE = {"tests/attacks/test_all_at_once.py", "tests/e2e/test_fleet_churn.py", "tests/faults/test_discovery.py"}
+ALONE = {"tests/attacks/test_all_at_once.py", "tests/e2e/agents/test_fleet_churn.py", "tests/faults/test_discovery.py"}
 ALONE_IN_LONG_RUN = {
-    "tests/e2e/test_operations_faults.py",
-    "tests/e2e/test_operations_released.py",
+    "tests/e2e/jobs/test_operations_faults.py",
+    "tests/e2e/jobs/test_operations_released.py",
     "tests/faults/test_crowd.py",
     "tests/faults/test_slow_service.py",
     "tests/programs/test_beside_streams.py",
     "tests/programs/test_web_page.py",
 }
-# These run again in the harness's second mode: see tests/e2e/joined_mode.py.
+# These run again in the harness's second mode: see tests/fixtures/joined_mode.py.
 JOINED_SUITES = {
     "tests/e2e": """client line document streams stream_resets calls names http_services instances registration
         decisions drain checks service_metrics ledger views""",
@@ -49,14 +49,14 @@ def cmake_build(preset, *options):
 
 
 def compat_build(name, script, *arguments):
-    return build_job(name, [sys.executable, "-B", f"tests/compat/{script}", *arguments])
+    return build_job(name, [sys.executable, "-B", "-m", script, *arguments])
 
 
 IMPORTED_PYTHON = ("clients/python/jetway", "clients/conformance", "tests/e2e")
 NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
 # These share no folder with the default parts, so they can be made while those run.
 SEPARATE_BUILDS = {
-    **{commit: compat_build(f"build of {commit}", "releases.py", commit) for commit in RELEASES},
+    **{commit: compat_build(f"build of {commit}", "tests.fixtures.releases", commit) for commit in RELEASES},
     "asan": cmake_build("asan"),
 }
 BUILDS = {
@@ -65,7 +65,7 @@ BUILDS = {
     "benchmarks": dataclasses.replace(cmake_build("release", "-DJETWAY_BENCH=ON"), name="benchmarks build"),
     "static": build_job("static build", ["cmake", "--build", "--preset", "release", "--target", "jetway_static"]),
     "static-arm64": build_job("static build for arm64", ["scripts/build-arm64", "jetway_static"]),
-    "released-tests": compat_build("build of the released tests", "released_tests.py", LAST_RELEASE, RELEASED_TESTS),
+    "released-tests": compat_build("build of the released tests", "tests.compat.released_tests", LAST_RELEASE, RELEASED_TESTS),
     # Hundreds of short Python processes import these, and none of them writes bytecode.
     "python": build_job("Python bytecode", [sys.executable, "-m", "compileall", "-q", *IMPORTED_PYTHON]),
     "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
@@ -107,8 +107,8 @@ def python_job(folder, pattern="test*.py", limit=60, preset="release", **environ
 
 
 def python_files(folder, pattern="test*.py", root=ROOT, **how):
-    files = sorted((root / folder).glob(pattern))
-    return [dataclasses.replace(python_job(folder, file.name, **how), folder=root) for file in files]
+    files = sorted((root / folder).rglob(pattern))
+    return [dataclasses.replace(python_job(file.parent.relative_to(root), file.name, **how), folder=root) for file in files]
 
 
 def node_job(file, root=ROOT):
@@ -160,7 +160,7 @@ def sanitizers():
 def joined():
     for folder, suites in JOINED_SUITES.items():
         for suite in suites.split():
-            job = python_job(folder, f"test_{suite}.py", JETWAY_MESH="joined")
+            (job,) = python_files(folder, f"test_{suite}.py", JETWAY_MESH="joined")
             yield dataclasses.replace(job, name=f"{job.name} in a joined mesh")
 
 
@@ -176,7 +176,7 @@ def qemu():
 
 
 def mixed_mesh():
-    files = ("tests/compat", "test_mixed_mesh.py"), ("tests/e2e", "test_operations_released.py")
+    files = ("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py")
     files += (("tests/compat", "test_mixed_revocations.py"),)
     files += (("tests/compat", "test_released_tokens.py"),)
     return [python_job(folder, file, HOUR, JETWAY_BUILD_RELEASED="1") for folder, file in files]

@@ -82,7 +82,7 @@ class WatchedSuite(unittest.TestSuite):
 
 
 def main(limit, folder, pattern):
-    sys.path[0] = os.path.abspath(folder)
+    sys.path[:1] = [os.path.abspath(folder), os.getcwd(), os.path.abspath("clients/python")]
     sys.stdout.reconfigure(line_buffering=True)
     result = Result()
     start_watchdog(f"importing {pattern}", max(float(limit), 60), result)

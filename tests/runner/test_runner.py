@@ -32,7 +32,7 @@ if sys.argv[2] == "stay":
     signal.pause()
 """
 HARNESS_SAMPLE = """
-import harness
+from tests.fixtures import harness
 class Sample(harness.TestCase):
     def setUp(self):
         super().setUp()
@@ -211,7 +211,7 @@ class FailureReports(WithFolder):
 
     def write_harness_sample(self):
         (self.folder / "test_sample.py").write_text(HARNESS_SAMPLE)
-        return {"PYTHONPATH": str(ROOT / "tests/e2e"), "JETWAY": sys.executable}  # the samples start no router
+        return {"PYTHONPATH": str(ROOT), "JETWAY": sys.executable}  # the samples start no router
 
     def test_python(self):
         job = python_job(self.folder, **self.write_harness_sample())

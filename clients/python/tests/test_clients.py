@@ -1,6 +1,6 @@
 """Both clients against a real router.
 
-    JETWAY=build/release/cli/jetway /usr/bin/python3 -m unittest discover -s clients/python/tests
+    scripts/test clients/python/tests
 """
 
 import asyncio
@@ -15,15 +15,13 @@ import threading
 import time
 from unittest import mock
 
+from tests.fixtures import harness
+from tests.fixtures.harness import SLOW, until
+
+import jetway
+from jetway import JetwayError, blocking
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(ROOT / "clients" / "python"), str(ROOT / "tests" / "e2e")]
-
-import harness  # noqa: E402
-from harness import SLOW, until  # noqa: E402
-
-import jetway  # noqa: E402
-from jetway import JetwayError, blocking  # noqa: E402
-
 TIMEOUT = 20 * SLOW
 logging.getLogger("jetway").setLevel(logging.CRITICAL)  # most tests are about something that goes wrong
 

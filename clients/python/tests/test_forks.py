@@ -5,9 +5,7 @@ import pathlib
 import signal
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests" / "e2e"))
-
-import harness
+from tests.fixtures import harness
 
 HERE = pathlib.Path(__file__).resolve().parent
 

@@ -5,14 +5,11 @@ import signal
 import sys
 import threading
 import unittest
-from pathlib import Path
 from unittest import mock
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
-
-from harness import World, until  # noqa: E402
-from jetway import Reply, blocking  # noqa: E402
-from jetway.blocking import JetwayError  # noqa: E402
+from tests.fixtures.harness import World, until
+from jetway import Reply, blocking
+from jetway.blocking import JetwayError
 
 
 class Leases(unittest.TestCase):

@@ -4,22 +4,18 @@ import asyncio
 import itertools
 import signal
 import socket
-import sys
 import tempfile
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import msgpack
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
-
-import jetway  # noqa: E402
-import test_clients  # noqa: E402
-from harness import until  # noqa: E402
-from jetway import blocking, messages  # noqa: E402
-from test_clients import TIMEOUT, on_a_loop  # noqa: E402
+import jetway
+import test_clients
+from tests.fixtures.harness import until
+from jetway import blocking, messages
+from test_clients import TIMEOUT, on_a_loop
 
 
 class RealRouter(test_clients.TestCase):

@@ -1,17 +1,13 @@
 """Programs that get signals while a handler works, at a real router."""
 
 import signal
-import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
-
-import ending_programs  # noqa: E402
-import test_clients  # noqa: E402
-from harness import until  # noqa: E402
-from jetway import JetwayError, blocking  # noqa: E402
+import ending_programs
+import test_clients
+from tests.fixtures.harness import until
+from jetway import JetwayError, blocking
 
 HANDLERS = """
 import asyncio, threading, jetway, jetway.blocking

@@ -5,12 +5,9 @@ import queue
 import sys
 import threading
 import unittest
-from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[3] / "tests/e2e")]
-
-from harness import World  # noqa: E402
-from jetway import Client, Reply, blocking, legacy  # noqa: E402
+from tests.fixtures.harness import World
+from jetway import Client, Reply, blocking, legacy
 
 TIMEOUT = 30
 A = {"traceparent": "a", "tracestate": "k=v"}

@@ -16,4 +16,4 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-sys.path[1:1] = [str(ROOT / folder) for folder in ("clients/python", "tests/e2e", "tests/programs")]
+sys.path[1:1] = [str(ROOT), str(ROOT / "clients/python")]

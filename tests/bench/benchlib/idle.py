@@ -7,7 +7,7 @@ import sys
 import threading
 
 import msgpack
-from plain import HEADER, HELLO, PING, PONG, frame
+from tests.fixtures.peers.plain import HEADER, HELLO, PING, PONG, frame
 
 NAMES_PER_CONNECTION = 4000
 

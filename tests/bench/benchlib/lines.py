@@ -4,7 +4,7 @@ import dataclasses
 import json
 import sys
 
-from plain import Client
+from tests.fixtures.peers.plain import Client
 
 from .processes import free_ports, installed
 

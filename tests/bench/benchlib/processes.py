@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-import harness
+from tests.fixtures import harness
 
 
 def installed(name, package=None):

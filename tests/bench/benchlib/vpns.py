@@ -11,8 +11,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-import harness
-from sites import SiteMesh
+from tests.fixtures import harness
+from tests.fixtures.meshes.sites import SiteMesh
 
 from .processes import installed
 

@@ -6,7 +6,7 @@ import re
 import shlex
 import urllib.parse
 
-from harness import JetwayError, until
+from tests.fixtures.harness import JetwayError, until
 
 from .facts import NULL
 

@@ -2,7 +2,7 @@
 
 import re
 
-from harness import BINARY, run_jetway
+from tests.fixtures.harness import BINARY, run_jetway
 
 from . import manual
 from .facts import UNKNOWN

@@ -4,7 +4,7 @@ import json
 import re
 import shlex
 
-from harness import Client, JetwayError
+from tests.fixtures.harness import Client, JetwayError
 
 from .answers import fields
 

@@ -2,7 +2,7 @@
 
 import json
 
-from harness import until
+from tests.fixtures.harness import until
 
 from .answers import response_facts
 

@@ -5,7 +5,7 @@ import pathlib
 import re
 import tempfile
 
-from harness import run_jetway
+from tests.fixtures.harness import run_jetway
 
 
 @functools.cache

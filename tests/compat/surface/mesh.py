@@ -7,7 +7,7 @@ import re
 import socket
 import threading
 
-from harness import BINARY, SLOW, JetwayError, free_addresses, run_jetway, until
+from tests.fixtures.harness import BINARY, SLOW, JetwayError, free_addresses, run_jetway, until
 
 from . import manual
 

@@ -5,7 +5,7 @@ import functools
 import pathlib
 import re
 
-from harness import World
+from tests.fixtures.harness import World
 
 from . import answers, commands, cpp_client, errors, ingress, python_client, settings, svc, typescript_client
 from .facts import from_text

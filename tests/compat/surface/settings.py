@@ -6,7 +6,7 @@ import json
 import re
 import shutil
 
-from harness import BINARY, World, run_jetway, until
+from tests.fixtures.harness import BINARY, World, run_jetway, until
 
 from . import manual
 

@@ -4,7 +4,7 @@ import collections
 import json
 import re
 
-from harness import until
+from tests.fixtures.harness import until
 
 # Files that show the rows of a control request, and the field of the answer that has these rows.
 TABLES = {name: name for name in ("routes", "services", "terminals", "neighbours", "streams", "refusals")}

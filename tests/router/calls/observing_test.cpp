@@ -1,4 +1,4 @@
-// The metrics of services, and the sampling of traces. tests/e2e/test_tracing.py reads the spans.
+// The metrics of services, and the sampling of traces. tests/e2e/observing/test_tracing.py reads the spans.
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {

@@ -1,0 +1,43 @@
+"""Every link in the manual leads to a file and a heading, and the map lists every page."""
+
+import re
+import unittest
+
+from tests.fixtures.harness import ROOT
+
+PAGES = [page for pattern in ("*.md", "docs/*.md", "clients/README.md", "clients/*/README.md", "deploy/**/README.md")
+         for page in sorted(ROOT.glob(pattern))]
+
+
+def prose_of(page):
+    return re.sub(r"^```.*?^```", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def anchors_of(page):
+    headings = re.findall(r"^#+ (.*)", prose_of(page), re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def links_of(page):
+    return [link for link in re.findall(r"\]\(([^)\s]+)\)", prose_of(page)) if "://" not in link]
+
+
+class Manual(unittest.TestCase):
+    def test_links_resolve(self):
+        dead = []
+        for page in PAGES:
+            for link in links_of(page):
+                path, _, anchor = link.partition("#")
+                target = page.parent / path if path else page
+                if not target.exists() or (anchor and anchor not in anchors_of(target)):
+                    dead.append(f"{page.relative_to(ROOT)}: {link}")
+        self.assertEqual(dead, [])
+
+    def test_the_map_lists_every_page(self):
+        pages = {page.name for page in ROOT.glob("docs/*.md")} - {"README.md"}
+        self.assertIn("tutorial.md", pages)
+        self.assertEqual(pages - set(links_of(ROOT / "docs/README.md")), set())
+
+
+if __name__ == "__main__":
+    unittest.main()
