@@ -26,11 +26,11 @@ Servers::Servers(Stage& stage, std::uint64_t seed)
         world_.at(world_.now() + milliseconds(random_.below(1'000)), [this, i] { renew(i); });
     }
     world_.set_probes(
-        [this](HostId host, const std::string& address) { return probe(host, address); });
+        [this](HostId host, const std::string& address) { return check_server(host, address); });
     world_.serve(served, [this](HostId host, const auto& incoming) { serve(host, *incoming.end); });
 }
 
-services::ProbeOutcome Servers::probe(HostId /*host*/, const std::string& address) const {
+services::ProbeOutcome Servers::check_server(HostId /*host*/, const std::string& address) const {
     const auto server = std::find_if(
         all_.begin(), all_.end(), [&address](const Server& one) { return one.address == address; });
     return server == all_.end() || !server->ill ? services::ProbeOutcome::answered
@@ -112,7 +112,7 @@ void Servers::connect(HostId host) {
 
 void Servers::serve(HostId host, router::StreamEnd& end) {
     router::StreamEnds& ends = world_.host(host).router->stream_ends(world_.now());
-    if (probe(host, end.use().address) == services::ProbeOutcome::answered) {
+    if (check_server(host, end.use().address) == services::ProbeOutcome::answered) {
         ends.accept(end, server_);
     } else {
         ends.on_dial_failed(end, {"ECONNREFUSED", "the server is ill"});

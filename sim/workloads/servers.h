@@ -62,7 +62,7 @@ private:
         std::shared_ptr<router::StreamEnd> end;
     };
 
-    services::ProbeOutcome probe(HostId host, const std::string& address) const;
+    services::ProbeOutcome check_server(HostId host, const std::string& address) const;
     void renew(std::size_t server);
     void connect(HostId host);
     void serve(HostId host, router::StreamEnd& end);
