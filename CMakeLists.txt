@@ -49,6 +49,11 @@ set(daemon_folders admin certificates discovery dns streams)
 set(sim_folders world workloads faults checks)
 set(io_folders files lookup loop processes sockets tls)
 
+# ninja compiles in the order of this file. The subcommands take long, and at the end they would keep only one core
+# busy. They wait for the page's generated source.
+include(scripts/cmake/page.cmake)
+include(cli/library.cmake)
+
 jetway_room(base hot)
 jetway_room(envelope hot jetway_base library::libcrypto nlohmann_json::nlohmann_json)
 jetway_room(terminal hot jetway_envelope)
@@ -73,8 +78,7 @@ jetway_room(faces/mounts hot jetway_ninep jetway_services)
 jetway_room(protocols/http hot jetway_terminal library::libllhttp)
 jetway_room(faces/svc cold jetway_mounts jetway_router)
 jetway_room(faces/console cold jetway_router)
-jetway_room(faces/http cold jetway_http jetway_router)
-include(scripts/cmake/page.cmake)
+jetway_room(faces/http cold jetway_http jetway_router jetway_page)
 jetway_room(router/discovery cold jetway_router)
 jetway_room(protocols/enrollment cold jetway_envelope)
 jetway_room(sim hot jetway_config jetway_discovery jetway_streams FOLDERS ${sim_folders})
@@ -99,7 +103,7 @@ set_source_files_properties(runtime/daemon/log.cpp PROPERTIES SKIP_UNITY_BUILD_I
 jetway_room(runtime/ingress cold jetway_ingress jetway_client jetway_daemon)
 include(scripts/cmake/embedding.cmake)
 add_subdirectory(cli)
-if(NOT JETWAY_SANITIZE)
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT JETWAY_SANITIZE)
   # Every envelope goes through this code. So these files are compiled one by one: in a group, g++
   # inlines less, and an envelope takes a fifth longer. The shortcut gets no -O3, which would vectorize
   # its loops of two or three rounds.
@@ -113,6 +117,8 @@ if(NOT JETWAY_SANITIZE)
     protocols/http/websocket.cpp protocols/http/websocket_message.cpp
     PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
   set_source_files_properties(runtime/daemon/carriers.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
+endif()
+if(NOT JETWAY_SANITIZE)
   add_subdirectory(clients/embedded)
   add_subdirectory(deploy/install)
 endif()

@@ -13,6 +13,11 @@ target_compile_definitions(jetway_testing PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSE
 file(CONFIGURE OUTPUT root.cpp CONTENT "extern const char source_root[] = R\"(${PROJECT_SOURCE_DIR})\";\n")
 add_library(test_root STATIC ${CMAKE_CURRENT_BINARY_DIR}/root.cpp)
 
+add_library(jetway-input-delays MODULE fixtures/input_delays.cpp)
+target_link_libraries(jetway-input-delays PRIVATE ${CMAKE_DL_LIBS})
+
+add_custom_target(units)  # the programs that ctest runs
+
 # Builds the test program of a module from tests/PATH/*.cpp, and from the sub-folders after FOLDERS. ctest runs it
 # as one test. It has the name of the module's library.
 function(jetway_test path)
@@ -32,6 +37,14 @@ function(jetway_test path)
     jetway_use_profile(test_${room} testing)
     target_compile_definitions(test_${room} PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
     add_test(NAME ${room} COMMAND test_${room})
+    add_dependencies(units test_${room})
+    # `scripts/test router/jobs` builds the target units-router-jobs, and runs the test with that label.
+    list(TRANSFORM test_FOLDERS PREPEND ${path}/)
+    foreach(folder ${path} ${test_FOLDERS})
+      string(REPLACE "/" "-" label units-${folder})
+      add_custom_target(${label} DEPENDS test_${room})
+      set_property(TEST ${room} APPEND PROPERTY LABELS ${label})
+    endforeach()
     if(CMAKE_CROSSCOMPILING)  # emulated, and so more than ten times slower
       set_tests_properties(${room} PROPERTIES TIMEOUT 3600)
     else()
@@ -68,8 +81,8 @@ jetway_link_first(test_gossip base envelope gossip)
 foreach(program test_streams test_router test_sim)
   jetway_link_first(${program} ${routing_modules} sim)
 endforeach()
-# Tests a million decisions and 50 meshes. With a sanitizer, only some of them.
-if(JETWAY_SANITIZE)
+# Tests a million decisions and 50 meshes. Without optimization, only some of them.
+if(JETWAY_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Debug")
   target_compile_definitions(test_router PRIVATE JETWAY_DECISIONS=20000)
   target_compile_definitions(test_sim PRIVATE JETWAY_SEEDS=5)
   target_compile_definitions(test_streams PRIVATE JETWAY_SEEDS=2)
@@ -84,6 +97,9 @@ jetway_test(faces/ingress jetway_ingress)
 jetway_test(runtime/io jetway_io)
 jetway_test(runtime/transport jetway_transport)
 jetway_test(runtime/daemon jetway_daemon jetway_client)
+if(JETWAY_SANITIZE MATCHES address)
+  target_compile_definitions(test_daemon PRIVATE JETWAY_ADDRESS_SANITIZER)
+endif()
 jetway_test(runtime/client jetway_client)
 jetway_test(cli jetway_cli)
 
@@ -108,6 +124,7 @@ function(jetway_broken_test files rule define)
   target_compile_definitions(test_sim_without_${rule} PRIVATE ${define})
   jetway_use_profile(test_sim_without_${rule} cold)
   add_test(NAME sim_without_${rule} COMMAND test_sim_without_${rule})
+  add_dependencies(units test_sim_without_${rule})
 endfunction()
 
 jetway_broken_test(gossip/*.cpp feasibility JETWAY_WITHOUT_FEASIBILITY)
@@ -120,3 +137,4 @@ jetway_broken_test(router/stream_ends/stream_access.cpp tunnel_choice JETWAY_WIT
 jetway_broken_test(router/forwarding/forwarder_shortcut.cpp direct_shortcut JETWAY_WITHOUT_DIRECT_SHORTCUT)
 jetway_broken_test(router/links/role_directory.cpp role_proofs JETWAY_WITHOUT_ROLE_PROOFS)
 add_subdirectory(scenarios)
+add_dependencies(units test_layers test_scenarios jetway-client-tests)

@@ -3,12 +3,16 @@
 # A module is compiled as one unit, so it reads its headers and instantiates their templates once.
 option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
+option(JETWAY_UNITY_BY_FOLDER "compile each folder of a module by itself, so that an edit rebuilds less" OFF)
 
 find_program(JETWAY_CCACHE ccache DOC "the compiler cache, or OFF")
-if(JETWAY_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+if(NOT JETWAY_CCACHE)
+  # CMake would search again, and a ccache that is installed later would make it compile everything again.
+  set(JETWAY_CCACHE OFF CACHE FILEPATH "the compiler cache, or OFF" FORCE)
+elseif(NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # With the base directory, ccache makes all paths relative, so that other clones hit the cache.
-  # Precompiled headers need the sloppiness.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+  # Precompiled headers need the sloppiness. In the depend mode, a miss costs no run of the preprocessor.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${JETWAY_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
   add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fpch-preprocess>
@@ -31,7 +35,21 @@ function(jetway_profile profile optimization)
     <unordered_set> <variant> <vector> ${ARGN})
 endfunction()
 
+function(jetway_group_by_folder target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  foreach(source ${sources})
+    cmake_path(ABSOLUTE_PATH source)
+    cmake_path(GET source PARENT_PATH folder)
+    cmake_path(GET folder FILENAME group)
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+  endforeach()
+endfunction()
+
 function(jetway_use_profile target profile)
+  if(JETWAY_UNITY_BY_FOLDER)
+    jetway_group_by_folder(${target})
+  endif()
   get_target_property(optimization jetway_${profile} OPTIMIZATION)
   target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:${optimization}>")
   target_precompile_headers(${target} REUSE_FROM jetway_${profile})

@@ -12,6 +12,6 @@ add_custom_command(OUTPUT ${page_source}
     -P ${CMAKE_CURRENT_LIST_DIR}/write_page_files.cmake
   DEPENDS ${page_files} ${d3_files} ${CMAKE_CURRENT_LIST_DIR}/write_page_files.cmake
   COMMENT "Embedding the web page" VERBATIM)
-target_sources(jetway_faces_http PRIVATE ${page_source})
-set_source_files_properties(${page_source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON
-  COMPILE_OPTIONS -Wno-overlength-strings)
+add_library(jetway_page STATIC ${page_source})
+target_link_libraries(jetway_page PRIVATE jetway_flags)
+set_source_files_properties(${page_source} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)

@@ -2,4 +2,5 @@
 add_executable(jetway-numbered main.cpp send.cpp receive.cpp)
 target_link_libraries(jetway-numbered PRIVATE jetway_client CLI11::CLI11)
 target_compile_options(jetway-numbered PRIVATE -Wno-array-bounds)  # g++ 12: GCC bug 107852
+set_source_files_properties(main.cpp PROPERTIES COMPILE_OPTIONS -O0)  # it has the parser of options
 set_target_properties(jetway-numbered PROPERTIES UNITY_BUILD OFF)

@@ -90,7 +90,7 @@ TEST_SUITE("daemon.clients") {
     }
 }
 
-#ifndef __SANITIZE_ADDRESS__  // it keeps what was freed, to find later uses
+#ifndef JETWAY_ADDRESS_SANITIZER  // it keeps what was freed, to find later uses
 TEST_SUITE("daemon.heap_trimmer") {
     TEST_CASE("memory that was freed goes back to the system") {
         io::Loop loop;
