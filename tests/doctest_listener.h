@@ -1,10 +1,9 @@
 // Runs each doctest case under the watchdog, and names the skipped ones. A case that is long by
-// design says so: TEST_CASE("..." * doctest::timeout(300)).
+// design calls watchdog::raise_limit().
 #pragma once
 
 #include <doctest/doctest.h>
 
-#include <cmath>
 #include <iostream>
 #include <string>
 
@@ -16,10 +15,7 @@ class Listener : public doctest::IReporter {
 public:
     explicit Listener(const doctest::ContextOptions& /*options*/) {}
 
-    void test_case_start(const doctest::TestCaseData& test) override {
-        const auto declared = static_cast<unsigned>(std::ceil(test.m_timeout));
-        start(name_of(test), declared > 0 ? declared : default_timeout_seconds());
-    }
+    void test_case_start(const doctest::TestCaseData& test) override { start(name_of(test)); }
     void test_case_end(const doctest::CurrentTestCaseStats& /*stats*/) override { stop(); }
     void test_case_skipped(const doctest::TestCaseData& test) override {
         if (test.m_skip) {

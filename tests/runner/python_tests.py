@@ -11,6 +11,8 @@ import signal
 import sys
 import unittest
 
+from cpu_wait import job_clock
+
 CLEANUP_SECONDS = 15
 
 
@@ -35,16 +37,20 @@ class Result(unittest.TestResult):
 
 
 def start_watchdog(name, seconds, result):
+    deadline = job_clock() + seconds
+
     def expire(*_):
+        if (left := deadline - job_clock()) > 0:
+            signal.setitimer(signal.ITIMER_REAL, max(left, 1))
+            return
+        faulthandler.dump_traceback()
         print(f"TIMEOUT after {seconds:g} s: {name}. Later tests of this job don't run.", flush=True)
         result.stop()
         signal.signal(signal.SIGALRM, signal.SIG_DFL)  # ends the process if the cleanup hangs too
         signal.alarm(CLEANUP_SECONDS)
         raise Timeout(name)
 
-    faulthandler.unregister(signal.SIGALRM)
     signal.signal(signal.SIGALRM, expire)
-    faulthandler.register(signal.SIGALRM, chain=True)  # prints the stack of each thread
     signal.setitimer(signal.ITIMER_REAL, seconds)
 
 

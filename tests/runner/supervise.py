@@ -8,14 +8,16 @@ import ctypes
 import os
 import signal
 import sys
-import time
 from pathlib import Path
+
+from cpu_wait import CpuWait
 
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
 SIGNALS = STOP_SIGNALS | {signal.SIGCHLD}
 CLEANUP_SECONDS = 15  # for an interrupted command to remove its namespaces, containers and files
 EXIT_SECONDS = 5  # for processes that were told to end
+CPU_WAIT = CpuWait()
 
 
 def children():
@@ -74,9 +76,9 @@ class Supervisor:
 
 def wait_until(condition, seconds, stop_signals=()):
     """Returns None when the condition holds, or else why the wait has ended."""
-    deadline = time.monotonic() + seconds
+    deadline = CPU_WAIT.clock() + seconds
     while not condition():
-        if time.monotonic() >= deadline:
+        if CPU_WAIT.clock() >= deadline:
             return f"TIMEOUT after {seconds:g} s"
         received = signal.sigtimedwait({signal.SIGCHLD, *stop_signals}, 0.5)
         if received and received.si_signo in stop_signals:
@@ -85,6 +87,7 @@ def wait_until(condition, seconds, stop_signals=()):
 
 
 def main(timeout, *command):
+    os.environ["JETWAY_CPU_WAIT_FILE"] = CPU_WAIT.path
     try:
         supervisor = Supervisor(command)
     except OSError as error:

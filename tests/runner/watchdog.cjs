@@ -1,9 +1,15 @@
 // For `node --require`: ends a test file when one of its tests hangs, and names that test.
 // The timer runs in a thread, so it also catches an endless loop.
-const { writeSync } = require("node:fs");
+const { readFileSync, writeSync } = require("node:fs");
 const { Worker, isMainThread, parentPort } = require("node:worker_threads");
 
 const seconds = Number(process.env.JETWAY_TEST_TIMEOUT ?? 60);
+
+// Leaves out the time in which the job has waited for a processor: see cpu_wait.py.
+function jobClock() {
+  const file = process.env.JETWAY_CPU_WAIT_FILE;
+  return performance.now() / 1000 - (file ? readFileSync(file).readDoubleLE() : 0);
+}
 
 if (isMainThread) {
   process.execArgv = []; // children of the tests run without it
@@ -14,10 +20,16 @@ if (isMainThread) {
 } else if (require.main === module && seconds > 0) {
   let timer;
   parentPort.on("message", (name) => {
-    clearTimeout(timer);
-    timer = setTimeout(() => {
+    const deadline = jobClock() + seconds;
+    const expire = () => {
+      if (jobClock() < deadline) {
+        timer = setTimeout(expire, 1000);
+        return;
+      }
       writeSync(2, `TIMEOUT after ${seconds} s: ${name}\n`);
       process.kill(process.pid, "SIGKILL");
-    }, seconds * 1000);
+    };
+    clearTimeout(timer);
+    timer = setTimeout(expire, seconds * 1000);
   });
 }

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/plan.h"
+#include "tests/watchdog.h"
 
 namespace jetway::sim {
 
@@ -60,7 +61,8 @@ TEST_SUITE("sim.run") {
     }
 
     // `jetway sim` runs all fixed seeds. These are enough with a sanitizer.
-    TEST_CASE("meshes with faults keep every invariant, and settle" * doctest::timeout(900)) {
+    TEST_CASE("meshes with faults keep every invariant, and settle") {
+        watchdog::raise_limit(900);
         Totals totals;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             const Outcome outcome = run(seed, {.least_machines = 3, .most_machines = 8});

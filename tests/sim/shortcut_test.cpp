@@ -1,12 +1,13 @@
 #include <doctest/doctest.h>
 
 #include "sim/run.h"
+#include "tests/watchdog.h"
 
 namespace jetway::sim {
 
 TEST_SUITE("sim.shortcut") {
-    TEST_CASE("routers write the same bytes with and without the shortcut" *
-              doctest::timeout(900)) {
+    TEST_CASE("routers write the same bytes with and without the shortcut") {
+        watchdog::raise_limit(900);
         Totals totals;
         for (std::uint64_t seed = 1; seed <= JETWAY_SEEDS; ++seed) {
             CAPTURE(seed);
