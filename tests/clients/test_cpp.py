@@ -3,7 +3,7 @@
 import subprocess
 import unittest
 
-from tests.fixtures.harness import ROOT, TestCase, until
+from tests.fixtures.harness import ROOT, TestCase, run_program, until
 
 PROJECT = f"""\
 cmake_minimum_required(VERSION 3.14)
@@ -19,7 +19,7 @@ endforeach()
 
 class Installed(TestCase):
     def call(self, *command):
-        done = subprocess.run(command, cwd=self.world.folder, capture_output=True, text=True, timeout=600, check=False)
+        done = run_program(command, cwd=self.world.folder, capture_output=True, text=True, timeout=600, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 

@@ -3,11 +3,10 @@
 import json
 import os
 import shutil
-import subprocess
 import sys
 import unittest
 
-from tests.fixtures.harness import ROOT, TestCase, until
+from tests.fixtures.harness import ROOT, TestCase, run_program, until
 
 JS_SERVICE = """
 import { Client } from "jetway-client";
@@ -27,7 +26,7 @@ def run(folder, *command):
     # A git hook sets GIT_DIR and others, which would lead git to the checkout.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     environment["GIT_CONFIG_GLOBAL"] = os.devnull
-    subprocess.run(command, cwd=folder, env=environment, timeout=300, check=True)
+    run_program(command, cwd=folder, env=environment, timeout=300, check=True)
 
 
 def npm(folder, *arguments):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import unittest
 
-from tests.fixtures.harness import ROOT, TestCase, free_addresses, until
+from tests.fixtures.harness import ROOT, TestCase, free_addresses, run_program, until
 
 CLIENT = ROOT / "clients/js"
 
@@ -28,8 +28,8 @@ class Installed(TestCase):
     def install(self):
         """Builds in a copy, because other tests use the compiled client meanwhile."""
         def npm(folder, *arguments):
-            subprocess.run(["npm", "--loglevel=error", "--prefer-offline", "--no-audit", "--no-fund", *arguments],
-                           cwd=folder, timeout=300, check=True)
+            run_program(["npm", "--loglevel=error", "--prefer-offline", "--no-audit", "--no-fund", *arguments],
+                        cwd=folder, timeout=300, check=True)
         sources = shutil.copytree(CLIENT, self.world.folder / "sources", ignore=shutil.ignore_patterns("node_modules", "dist"))
         npm(sources, "ci")
         npm(sources, "pack")

@@ -5,19 +5,10 @@ libfaketime sets the clock of today's program to two hours later. The keys prote
 """
 
 import datetime
-import os
-import pathlib
-import shutil
-import socket
-import subprocess
-import time
-import unittest.mock
 
+from tests.compat.stored_mesh import StoredMesh
 from tests.fixtures.harness import run_jetway, time_limit, until
-from tests.fixtures.meshes.joined_mesh import JoinedMesh
 
-HERE = pathlib.Path(__file__).resolve().parent
-STORED = HERE / "4a35586/joined"
 CLOCK = datetime.datetime(2010, 1, 1, 14, tzinfo=datetime.timezone.utc)
 POLICIES = [
     ("db", "policy", "least-conn split=v2:100 breaker=errors:3,interval:10s,eject:30s,max_ejected:50%", "laptop"),
@@ -26,31 +17,12 @@ POLICIES = [
 
 
 @time_limit(180)
-class JoinedState(JoinedMesh):
-    def setUp(self):
-        if not shutil.which("faketime"):
-            self.skipTest("missing: faketime")
-        # The tokens contain the issuer's address. So test runs on one machine take turns.
-        turn = self.enterContext(socket.socket(socket.AF_UNIX))
-        until(lambda: turn.bind("\0jetway-joined-state") is None, 120, "the end of another run of this test")
-        super().setUp()
-        shutil.copytree(STORED, self.world.folder, dirs_exist_ok=True)
-        for path in [self.world.folder, *self.world.folder.rglob("*")]:
-            path.chmod(0o700 if path.is_dir() else 0o600)  # git doesn't keep the mode
-        library = subprocess.check_output(["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True).strip()
-        offset = f"{CLOCK.timestamp() - time.time():+.0f}"
-        clock = {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
-        self.enterContext(unittest.mock.patch.dict(os.environ, clock))
+class JoinedState(StoredMesh):
+    release, unix_seconds = "4a35586", CLOCK.timestamp()
 
     def decisions(self, router):
         rows = router.ask("decisions")["decisions"]
         return sorted((row["service"], row["kind"], row["value"], row["setAt"]) for row in rows)
-
-    def revoked(self, router):
-        return [row["machineId"] for row in router.ask("certificates")["revocations"]]
-
-    def join_with(self, token, folder, *arguments):
-        return self.join(folder, "--token-file", self.world.folder / f"{token}.token", *arguments)
 
     def test_the_deployment_files_are_valid_without_warnings(self):
         for machine in ("hub", "laptop"):
@@ -84,7 +56,7 @@ class JoinedState(JoinedMesh):
         lost = self.start("lost")
         until(lambda: "revoked" in lost.text() + hub.text().partition("router started")[2], 30, "the refusal")
         self.start("laptop")
-        self.is_whole("lost", deadline=30)
+        self.await_settled(30, without=["lost"])
         self.assertEqual(self.reached_by(lost), {"lost"})
         self.assertNotEqual(run_jetway("invite", "laptop", "--file", self.file("hub")).returncode, 0)
 
@@ -101,4 +73,4 @@ class JoinedState(JoinedMesh):
             self.start(machine)
         self.assertIn("has been used", self.join_with("fleet", "edge-3", "--machine", "edge-3").stderr)
         self.start("laptop")
-        self.is_whole(deadline=30)
+        self.await_settled(30)

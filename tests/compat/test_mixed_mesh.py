@@ -1,7 +1,7 @@
 """Today's routers in one mesh with those of earlier releases.
 
-A release is built from git, which takes minutes. So these tests run only with `scripts/test mixed-mesh`, or if the
-environment names its program: see releases.py.
+A release is built from git, which takes minutes. So these tests run only in the parts `mixed-mesh` and
+`older-releases`, or if the environment names its program: see tests/fixtures/releases.py.
 """
 
 import json
@@ -35,8 +35,7 @@ class WithRelease:
 
     @classmethod
     def setUpClass(cls):
-        if "JETWAY_BUILD_RELEASED" not in os.environ and not releases.named(cls.release):
-            raise unittest.SkipTest("builds a release: scripts/test mixed-mesh")
+        releases.skip_unless_wanted(cls.release)
         cls.released = releases.program(cls.release)
 
 
@@ -196,6 +195,10 @@ class WithEf14ef45(Line, TestCase):
     release = "ef14ef45"
 
 
+class WithFaf240de(Line, TestCase):
+    release = "faf240de"
+
+
 class Joined(WithRelease):
     """A mesh as users have it: made by `init` and `join`, with access rules and end-to-end encryption."""
 
@@ -224,7 +227,7 @@ class Joined(WithRelease):
         with self.program_of(machine):
             self.succeeds(self.join(machine, token))
         self.start(machine)
-        self.is_whole(deadline=30)
+        self.await_settled(30)
 
     def start(self, machine):
         text = self.file(machine).read_text()
@@ -340,7 +343,7 @@ class Joined(WithRelease):
             self.add_machine(machine)
         for machine in ("lost-old", "lost-new"):
             self.succeeds(self.jetway("hub", "revoke", machine, "--file", self.file("hub")))
-        self.is_whole("lost-old", "lost-new", deadline=30)
+        self.await_settled(30, without=["lost-old", "lost-new"])
         for machine in ("old", "new"):
             until(lambda at=machine: sorted(self.revoked(at)) == ["lost-new", "lost-old"], 30, "the revocations")
         self.stop("hub", "new")
@@ -355,7 +358,7 @@ class Joined(WithRelease):
         self.start("hub")
         self.succeeds(self.join("late", token))
         self.start("late")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
 
 
 class Joined4a35586(Joined):
@@ -365,14 +368,14 @@ class Joined4a35586(Joined):
         rule = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n")
         if self.is_hub_old:
             self.upgrade("hub")
-            self.is_whole(deadline=30)
+            self.await_settled(30)
         done = self.jetway("hub", "apply", rule, "--file", self.file("hub"))
         self.assertEqual(done.returncode, 7, done.stderr)
         self.assertIn("too old to obey", done.stderr)
         self.assertIn("Too old, and will get it after an upgrade: old\n", done.stdout)
         self.assertIn("old: it doesn't have mesh.yml with serial 1", self.jetway("hub", "doctor").stdout)
         self.upgrade("old")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         self.assertIn("Serial 1 is in force at 3 of 3",
                       self.succeeds(self.jetway("hub", "apply", rule, "--file", self.file("hub"))))
         self.world.serve(self.routers["old"], "db")
@@ -383,8 +386,8 @@ class Joined4a35586(Joined):
             self.routers["hub"].client(timeout=20).request("db", "hello")
 
 
-class JoinedEf14ef45(Joined):
-    release = "ef14ef45"
+class JoinedWithApply(Joined):
+    """The tests for 0.2.0 and later releases."""
 
     def apply(self, *arguments):
         return self.jetway("hub", "apply", *arguments, "--file", self.file("hub"))
@@ -400,9 +403,43 @@ class JoinedEf14ef45(Joined):
             with self.refuses("forbidden"):
                 self.routers["hub"].client(timeout=20).request(f"db-{server}", "hello")
         self.upgrade("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply("--rollback")))
         self.assertIn("call: [old]", self.jetway("old", "config", "--yaml").stdout)
+
+    def test_a_request_is_handed_over_to_the_upgraded_router(self):
+        worker = self.routers["new"].client("slow")
+        self.await_service("old", "slow")
+        program = "from jetway import blocking; print(blocking.Client(timeout=50).request('slow').data)"
+        library = releases.source(self.release) / "clients/python"
+        environment = {"JETWAY_SOCKET": str(self.routers["old"].socket), "PYTHONPATH": str(library)}
+        caller = self.world.process("caller", sys.executable, "-Bc", program, env=environment)
+        caller.wanted = True
+        job = worker.receive(timeout=30)
+        self.upgrade("old")
+        self.await_settled(30)
+        worker.reply(job, "done")
+        self.assertEqual((caller.wait(30), caller.text().splitlines()[-1]), (0, "done"))
+
+    def test_the_shared_file_and_the_members_outlive_the_upgrade(self):
+        def members():
+            return {row["machineId"] for row in json.loads(self.jetway("old", "members", "--json").stdout)["members"]}
+
+        text = "access: {db: {call: [new]}}\n"
+        self.succeeds(self.apply(self.world.write("mesh.yml", text)))
+        stored = self.file("old").parent / "state/old.members.json"
+        until(lambda: stored.exists() and members() == {"hub", "old", "new"}, 30, "the list of members")
+        self.stop("hub", "new")  # so that only its own files can tell it
+        before = members()
+        self.assertIn("hub", before)
+        self.upgrade("old")
+        self.assertEqual(self.succeeds(self.jetway("old", "config", "--yaml")), text)
+        self.assertEqual(members(), before)
+        self.assertNotIn("damaged", self.routers["old"].text())
+
+
+class JoinedEf14ef45(JoinedWithApply):
+    release = "ef14ef45"
 
     def test_an_old_router_obeys_the_rest_of_a_policy_with_outage_timeout_and_keeps_it_for_its_upgrade(self):
         self.world.serve(self.routers["new"], "work")
@@ -415,7 +452,7 @@ class JoinedEf14ef45(Joined):
 
     def test_an_old_router_obeys_the_rest_of_a_shared_policy_with_outage_timeout(self):
         self.upgrade("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         self.world.serve(self.routers["new"], "work")
         for machine in self.routers:
             self.await_service(machine, "work")
@@ -453,7 +490,7 @@ class JoinedEf14ef45(Joined):
 
     def test_an_old_router_keeps_a_pool_with_options_from_the_shared_file(self):
         self.upgrade("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         applied = self.apply(self.world.write("mesh.yml", POOL_WITH_OPTIONS))
         self.assertRegex(applied.stdout, r"\bold\b.*wait")
         self.assertEqual(applied.returncode, 7)
@@ -471,7 +508,7 @@ class JoinedEf14ef45(Joined):
 
     def test_a_large_file_needs_force_and_reaches_the_old_router_after_its_upgrade(self):
         self.upgrade("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         rules = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n" + "# padding\n" * 10_000)
         refused = self.apply(rules)
         self.assertEqual(refused.returncode, 3, refused.stderr)
@@ -482,42 +519,12 @@ class JoinedEf14ef45(Joined):
 
     def test_a_rule_with_a_role_needs_force_while_a_member_is_old(self):
         self.upgrade("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         rules = self.world.write("mesh.yml", "access: {db: {call: ['role:ci']}}\n")
         refused = self.apply(rules)
         self.assertEqual(refused.returncode, 3, refused.stderr)
         self.assertIn("These are too old: old", refused.stderr)
         self.assertIn("Not applied at old: it refuses all calls", self.apply(rules, "--force").stdout)
-
-    def test_a_request_is_handed_over_to_the_upgraded_router(self):
-        worker = self.routers["new"].client("slow")
-        self.await_service("old", "slow")
-        program = "from jetway import blocking; print(blocking.Client(timeout=50).request('slow').data)"
-        library = releases.source(self.release) / "clients/python"
-        environment = {"JETWAY_SOCKET": str(self.routers["old"].socket), "PYTHONPATH": str(library)}
-        caller = self.world.process("caller", sys.executable, "-Bc", program, env=environment)
-        caller.wanted = True
-        job = worker.receive(timeout=30)
-        self.upgrade("old")
-        self.is_whole(deadline=30)
-        worker.reply(job, "done")
-        self.assertEqual((caller.wait(30), caller.text().splitlines()[-1]), (0, "done"))
-
-    def test_the_shared_file_and_the_members_outlive_the_upgrade(self):
-        def members():
-            return {row["machineId"] for row in json.loads(self.jetway("old", "members", "--json").stdout)["members"]}
-
-        text = "access: {db: {call: [new]}}\n"
-        self.succeeds(self.apply(self.world.write("mesh.yml", text)))
-        stored = self.file("old").parent / "state/old.members.json"
-        until(lambda: stored.exists() and members() == {"hub", "old", "new"}, 30, "the list of members")
-        self.stop("hub", "new")  # so that only its own files can tell it
-        before = members()
-        self.assertIn("hub", before)
-        self.upgrade("old")
-        self.assertEqual(self.succeeds(self.jetway("old", "config", "--yaml")), text)
-        self.assertEqual(members(), before)
-        self.assertNotIn("damaged", self.routers["old"].text())
 
 
 class Joined4a35586AtAnOldIssuer(Joined4a35586, JoinedMesh):
@@ -534,3 +541,11 @@ class JoinedEf14ef45AtAnOldIssuer(JoinedEf14ef45, JoinedMesh):
 
 class JoinedEf14ef45AtANewIssuer(JoinedEf14ef45, JoinedMesh):
     is_hub_old = False
+
+
+class JoinedFaf240deAtAnOldIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "faf240de", True
+
+
+class JoinedFaf240deAtANewIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "faf240de", False

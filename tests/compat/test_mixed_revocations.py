@@ -25,7 +25,7 @@ class WithEf14ef45(WithRelease, RevokingMesh):
         self.add("stolen", "late")
         self.stop("late")
         self.assertIsNotNone(self.days_revoked("stolen"))
-        self.is_whole("stolen")
+        self.await_settled(without=["stolen"])
         self.set_lifetime("5s")
         self.join_and_revoke("job")
         until(lambda: (self.count("hub"), self.count("old")) == (1, 3), 60, "a horizon, which 0.2.0 counts too")
@@ -38,7 +38,7 @@ class WithEf14ef45(WithRelease, RevokingMesh):
         until(lambda: late.ask("status")["revocationHorizonUnixMs"] and self.count("late") == 1, 30, "the records")
 
         hub = self.start("hub")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         self.revoke("last", "--force")
         until(lambda: old.ask("status")["revocations"] == 4 and logged(hub, "machine revoked"))
         self.assertEqual(len(logged(hub, "machine revoked")), 1)

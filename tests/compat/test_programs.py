@@ -4,10 +4,9 @@ import os
 import pathlib
 import shutil
 import signal
-import subprocess
 import sys
 
-from tests.fixtures.harness import BINARY, ROOT, TestCase, free_addresses, time_limit, until
+from tests.fixtures.harness import BINARY, ROOT, TestCase, free_addresses, run_program, time_limit, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILD = BINARY.parents[1]
@@ -34,7 +33,7 @@ class Programs(TestCase):
         }
 
     def output(self, *command, folder=None):
-        done = subprocess.run(
+        done = run_program(
             list(map(str, command)),
             cwd=folder,
             env=self.environment,

@@ -26,10 +26,10 @@ class ReleasedTokens(WithRelease, IssuerMesh):
         row = self.tokens()["edge-*"]
         self.assertEqual((row["uses"], row["usesLeft"]), (None, 1))
         self.fails(self.at_issuer("tokens", "--cancel", row["id"], "--lock-out"), 7, "NOT locked out: edge-1.")
-        self.is_whole("edge-2", deadline=30)
+        self.await_settled(30, without=["edge-2"])
         self.stop("edge-1", "edge-2")
         self.start("edge-1")
-        self.is_whole(deadline=30)
+        self.await_settled(30)
         self.succeeds(self.at_issuer("roles", "edge-1", "--add", "edge"))
         self.assertEqual(self.claims("edge-1"), ["role:edge"])
 

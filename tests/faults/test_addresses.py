@@ -36,12 +36,12 @@ class Addresses(TestCase):
     def test_a_seed_that_refuses_at_once_is_no_warning_if_another_answers(self):
         self.network.public("app")
         self.mesh.join("app")
-        self.mesh.await_whole()  # `doctor` would report a handshake that the restart cuts off
+        self.mesh.await_settled()  # `doctor` would report a handshake that the restart cuts off
         file = self.mesh.file("app")
         file.write_text(file.read_text().replace("seeds: [", 'seeds: ["203.0.113.1:9001", '))
         self.restart("app")
-        self.mesh.await_whole()
-        self.assertNotIn("a seed doesn't answer", self.mesh.jetway("app", "doctor"))
+        self.mesh.await_settled()
+        self.assertNotIn("a seed doesn't answer", self.mesh.output("app", "doctor"))
 
     def is_second_anchor(self, port, settings=""):
         for site in "cloud", "home":
@@ -57,7 +57,7 @@ class Addresses(TestCase):
         self.mesh.routers.pop("hub").kill()
         for machine in "second", "app":
             self.restart(machine)
-            self.mesh.await_whole()
+            self.mesh.await_settled()
 
     def test_a_machine_behind_a_forwarded_port_replaces_the_hub(self):
         self.is_second_anchor(9001)

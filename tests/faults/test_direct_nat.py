@@ -24,7 +24,7 @@ class ThroughNat(TestCase):
             mesh.network.site(site, kind, delay)
             mesh.network.behind(machine, site)
             mesh.join(machine, settings=settings)
-        mesh.await_whole()
+        mesh.await_settled()
         return mesh.routers["app"]
 
     def becomes_direct(self, app, deadline=30):
@@ -36,8 +36,8 @@ class ThroughNat(TestCase):
         with Requests(app, "echo@store") as requests:
             until(lambda: why in path(app, "store")["why"], 30, "a failed attempt")
         self.assertEqual(requests.failures, [])
-        self.assertIn(why, self.mesh.jetway("app", "explain", "echo@store"))
-        self.assertNotRegex(self.mesh.jetway("app", "doctor"), "(?m)^(error|warning)")
+        self.assertIn(why, self.mesh.output("app", "explain", "echo@store"))
+        self.assertNotRegex(self.mesh.output("app", "doctor"), "(?m)^(error|warning)")
 
     def test_nats_that_drop_unasked_packets(self):
         self.becomes_direct(self.two_sites("drop", "drop"))
@@ -56,7 +56,7 @@ class ThroughNat(TestCase):
         file.write_text(file.read_text().replace('listen: "[::]:9001"', "listen: []"))
         self.assertIsNone(self.mesh.routers["store"].end())
         self.mesh.start("store")
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         self.stays_relayed(app, "store can't open a NAT: it has no listener with TLS")
 
     def test_the_instance_in_the_same_office_is_nearest(self):
@@ -79,7 +79,7 @@ class ThroughNat(TestCase):
         network = self.mesh.network
         server = in_namespace(network.namespace("store"), lambda: socket.create_server(("127.0.0.1", 7000)))
         self.addCleanup(server.close)
-        self.mesh.jetway("store", "register", "sink", "tcp://127.0.0.1:7000")
+        self.mesh.output("store", "register", "sink", "tcp://127.0.0.1:7000")
         until(lambda: app.ask("lookup", service="sink")["instances"])
         self.world.process("forward", *network.inside("app"), BINARY, "forward", 7001, "sink", "--socket", app.socket)
         client = self.enterContext(until(lambda: in_namespace(

@@ -11,10 +11,12 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
 
+from tests.fixtures.etc import with_etc
 from tests.fixtures.harness import Netns, TestCase, time_limit, until
 from tests.fixtures.programs.packages import unpack
 
@@ -39,20 +41,19 @@ class Bridge:
             self._ip("netns", "add", name)
             commands += [f"link add v{number} type veth peer name eth0 netns {name}",
                          f"link set v{number} master br0 up"]
-            folder = pathlib.Path("/etc/netns") / name
-            folder.mkdir(parents=True)
-            (folder / "hosts").write_text("".join(f"10.77.0.{seed} mesh.example\n" for seed in range(1, seeds + 1)))
+        self.etc = pathlib.Path(tempfile.mkdtemp(prefix="jetway-etc-"))
+        (self.etc / "hosts").write_text("".join(f"10.77.0.{seed} mesh.example\n" for seed in range(1, seeds + 1)))
         self._batch(self.hub, commands)
         for number, name in enumerate(self.names, 1):
             self._batch(name, ["link set lo up", f"addr add 10.77.0.{number}/16 dev eth0", "link set eth0 up"])
 
     def inside(self, machine):
-        return ["ip", "netns", "exec", self.names[int(machine[1:]) - 1]]
+        return ["ip", "netns", "exec", self.names[int(machine[1:]) - 1], *with_etc(self.etc)]
 
     def close(self):
         for name in [self.hub, *self.names]:
             subprocess.run(["ip", "netns", "del", name], capture_output=True, check=False)
-            shutil.rmtree(pathlib.Path("/etc/netns") / name, ignore_errors=True)
+        shutil.rmtree(self.etc, ignore_errors=True)
 
     @staticmethod
     def _ip(*command):

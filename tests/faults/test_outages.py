@@ -39,7 +39,7 @@ class Outages(TestCase):
         server = self.world.process("postgres", *self.network.inside(machine), *AS_POSTGRES, POSTGRES / "postgres",
                                     "-D", data, "-k", data, "-h", "127.0.0.1", "-c", "fsync=off")
         until(lambda: "ready to accept" in server.text(), 30)
-        self.mesh.jetway(machine, "register", "db", "tcp://127.0.0.1:5432")
+        self.mesh.output(machine, "register", "db", "tcp://127.0.0.1:5432")
 
     def by_name(self, program, *arguments):
         """The command for a PostgreSQL client at `app`, which asks that machine's router for the name."""
@@ -64,7 +64,7 @@ class Outages(TestCase):
         app = self.join_behind_nat("app", settings='names: {listen: "127.0.0.1:53", domain: mesh.internal}\n')
         self.needs_doors(app)
         store, laptop = self.join_behind_nat("store"), self.join_behind_nat("laptop")
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         self.serve_postgres("store")
         with Requests(app, "echo@store"), Requests(laptop, "echo@store"):
             until(lambda: path(app, "store")["state"] == path(laptop, "store")["state"] == "direct", 40, "direct links")
@@ -87,11 +87,11 @@ class Outages(TestCase):
         until(lambda: app.ask("status")["machines"] == 3, 30, "a mesh without the hub")
         self.world.serve(store, "late")
         self.assertEqual(until(lambda: app.client().request("late", "hello").data), "hello")
-        self.assertIn("last path", self.mesh.jetway("app", "neighbours"))
-        self.assertIn("2 links", self.mesh.jetway("app", "plan", "live"))
+        self.assertIn("last path", self.mesh.output("app", "neighbours"))
+        self.assertIn("2 links", self.mesh.output("app", "plan", "live"))
 
         self.mesh.start("hub")
-        self.mesh.jetway("hub", "revoke", "laptop", "--file", self.mesh.file("hub"))
+        self.mesh.output("hub", "revoke", "laptop", "--file", self.mesh.file("hub"))
         self.assertEqual(laptop.client().request("late", "hello").data, "hello")
         self.network.unblock("hub")
         back_at = time.monotonic()
@@ -101,11 +101,11 @@ class Outages(TestCase):
     def test_doctor_says_that_machines_which_relay_nothing_depend_on_the_hub(self):
         for machine in "app", "store":
             self.join_behind_nat(machine, "--no-relay")
-        until(lambda: "only through this machine: (app) (store)" in self.mesh.jetway("hub", "doctor"), every=0.5)
+        until(lambda: "only through this machine: (app) (store)" in self.mesh.output("hub", "doctor"), every=0.5)
 
     def test_a_large_message_crosses_a_link_that_drops_large_packets_and_doctor_names_it(self):
         device = self.join_behind_nat("device")
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         self.network.run("device-nat", "nft", "--file", "-", input="""table ip hole {
             chain arriving { type filter hook prerouting priority -300; iifname wan ip length > 1300 drop; }
         }""")
@@ -114,7 +114,7 @@ class Outages(TestCase):
 
     def test_keepalives_find_a_connection_that_the_nat_has_forgotten(self):
         device = self.join_behind_nat("device", "--no-relay")
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         until(lambda: device.ask("neighbours")["neighbours"][0]["lastHeardMs"] > 12_000, 40,
               "a link that keepalives alone watch", every=0.2)
         self.network.forget_connections("device-nat")

@@ -5,6 +5,7 @@ import subprocess
 import unittest
 
 import yaml
+from tests.fixtures.harness import ROOT
 from tests.kubernetes.images import BINARY, run
 from tests.kubernetes.kube import CHART, Object, tools
 
@@ -23,6 +24,11 @@ class Chart(unittest.TestCase):
     def test_it_has_the_version_of_the_program(self) -> None:
         chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
         self.assertEqual(chart["appVersion"], run([BINARY, "--version"]).stdout.split()[1])
+
+    def test_the_values_of_0_3_0_are_still_the_defaults(self) -> None:
+        released = yaml.safe_load((ROOT / "tests/compat/faf240de/values.yaml").read_text())
+        del released["image"]
+        self.assertEqual(self.objects(**released), self.objects())
 
     def test_values_stay_text(self) -> None:
         text = 'a"\n---\nkind: {{ .Chart }} # $(HOME)'

@@ -47,8 +47,8 @@ class Looking(OneRouter):
         self.unix.chmod(0o777)
         # That user may not be allowed to read this checkout.
         library = self.world.folder / "library"
-        shutil.copytree(ROOT / "tests/fixtures", library / "tests/fixtures",
-                        ignore=shutil.ignore_patterns("__pycache__"))
+        for part in ("tests/fixtures", "tests/runner"):
+            shutil.copytree(ROOT / part, library / part, ignore=shutil.ignore_patterns("__pycache__"))
         script = f"""
 from tests.fixtures.ninep.raw9p import Client, Refused
 client = Client.at("{self.unix}")

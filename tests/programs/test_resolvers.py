@@ -16,9 +16,6 @@ machines:
     names: {{listen: ["127.0.0.1:{port}"], upstream: ["192.0.2.1:53"]}}
     services: [{{name: db, address: "tcp://127.0.0.1:7930"}}]
 """
-# As under the packaged unit. A router with root's rights would leave its record of resolv.conf in the host's /etc.
-READ_ONLY_ETC = ["unshare", "--mount", "sh", "-ec",
-                 'mount --rbind /etc /etc; mount -o remount,bind,ro /etc; exec "$@"', "sh"]
 
 # Each command prints the address of `db`.
 CLIENTS = {
@@ -50,14 +47,12 @@ class Resolvers(TestCase):
             self.skipTest(WHY_NOT)
         self.net = Netns({"a": "10.0.0.1", "b": "10.0.0.2"}, [("a", "b")])
         self.addCleanup(self.net.close)
-        self.etc = pathlib.Path("/etc/netns") / self.net.names["a"]  # `ip netns exec` shows these files in /etc
-        self.etc.mkdir(parents=True)
-        self.addCleanup(shutil.rmtree, self.etc)
+        self.etc = self.net.own_etc("a")
         super().setUp()
 
     def start(self, port):
         self.file = self.world.write("names.yml", MACHINE.format(port=port))
-        router = self.world.router(self.file, "a", net=self.net, wrapper=READ_ONLY_ETC).ready()
+        router = self.world.router(self.file, "a", net=self.net).ready()
         self.needs_doors(router)
         return until(lambda: self.say(f"dig +short -p {port} @127.0.0.1 db.mesh.internal"), what="an address for `db`")
 
@@ -102,7 +97,7 @@ machines:
         web = self.world.process("web", *self.net.inside("a"), "/usr/bin/python3", "-m", "http.server", "8000", "--bind",
                                  "127.0.0.1", "--directory", self.world.folder)
         web.expected = (-15,)
-        router = self.world.router(self.file, "a", net=self.net, wrapper=READ_ONLY_ETC).ready()
+        router = self.world.router(self.file, "a", net=self.net).ready()
         self.needs_doors(router)
         self.say("ip route add 10.99.0.0/16 via 10.0.0.1 dev jw10", "b")
         until(lambda: self.say("dig +short @10.0.0.1 web.mesh.internal", "b").startswith("10.99."), what="an address")

@@ -12,7 +12,7 @@ import string
 import subprocess
 import unittest
 
-from tests.fixtures.harness import free_addresses, run_jetway
+from tests.fixtures.harness import free_addresses, run_jetway, run_program
 from tests.fixtures.meshes.square import BINARY, SLOW, TestCase, time_limit, until
 
 try:
@@ -91,7 +91,7 @@ class Sites(TestCase):
                                                       {"host": "*.shop.example", "to": "mesh:web"}])
         until(lambda: self.get(Host="www.shop.example") == "shop")
         for host, name in (("blog.example", "blog"), ("www.shop.example", "shop")):
-            page = subprocess.run(
+            page = run_program(
                 ["chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
                  "--disable-component-update", "--disable-dev-shm-usage", "--no-proxy-server",
                  f"--host-resolver-rules=MAP *.example {self.host}, MAP * ~NOTFOUND", "--dump-dom",

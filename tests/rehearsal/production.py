@@ -12,7 +12,7 @@ from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
 from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
-RELEASE = "ef14ef45"
+RELEASE = "faf240de"
 AGENTS = ["agent@1", "agent@2"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}

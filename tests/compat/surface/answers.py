@@ -6,7 +6,8 @@ import re
 import shlex
 import urllib.parse
 
-from tests.fixtures.harness import JetwayError, until
+from tests.fixtures.harness import JetwayError, free_address, until
+from tests.fixtures.mesh import Mesh
 
 from .facts import NULL
 
@@ -181,6 +182,19 @@ def pool_facts(mesh):
         caller.send("pooled", "job", reply_to="silent@b", id=number)
     worker.receive()
     yield "jetway pools --json", fields(*json_values(mesh.jetway("pools", "--json").stdout))
+    yield "jetway pools --jobs --json", fields(*json_values(mesh.jetway("pools", "--jobs", "--json").stdout))
+
+
+def issuer_facts(world):
+    joined = Mesh(world)
+    joined.init()
+    joined.start("hub")
+    joined.invite("gpu-*", "--role", "gpu", "--ephemeral", "--uses", 2)
+    token = joined.invite("ci", "--role", "ci")
+    joined.output("ci", "join", token, "--file", joined.file("ci"), "--listen", free_address())
+    for command in ("tokens", "roles ci"):
+        printed = joined.output("hub", *command.split(), "--json", "--file", joined.file("hub"))
+        yield f"jetway {command} --json", fields(*json_values(printed))
 
 
 def json_facts(mesh):
@@ -191,6 +205,7 @@ def json_facts(mesh):
     number = mesh.a.ask("lookup", service="web")["instances"][0]["instance"]
     yield "GET /metrics/SERVICE", {"status": str(mesh.http(f"GET /metrics/web?at=a&instance={number}").status)}
     yield from pool_facts(mesh)
+    yield from issuer_facts(mesh.world)
 
 
 def metric_facts(mesh):

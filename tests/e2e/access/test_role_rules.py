@@ -17,7 +17,7 @@ class RoleRules(AppliedMesh):
             token = self.invite(machine, *(word for role in roles for word in ("--role", role)))
             self.succeeds(self.join(machine, token))
             self.start(machine)
-        self.is_whole()
+        self.await_settled()
 
     def change_roles(self, machine, *options):
         self.succeeds(self.at("hub", "roles", machine, *options, "--file", self.file("hub")))
@@ -38,7 +38,7 @@ class RoleRules(AppliedMesh):
 
     def test_the_first_rule_with_a_role_needs_the_version_of_every_member(self):
         self.stop("app")
-        self.is_whole()
+        self.await_settled()
         done = self.apply(RULES)
         self.assertEqual((done.returncode, self.state("hub")["serial"]), (3, 0))
         self.assertIn("can't be asked for their version: app", done.stderr)

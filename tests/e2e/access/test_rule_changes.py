@@ -100,7 +100,7 @@ class Histories(AppliedMesh):
         self.stop(*machines)
         for machine in machines:
             self.start(machine)
-        self.is_whole(deadline=20)
+        self.await_settled(20)
         self.check(f"restart {machines}")
 
     @time_limit(120)

@@ -24,10 +24,10 @@ class Applying(AppliedMesh):
 
     def test_a_rule_holds_everywhere_also_at_machines_that_come_later(self):
         self.mesh_with_db("laptop")
-        self.is_fully_linked()
+        self.await_settled(fully_linked=True)
         self.have_stored_addresses("store", "app", "laptop")
         self.stop("laptop")
-        self.is_whole()
+        self.await_settled()
         said = self.succeeds(self.apply(RULE))
         self.assertIn("+ access: db: {call: [app], offer: [store]}", said)
         self.assertIn("hub, laptop, store may no longer call db", said)
@@ -219,7 +219,7 @@ class TheIssuerChanges(AppliedMesh):
         shutil.rmtree(self.certs("hub").parent)
         shutil.copytree(backup, self.certs("hub"))
         self.start("hub")
-        self.is_whole()
+        self.await_settled()
         self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply(RULE)))
         self.only_app_calls_db()
 
@@ -257,7 +257,7 @@ machines:
   app: {{terminals: [{{name: to-store, type: network, address: "{self.free_address()}"}}]}}
 """)
         jetway_certs(file, self.world.folder / "certs")
-        self.routers = {machine: self.world.router(file, machine).ready() for machine in ("store", "app")}
+        self.routers.update({machine: self.world.router(file, machine).ready() for machine in ("store", "app")})
         self.serve("store", "db")
         mesh_file = self.world.write("mesh.yml", RULE)
         self.succeeds(self.at("app", "apply", mesh_file, "--certs", self.world.folder / "certs"))

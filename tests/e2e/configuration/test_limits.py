@@ -48,7 +48,7 @@ class Limits(AppliedMesh):
         text = self.file("app").read_text()
         self.file("app").write_text(text.replace("security:\n", "security:\n  end_to_end: true\n"))
         self.start("app")
-        self.is_whole()
+        self.await_settled()
         said = self.succeeds(self.apply(RULE, "--timeout", "2s"))
         self.assertIn("Not confirmed at app, which is reachable", said)
         self.assertNotIn("Offline", said)

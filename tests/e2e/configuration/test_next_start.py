@@ -31,7 +31,7 @@ class NextStart(JoinedMesh):
         self.stop("store")
         self.file("store").write_text(own)
         store = self.routers["store"] = self.world.router(self.file("store"), "store", names_machine=False).ready()
-        self.is_whole()
+        self.await_settled()
         self.file("store").write_text(own.replace('machine: "store"', 'machine: "hub"'))
         self.reload("store")
         warning = "after a restart it would be hub"
@@ -101,7 +101,7 @@ class ReadOnlyFolder(JoinedMesh):
         self.file("store").write_text(self.file("store").read_text().replace("state: state\n", ""))
 
     def revoke_and_stop_the_others(self):
-        self.is_whole()
+        self.await_settled()
         self.succeeds(run_jetway("revoke", "laptop", "--file", self.file("hub"), socket=self.routers["hub"].socket))
         until(lambda: self.routers["store"].ask("status")["revocations"] == 1)
         self.stop("hub", "laptop")

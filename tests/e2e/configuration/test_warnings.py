@@ -15,7 +15,7 @@ class Warnings(AppliedMesh):
         self.hub = self.init()
         self.succeeds(self.join("app", self.invite("app", "--role", "ci", "--role", "data")))
         self.start("app")
-        self.is_whole()
+        self.await_settled()
 
     def stderr_in_terminal(self, machine, *arguments):
         screen, terminal = (self.enterContext(open(end, "r+b", buffering=0)) for end in os.openpty())

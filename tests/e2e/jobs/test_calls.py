@@ -93,8 +93,8 @@ class Streams(Calls):
 
     @needs_topology
     @time_limit(600)
-    def test_2_gib_survive_the_death_of_a_relay_in_bounded_memory(self):
-        size = (64 if SANITIZED else 2048) * MIB
+    def test_a_large_call_survives_the_death_of_a_relay_in_bounded_memory(self):
+        size = (64 if SANITIZED else 2048 if os.environ.get("JETWAY_LONG") else 256) * MIB
         server = self.serve("mirror", "cat")
         self.pass_through(server, size, kills_relay=True)
 

@@ -76,7 +76,7 @@ class Farm(RelayedTestCase):
                                  (self.mesh.restart, "relay")):
             self.await_all_busy()
             upgrade(machine)
-            self.mesh.await_whole()
+            self.mesh.await_settled()
         count = len(self.jobs)
         until(lambda: len(self.jobs) >= count + 6, DEADLINE, "jobs after the last restart")
         self.stopping.set()

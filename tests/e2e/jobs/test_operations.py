@@ -178,7 +178,7 @@ class Trial:
     def drain(self):
         self.hold_while_stopping([self.mesh.spawn("worker", "drain", "--all", "--timeout", "5m")])
         self.restart("worker", while_away=lambda: self.send("away"))
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         self.send_to_nobody("away")
         done = self.mesh.jetway("worker", "undrain", "all")
         assert done.returncode == 0, done.stderr

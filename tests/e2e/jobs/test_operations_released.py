@@ -1,6 +1,5 @@
-"""The faults of job_faults.py with the clients and the routers of a release whose routers owned no jobs."""
+"""The faults of job_faults.py with the clients and the routers of earlier releases."""
 
-import os
 import pathlib
 import shutil
 import subprocess
@@ -15,7 +14,8 @@ from tests.fixtures.jobs.job_faults import (
 )
 from tests.fixtures.meshes.pool_mesh import JOB_PROGRAMS, PATIENCE, PythonClients
 
-RELEASE = "ef14ef45"
+RELEASE = "ef14ef45"  # its routers owned no jobs
+LAST_RELEASE = "faf240de"
 
 
 class OlderPython(PythonClients):
@@ -66,14 +66,28 @@ class NoFault(Fault):
         self.go_on()
 
 
-def older(machine):
-    return {machine: releases.program(RELEASE)}
+def older(machine, release=RELEASE):
+    return {machine: releases.program(release)}
 
 
-@unittest.skipUnless("JETWAY_BUILD_RELEASED" in os.environ or releases.named(RELEASE),
-                     "builds a release: scripts/test mixed-mesh")
+@time_limit(900)
+class LastRelease(FaultTestCase):
+    @classmethod
+    def setUpClass(cls):
+        releases.skip_unless_wanted(LAST_RELEASE)
+
+    def test_jobs_survive_their_worker_with_its_router_in_each_role(self):
+        clients = PythonClients(releases.source(LAST_RELEASE))
+        self.cross([WorkerKill(clients=clients, programs=older(machine, LAST_RELEASE))
+                    for machine in ("hub", "caller", "worker", "receiver")])
+
+
 @time_limit(900)
 class Released(FaultTestCase):
+    @classmethod
+    def setUpClass(cls):
+        releases.skip_unless_wanted(RELEASE)
+
     def older_clients(self):
         return OlderPython(), OlderJavaScript(self.enterContext(tempfile.TemporaryDirectory())), OlderServe()
 

@@ -66,7 +66,7 @@ class Drain(Stopping):
         self.assertNotIn("you can stop it", self.succeeds(done))
         self.assertRegex(done.stderr, "warning: relay is the only relay between (caller and worker|worker and caller)")
         self.succeeds(self.mesh.jetway("relay", "undrain", "all"))
-        self.mesh.await_whole()
+        self.mesh.await_settled()
         done = self.drain("--all")
         self.assertIn("you can stop it", self.succeeds(done))
         self.assertNotIn("warning", done.stderr)

@@ -20,7 +20,7 @@ class DirectLinks(AppliedMesh):
             self.succeeds(self.join(machine, self.invite(machine), "--no-relay"))
             self.file(machine).write_text(self.file(machine).read_text() + settings.get(machine, ""))
             self.start(machine)
-        self.is_whole()
+        self.await_settled()
         return self.routers["app"], self.routers["store"]
 
     def is_direct(self, one="app", other="store"):
@@ -128,7 +128,7 @@ class DirectLinks(AppliedMesh):
                 self.is_direct()
                 self.stop(machine)
                 self.start(machine)
-                self.is_whole()
+                self.await_settled()
                 self.is_direct()
                 self.hub_is_left_out(requests)
         self.assertEqual(requests.failures, [])
@@ -155,7 +155,7 @@ class DirectLinks(AppliedMesh):
             self.assertEqual([way for way in ways if way["neighbour"] == "app" != way["machineId"]], [], machine)
         self.is_whole_beside_hub()
         self.routers.pop("hub").kill()
-        self.is_whole(deadline=20)
+        self.await_settled(20)
         self.assertLessEqual(len(links()), 2)
         plan = json.loads(self.at("app", "plan", "live", "--json").stdout)
         self.assertEqual(len(plan["machines"]), 4)

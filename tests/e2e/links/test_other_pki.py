@@ -46,7 +46,7 @@ class OtherPki(TestCase):
         until(lambda: any(row["state"] == "up" for row in a.ask("neighbours")["neighbours"]), what="a link")
 
     def assert_logged(self, *texts):
-        b, a = self.world.routers(self.file, "ba")
+        b, a = self.world.routers(self.file, "ba", settles=False)
         until(lambda: all(text in a.text() + b.text() for text in texts), what=str(texts))
 
     def assert_invalid(self, text):

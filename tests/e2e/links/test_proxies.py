@@ -10,7 +10,7 @@ import socket
 import unittest
 
 from tests.fixtures.certificates import jetway_certs, self_signed
-from tests.fixtures.harness import TestCase, free_addresses, until
+from tests.fixtures.harness import TestCase, await_settled, free_addresses, until
 
 HIDDEN = "b.onion"  # only the proxy knows it, and no DNS server is asked (RFC 7686)
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
@@ -34,11 +34,11 @@ class TwoMachines(TestCase):
 
     def start(self, **variables):
         environment = {name: "" for name in os.environ if name.lower().endswith("_proxy")}
-        self.b, self.a = self.world.routers(self.file, "ba", env={**environment, **variables})
+        self.b, self.a = self.world.routers(self.file, "ba", settles=False, env={**environment, **variables})
 
     def assert_linked(self):
         self.world.serve(self.b, "mirror")
-        until(lambda: self.a.ways("mirror"), 20, "a route")
+        await_settled([self.a, self.b])
         data = os.urandom(1 << 20)
         self.assertTrue(self.a.client().request("mirror", data).data == data)
         until(lambda: self.a.ask("neighbours")["neighbours"][0]["streams"] == "up", 20, "the second connection")

@@ -236,7 +236,7 @@ class Faults(Tls):
         file = self.deployment(links=[(dialler, listener)])
         jetway_certs(file, self.certs)
         spoil()
-        a, b = self.world.routers(file, ["machine-a", "machine-b"])
+        a, b = self.world.routers(file, ["machine-a", "machine-b"], settles=False)
         self.assertFalse(events(a, "link up"))
         return a, b
 

@@ -182,7 +182,7 @@ class Renewal(JoinedMesh):
             self.succeeds(self.join(name, self.invite(name)))
             self.file(name).write_text(self.file(name).read_text() + "access: {vault: {}}\n")
             self.start(name)
-        self.is_whole()
+        self.await_settled()
         self.world.serve(self.routers["two"], "open", "vault")
         until(lambda: self.routers["one"].ask("lookup", service="vault")["instances"])
         client, done, answers = self.routers["one"].client(), threading.Event(), []
@@ -208,7 +208,7 @@ class Renewal(JoinedMesh):
         self.assertEqual(set(answers), {1})
         self.stop("one")
         self.start("one")
-        self.is_whole()
+        self.await_settled()
 
     @time_limit(120)
     def test_without_the_issuer_the_mesh_works_and_doctor_warns_and_an_expired_machine_joins_again(self):
@@ -229,7 +229,7 @@ class Renewal(JoinedMesh):
         self.assertIn("Kept", self.succeeds(self.join("one", token)))
         self.assertEqual(self.file("one").read_text(), before)
         self.start("one")
-        self.is_whole()
+        self.await_settled()
 
     def test_the_ca_is_replaced_as_the_manual_says(self):
         self.init()

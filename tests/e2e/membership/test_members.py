@@ -21,17 +21,17 @@ class Members(AppliedMesh):
 
     def test_a_sleeping_laptop_is_a_note_and_a_lost_service_is_an_error(self):
         self.mesh_with_db("laptop")
-        self.is_fully_linked()  # `doctor` would report a handshake that the sleep cuts off
+        self.await_settled(fully_linked=True)  # `doctor` would report a handshake that the sleep cuts off
         laptop = self.routers.pop("laptop")
         laptop.signal(signal.SIGSTOP)
         self.addCleanup(laptop.signal, signal.SIGCONT)
         self.at("app", "doctor", "--timeout", "1s")  # its unanswered questions are no finding later
-        self.is_whole(deadline=40)
+        self.await_settled(40)
         code, findings = self.findings("app")
         self.assertEqual((code, [finding[:2] for finding in findings if finding[1] == "laptop"]),
                          (0, [("note", "laptop")]), findings)
         self.stop("store")
-        self.is_whole()
+        self.await_settled()
         code, findings = self.findings("app")
         self.assertEqual((code, findings[0][:2]), (1, ("error", "store")), findings)
         self.assertIn("These services went with it: db", findings[0][2])
@@ -51,7 +51,7 @@ class Members(AppliedMesh):
 
     def test_a_revoked_machine_that_meets_an_uninformed_member_has_not_joined_again(self):
         self.mesh_with_db("stolen")
-        self.is_fully_linked()
+        self.await_settled(fully_linked=True)
         self.have_stored_addresses("store", "app", "stolen")
         self.stop("app", "stolen")
         self.succeeds(self.at("hub", "revoke", "stolen", "--file", self.file("hub")))
@@ -60,7 +60,7 @@ class Members(AppliedMesh):
         until(lambda: time.time() > revocation["issuedUntilUnixMs"] / 1000 + 2)
         self.start("app")
         self.start("stolen")
-        self.is_whole()
+        self.await_settled()
         self.start("store")
         for machine in ("app", "store"):
             until(lambda machine=machine: self.routers[machine].ask("graph")["revoked"] == ["stolen"])
@@ -72,13 +72,13 @@ class Members(AppliedMesh):
         members = ("store", "app", "laptop")
         self.is_whole_beside_hub()
         self.routers.pop("hub").kill()
-        self.is_whole()
+        self.await_settled()
         self.have_stored_addresses(*members)
         for machine in members:
             self.routers.pop(machine).kill()
         for machine in members:
             self.start(machine)
-        self.is_whole()
+        self.await_settled()
 
     def test_plan_and_prove_take_the_running_mesh(self):
         self.mesh_with_db()

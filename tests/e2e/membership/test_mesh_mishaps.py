@@ -61,14 +61,14 @@ class Mishaps(IssuerMesh):
             self.file(machine).write_text(re.sub(r"seeds: .*\n", "", self.file(machine).read_text()))
             self.reload(machine)
             until(lambda router=router: logged(router, "no seeds"))
-        self.is_whole()
+        self.await_settled()
         self.succeeds(self.at("one", "request", "echo@two", "1"))
 
     def test_the_log_names_its_router_and_why_a_link_was_dropped(self) -> None:
         hub = self.init()
         self.succeeds(self.join("one", self.invite("one"), "--no-relay"))
         self.start("one")
-        self.is_whole()
+        self.await_settled()
         self.assertEqual([(line["router"], line["machine"]) for line in logged(hub, "machine joined")],
                          [("hub", "one")])
         self.file("one").write_text(re.sub(r"seeds: .*", "unknown_neighbours: refuse", self.file("one").read_text()))
@@ -90,10 +90,10 @@ class Files(TestCase):
     @unittest.skipIf(why_no_sites(), why_no_sites())
     def test_a_second_router_on_a_host_needs_no_edit(self) -> None:
         mesh = SiteMesh(self.world)
-        token = mesh.jetway("hub", "invite", "second", "--file", mesh.file("hub")).split()[-1]
-        mesh.jetway("hub", "join", token, "--listen", "0.0.0.0:9002", "--file", mesh.file("second"))
+        token = mesh.output("hub", "invite", "second", "--file", mesh.file("hub")).split()[-1]
+        mesh.output("hub", "join", token, "--listen", "0.0.0.0:9002", "--file", mesh.file("second"))
         second = self.world.router(mesh.file("second"), "second", wrapper=mesh.network.inside("hub")).ready(30)
         mesh.routers["second"] = second
-        mesh.await_whole()
-        self.assertNotIn("metrics", mesh.jetway("hub", "doctor"))
+        mesh.await_settled()
+        self.assertNotIn("metrics", mesh.output("hub", "doctor"))
         self.assertEqual([line["level"] for line in logged(second, "no metrics")], ["info"])

@@ -74,7 +74,7 @@ class Expiry(RevokingMesh):
         name = next(self.certs("worker").glob("w-*.pem")).stem
         self.file("worker").parent.rename(self.file(name).parent)
         self.start(name)
-        self.is_whole()
+        self.await_settled()
         self.assertTrue(8 < self.days_revoked(name) < 10)
         until(lambda: self.reached_by(hub) == {"hub"})
 

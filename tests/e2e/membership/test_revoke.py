@@ -71,7 +71,7 @@ class InAJoinedMesh(JoinedMesh):
         until(lambda: one.ask("lookup", service="db")["instances"])
         self.stop("asleep")
         self.succeeds(self.revoke("stolen"))
-        self.is_whole("stolen")
+        self.await_settled(without=["stolen"])
         self.assertEqual(one.ask("lookup", service="db")["instances"], [])
         self.assertEqual({row["machineId"]: row["state"] for row in ask_json("members", socket=one.socket)["members"]},
                          {"hub": "up", "one": "up", "asleep": "unreachable", "stolen": "revoked"})
@@ -85,9 +85,9 @@ class InAJoinedMesh(JoinedMesh):
             self.file(name).write_text(self.file(name).read_text().replace("seeds: [", f"seeds: [{listen(seed)}, "))
         self.start("asleep")
         self.start("stolen")
-        self.is_whole()
+        self.await_settled()
         self.start("one")
-        self.is_whole("stolen")
+        self.await_settled(without=["stolen"])
 
         self.stop("asleep", "one", "stolen")
         for name in ("asleep", "stolen"):
@@ -106,7 +106,7 @@ class InAJoinedMesh(JoinedMesh):
         self.stop("laptop")
         thief = self.world.router(self.file("thief"), "laptop").ready()
         until(lambda: was_refused(thief))
-        self.is_whole()
+        self.await_settled()
 
     def test_mistakes_are_refused(self):
         hub = self.init()

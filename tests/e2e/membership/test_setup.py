@@ -117,8 +117,8 @@ machines:
   b: {{listen: [], terminals: [{{name: to-a, type: network, address: "{address}"}}]}}
 """)
         jetway_certs(file, self.world.folder / "certs")
-        self.routers = {name: self.world.router(file, name).ready() for name in "ab"}
-        self.is_whole()
+        self.routers.update({name: self.world.router(file, name).ready() for name in "ab"})
+        self.await_settled()
         done = run_jetway("revoke", "b", "--certs", self.world.folder / "certs", "--timeout", "1s",
                           socket=self.routers["a"].socket)
         self.assertEqual((done.returncode, done.stdout), (1, ""), done.stderr)
@@ -182,7 +182,7 @@ class Files(JoinedMesh):
                 for path in self.certs(name).iterdir():
                     path.write_bytes(save(path.read_text()))
                 self.start(name)
-                self.is_whole()
+                self.await_settled()
         ca = self.certs("hub") / "ca.pem"
         ca.write_bytes(SAVED["a byte order mark and CR LF"](ca.read_text()))
         hub.signal(signal.SIGHUP)
@@ -197,7 +197,7 @@ class Files(JoinedMesh):
         for text in (other.rstrip() + ours, other + "\ufeff" + ours):
             ca.write_text(text, encoding="utf-8")
             self.start("one")
-            self.is_whole()
+            self.await_settled()
             self.stop("one")
 
     def test_the_token_of_a_terminal_as_editors_save_it(self):

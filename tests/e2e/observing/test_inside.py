@@ -211,7 +211,7 @@ machines:
     terminals: [{{name: to-machine-b, type: network}}]
 """)
         names = MACHINES if middle else ("machine-a", "machine-c")
-        self.routers = dict(zip(names, self.world.routers(self.file, names)))
+        self.routers = dict(zip(names, self.world.routers(self.file, names, settles=middle)))
         self.a, self.c = self.routers["machine-a"], self.routers["machine-c"]
         self.world.serve(self.a, "mp4-encoder")
         self.world.serve(self.c, "gpu-server")

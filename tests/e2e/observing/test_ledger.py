@@ -3,7 +3,7 @@
 import copy
 import json
 
-from tests.fixtures.harness import TestCase, ask_json, on_loopback, run_jetway, until
+from tests.fixtures.harness import TestCase, await_settled, ask_json, on_loopback, run_jetway, until
 
 MESH = """\
 machines:
@@ -86,9 +86,7 @@ class Ledger(TestCase):
         # A link that c has dialled is only suspended at first, and its router still knows c.
         until(lambda: not any(row["machineId"] == "c" and row["state"] != "down" for machine in "ab"
                               for row in self.routers[machine].ask("neighbours")["neighbours"]), 30, "that c is gone")
-        # A router that selects no route to c still lists it, until the other router has withdrawn its route too.
-        until(lambda: not any(row["machineId"] == "c" for machine in "ba"
-                              for row in self.routers[machine].ask("graph")["machines"]), what="that c is forgotten")
+        await_settled([self.routers["a"], self.routers["b"]])
         done = self.ledger()
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)  # no router knows c any more
         self.assertNotIn("b → c", done.stdout)

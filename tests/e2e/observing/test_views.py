@@ -23,7 +23,6 @@ class Views(TestCase):
         until(lambda: "machine-c" in {row["machineId"] for row in self.a.ask("routes", all=True)["routes"]}, 20, "a link")
         self.gpu = self.c.client("gpu-server")  # so machine-a hears of it by an announcement
         until(lambda: {("machine-c", 1)} == self.a.ways("gpu-server") and self.health() == "up", 20, "the mesh")
-        until(lambda: len(self.a.ask("graph", all=True)["ways"]) == 4, 20, "two routes to each of the others")
 
     def health(self):
         return next(row["health"] for row in self.a.ask("routes")["routes"] if row["service"] == "gpu-server")

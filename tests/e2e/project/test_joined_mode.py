@@ -32,7 +32,6 @@ class Joined(TestCase):
         self.addCleanup(self.server.close)
         self.routers = self.a, self.b, self.c = self.world.routers(self.write(scheme), "abc")
         until(lambda: self.a.ask("lookup", service="db")["instances"], what="db")
-        until(lambda: self.c.ask("status")["machines"] == 3, what="a way back")
 
     def assert_links_have_tls(self):
         client = ssl.create_default_context(cafile=self.world.joined.written_file("b").parent / "state/certs/ca.pem")

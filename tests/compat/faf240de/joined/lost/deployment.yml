@@ -1,0 +1,11 @@
+# Every key is explained in `man deployment.yml`. After a change, reload the router.
+machine: "lost"
+seeds: ["tls://127.29.147.41:54493"]
+state: state
+security:
+  network: tls
+  certificates: state/certs
+  issuer: "hub"
+machines:
+  "*":
+    listen: "127.30.173.142:56031"

@@ -1,0 +1,44 @@
+"""A test whose machines have the folders that a release has stored, and a clock that fits their certificates."""
+
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import time
+import unittest.mock
+
+from tests.fixtures.harness import until
+from tests.fixtures.meshes.issuer_mesh import IssuerMesh
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+def clock_at(unix_seconds: float):
+    """Returns a context in which the clock of new programs runs on from this time."""
+    library = subprocess.check_output(["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True).strip()
+    offset = f"{unix_seconds - time.time():+.0f}"
+    return unittest.mock.patch.dict(os.environ, LD_PRELOAD=library, FAKETIME=offset, FAKETIME_DONT_FAKE_MONOTONIC="1")
+
+
+class StoredMesh(IssuerMesh):
+    release: str
+    unix_seconds: float
+
+    def setUp(self):
+        if not shutil.which("faketime"):
+            self.skipTest("missing: faketime")
+        # The tokens contain the issuer's address. So test runs on one machine take turns.
+        turn = self.enterContext(socket.socket(socket.AF_UNIX))
+        until(lambda: turn.bind(f"\0jetway-state-{self.release}") is None, 120, "the end of another run of this test")
+        super().setUp()
+        shutil.copytree(HERE / self.release / "joined", self.world.folder, dirs_exist_ok=True)
+        for path in [self.world.folder, *self.world.folder.rglob("*")]:
+            path.chmod(0o700 if path.is_dir() else 0o600)  # git doesn't keep the mode
+        self.enterContext(clock_at(self.unix_seconds))
+
+    def revoked(self, router):
+        return [row["machineId"] for row in router.ask("certificates")["revocations"]]
+
+    def join_with(self, token, folder, *arguments):
+        return self.join(folder, "--token-file", self.world.folder / f"{token}.token", *arguments)
