@@ -2,6 +2,7 @@
 
 import dataclasses
 import os
+import re
 import resource
 import subprocess
 import sys
@@ -13,6 +14,9 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 CORES = len(os.sched_getaffinity(0))
+IN_CI = os.environ.get("CI", "").lower() in ("true", "1")
+HOUR = 3600
+PROGRESS_SECONDS = 20
 
 
 @dataclasses.dataclass
@@ -29,6 +33,7 @@ class Job:
     in_background: bool = False  # it only computes, so it yields to the jobs that have deadlines
     alone: bool = False  # it checks a rate or a latency, so no other job runs beside it
     expected_failures: dict = dataclasses.field(default_factory=dict)  # the reason for each, by the test's name
+    part: str = ""
 
 
 @dataclasses.dataclass
@@ -38,16 +43,11 @@ class Outcome:
     output: str
     seconds: float
     cpu_seconds: float = 0
-
-
-def in_idle_time(job):
-    """The job gets only the CPU time that nothing else wants. Linux may share time between sessions first."""
-    script = '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec chrt --idle 0 "$@"'
-    return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command])
+    ended_at: float = dataclasses.field(default_factory=time.monotonic)
 
 
 def in_background(job: Job) -> Job:
-    """The job yields to the other tests, but not to the builds that in_idle_time() runs."""
+    """The job yields to the other tests. Linux may share time between sessions first."""
     script = '[ ! -w /proc/self/autogroup ] || echo 10 >/proc/self/autogroup; exec nice "$@"'
     return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command], in_background=True)
 
@@ -60,8 +60,9 @@ def cpu_seconds_of_ended_children():
 class Running:
     def __init__(self, job):
         self.job, self.began, self.log = job, time.monotonic(), tempfile.TemporaryFile()
+        self.reported_at = self.began
         self.process = subprocess.Popen(
-            [sys.executable, HERE / "supervise.py", str(job.timeout), *job.command],
+            [sys.executable, "-B", HERE / "supervise.py", str(job.timeout), *job.command],
             cwd=job.folder,
             env={**os.environ, **job.environment},
             stdin=subprocess.DEVNULL,
@@ -72,6 +73,19 @@ class Running:
 
     def has_ended(self):
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+
+    def progress(self) -> str:
+        """Has the last step that ninja has printed."""
+        size = os.fstat(self.log.fileno()).st_size
+        steps = re.findall(r"^\[(\d+)/(\d+)\] ", os.pread(self.log.fileno(), size, 0).decode(errors="replace"), re.M)
+        step = "{} of {} steps, ".format(*steps[-1]) if steps else ""
+        return f"...    {self.job.name} ({step}{time.monotonic() - self.began:.0f} s)"
+
+    def show_progress(self) -> None:
+        interval = PROGRESS_SECONDS * (1 if self.job.unit == "builds" else 6)
+        if time.monotonic() - self.reported_at >= interval:
+            self.reported_at = time.monotonic()
+            print(self.progress())
 
     def finish(self):
         cpu_before = cpu_seconds_of_ended_children()
@@ -84,15 +98,26 @@ class Running:
 
 def next_job(waiting, running, slots, cores=CORES):
     """The job to start now, or None. Many jobs run at once if they mostly wait."""
-    if len(running) >= slots or any(job.alone for job in running):
+    if any(job.alone for job in running) or (slots == 1 and running):
         return None
-    busy = sum(job.cores for job in running if not job.in_background)
-    ready = [job for job in waiting if not (job.alone and running)]
-    ready = [job for job in ready if job.in_background or busy == 0 or busy + job.cores <= cores]
+    in_front = [job for job in running if not job.in_background]
+    busy = sum(job.cores for job in in_front)
+
+    def has_room(job: Job) -> bool:
+        if job.alone:
+            return not running
+        if job.unit == "builds":  # there is only one at a time, and tests wait for it
+            return True
+        if job.in_background:
+            return len(running) - len(in_front) <= cores
+        return len(in_front) < slots and (busy == 0 or busy + job.cores <= cores)
+
+    ready = filter(has_room, waiting)
     return max(ready, key=lambda job: (job.alone, job.expected_seconds), default=None)
 
 
 def run_jobs(jobs, slots, on_outcome):
+    """`on_outcome` can return further jobs."""
     waiting, running = list(jobs), []
     try:
         while waiting or running:
@@ -102,7 +127,9 @@ def run_jobs(jobs, slots, on_outcome):
             time.sleep(0.05)
             for ended in [each for each in running if each.has_ended()]:
                 running.remove(ended)
-                on_outcome(ended.finish())
+                waiting += on_outcome(ended.finish()) or []
+            for each in running:
+                each.show_progress()
     finally:
         for each in running:
             each.process.terminate()

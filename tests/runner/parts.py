@@ -8,19 +8,20 @@ import sys
 import tomllib
 from collections.abc import Callable, Iterator
 
+import builds
 import counts
-from jobs import HERE, ROOT, Job, in_background
+from builds import LAST_RELEASE, OLDER_RELEASES, RELEASED_TESTS
+from jobs import HERE, HOUR, ROOT, Job, in_background
+from tiers import Tier
 
-IN_CI = os.environ.get("CI", "").lower() in ("true", "1")
-JETWAY = "build/release/cli/jetway"
-JS_CLIENT = ROOT / "clients/js"
-HOUR = 3600
-LAST_RELEASE = "ef14ef45"
-RELEASES = (LAST_RELEASE, "4a35586", "178577a")  # those whose routers work in one mesh with today's
-RELEASED_TESTS = ROOT / "build/released-tests"
-
+# The time limit of each test in these folders, in seconds. They compile, install or start containers.
+LIMITS = {"tests/clients": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR}
 # Each of these fills two cores.
-ALONE = {"tests/attacks/test_all_at_once.py", "tests/e2e/agents/test_fleet_churn.py", "tests/faults/test_discovery.py"}
+ALONE = {
+    "tests/attacks/test_all_at_once.py",
+    "tests/e2e/agents/test_fleet_churn.py",
+    "tests/faults/test_discovery.py",
+}
 ALONE_IN_LONG_RUN = {
     "tests/e2e/jobs/test_operations_faults.py",
     "tests/e2e/jobs/test_operations_released.py",
@@ -37,100 +38,72 @@ JOINED_SUITES = {
 }
 
 
-def build_job(name, command):
-    huge_pages = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}  # the compiler then has fewer page faults
-    return Job(name, command, unit="builds", timeout=3 * HOUR, environment=huge_pages)
-
-
-def cmake_build(preset, *options):
-    options = [*options, "-DJETWAY_WERROR=ON"] if IN_CI else options
-    script = f"cmake --preset {preset} -DJETWAY_TESTS=ON {' '.join(options)} && cmake --build --preset {preset}"
-    return build_job(f"{preset} build", ["sh", "-c", script])
-
-
-def compat_build(name, script, *arguments):
-    return build_job(name, [sys.executable, "-B", "-m", script, *arguments])
-
-
-IMPORTED_PYTHON = ("clients/python/jetway", "clients/conformance", "tests/e2e")
-NPM_BUILD = "npm ci --prefer-offline --no-audit --no-fund && npm run build"
-# These share no folder with the default parts, so they can be made while those run.
-SEPARATE_BUILDS = {
-    **{commit: compat_build(f"build of {commit}", "tests.fixtures.releases", commit) for commit in RELEASES},
-    "asan": cmake_build("asan"),
-}
-BUILDS = {
-    **SEPARATE_BUILDS,
-    "release": cmake_build("release", "-DJETWAY_BENCH=OFF"),
-    "benchmarks": dataclasses.replace(cmake_build("release", "-DJETWAY_BENCH=ON"), name="benchmarks build"),
-    "static": build_job("static build", ["cmake", "--build", "--preset", "release", "--target", "jetway_static"]),
-    "static-arm64": build_job("static build for arm64", ["scripts/build-arm64", "jetway_static"]),
-    "released-tests": compat_build("build of the released tests", "tests.compat.released_tests", LAST_RELEASE, RELEASED_TESTS),
-    # Hundreds of short Python processes import these, and none of them writes bytecode.
-    "python": build_job("Python bytecode", [sys.executable, "-m", "compileall", "-q", *IMPORTED_PYTHON]),
-    "js": Job("JavaScript build", ["sh", "-c", NPM_BUILD], unit="builds", folder=JS_CLIENT),
-}
-
-
 def is_long_run():
     return bool(os.environ.get("JETWAY_LONG"))
 
 
-def units(preset="release"):
-    """A job for each program that ctest knows."""
-    listing = subprocess.check_output(["ctest", "--show-only=json-v1"], cwd=ROOT / "build" / preset, timeout=60)
-    tests = json.loads(listing)["tests"]
+def program_of(preset: str) -> str:
+    return str(ROOT / "build" / preset / "cli/jetway")
+
+
+def units(preset="release", label=None, *options):
+    """A job for each program that ctest knows, or for those with this label."""
+    command = ["ctest", "--show-only=json-v1", "--test-dir", f"build/{preset}", *(["-L", f"^{label}$"] * bool(label))]
+    listing = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=60, check=False)
+    tests = json.loads(listing.stdout)["tests"] if listing.returncode == 0 else []
     if not tests or not all("command" in test for test in tests):
         sys.exit(f"test: build/{preset} lacks the unit tests; run without --no-build")
     for test in tests:
-        job = Job(f"{preset} units: {test['name']}", test["command"], counts.cpp)
-        if test["name"].startswith("sim") or test["name"] in ("router", "gossip"):  # they compute for long
-            job.environment = {"JETWAY_TEST_TIMEOUT": "600" if preset == "asan" else "180"}
+        job = Job(" ".join([f"{preset} units:", test["name"], *options]), [*test["command"], *options], counts.cpp)
+        if test["name"].startswith("sim") or test["name"] in ("router", "gossip", "streams"):  # they only compute
+            job.environment = {"JETWAY_TEST_TIMEOUT": "180" if preset == "release" else "600"}
             job.expected_seconds = 60 if test["name"] == "sim" else 15
-            if preset == "asan":  # the limit of each test still catches one that hangs
-                job.timeout = HOUR
+            job.timeout = 900 if preset == "release" else HOUR
+            job = job if label else in_background(job)
         yield job
 
 
 def python_job(folder, pattern="test*.py", limit=60, preset="release", **environment):
     """One process for all files that match. `limit` is the time limit of each test, in seconds."""
     name = f"{folder}/{pattern}"
-    limit = max(limit, 900) if is_long_run() else limit
+    limit = max(limit, LIMITS.get(str(folder), 0), 900 if is_long_run() else 0)
     return Job(
         name if preset == "release" else f"{name} with {preset}",
         [sys.executable, "-B", HERE / "python_tests.py", str(limit), folder, pattern],
         counts.python,
         timeout=15 * limit,
-        environment={"JETWAY": str(ROOT / "build" / preset / "cli/jetway"), **environment},
+        environment={"JETWAY": program_of(preset), **environment},
         alone=name in ALONE or (is_long_run() and name in ALONE_IN_LONG_RUN),
     )
 
 
 def python_files(folder, pattern="test*.py", root=ROOT, **how):
     files = sorted((root / folder).rglob(pattern))
-    return [dataclasses.replace(python_job(file.parent.relative_to(root), file.name, **how), folder=root) for file in files]
+    jobs = [python_job(file.parent.relative_to(root), file.name, **how) for file in files]
+    return [dataclasses.replace(job, folder=root) for job in jobs]
 
 
-def node_job(file, root=ROOT):
+def node_job(file, root=ROOT, preset="release"):
     command = ["node", "--test-reporter=tap", "--require", HERE / "watchdog.cjs", file]
-    return Job(os.path.relpath(file, root), command, counts.node, folder=root / "clients/js")
+    return Job(os.path.relpath(file, root), command, counts.node, folder=root / "clients/js",
+               environment={"JETWAY": program_of(preset)})
 
 
-def clients(root=ROOT):
-    yield from (node_job(file, root) for file in sorted(root.glob("clients/js/test/*.test.*js")))
-    yield from python_files("clients/python/tests", root=root, PYTHONPATH=str(root / "clients/python"))
-    yield from python_files("tests/clients", root=root, limit=600)  # they compile and install
+def clients(root=ROOT, preset="release"):
+    yield from (node_job(file, root, preset) for file in sorted(root.glob("clients/js/test/*.test.*js")))
+    yield from python_files("clients/python/tests", root=root, preset=preset, PYTHONPATH=str(root / "clients/python"))
+    yield from python_files("tests/clients", root=root, preset=preset)
 
 
-def conformance(root=ROOT):
+def conformance(root=ROOT, preset="release"):
     drivers = {
         "Python": ["clients/python/conformance.py"],
         "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
         "JavaScript": ["--without", "compute", "node", "clients/js/conformance.js"],
-        "C++": ["build/release/clients/cpp/jetway-conformance"],
+        "C++": [f"build/{preset}/clients/cpp/jetway-conformance"],
     }
     for name, driver in drivers.items():
-        for router, options in (("mock", []), ("real", ["--real", ROOT / JETWAY])):
+        for router, options in (("mock", []), ("real", ["--real", program_of(preset)])):
             command = ["clients/conformance/run", *options, *driver]
             title = f"conformance of {name}, {router} router"
             environment = {"NODE_EXTRA_CA_CERTS": ""}  # each of hundreds of processes would parse that file
@@ -138,15 +111,15 @@ def conformance(root=ROOT):
 
 
 def simulation(seeds, *options):
-    command = [JETWAY, "sim", "--seeds", str(seeds), *options]
+    command = [program_of("release"), "sim", "--seeds", str(seeds), *options]
     return in_background(Job("simulator", command, counts.seeds, "seeds", timeout=HOUR + seeds))
 
 
-def first_seeds() -> list[Job]:
+def first_seeds(tier: Tier) -> list[Job]:
     """It takes about 800 seeds until every workload has met every fault."""
-    if IN_CI or is_long_run():
-        return [simulation(2000, "--first", "1", "--require-coverage")]
-    return [simulation(200, "--first", "1")]
+    if tier == Tier.FIRST:
+        return [simulation(100, "--first", "1")]
+    return [simulation(1000 if tier == Tier.CI else 2000, "--first", "1", "--require-coverage")]
 
 
 def sanitizers():
@@ -157,10 +130,10 @@ def sanitizers():
             yield from python_files("tests/programs", file, limit=300, preset="asan")
 
 
-def joined():
+def joined(preset="release"):
     for folder, suites in JOINED_SUITES.items():
         for suite in suites.split():
-            (job,) = python_files(folder, f"test_{suite}.py", JETWAY_MESH="joined")
+            (job,) = python_files(folder, f"test_{suite}.py", preset=preset, JETWAY_MESH="joined")
             yield dataclasses.replace(job, name=f"{job.name} in a joined mesh")
 
 
@@ -175,11 +148,21 @@ def qemu():
     return [python_job("tests/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
 
 
-def mixed_mesh():
-    files = ("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py")
-    files += (("tests/compat", "test_mixed_revocations.py"),)
-    files += (("tests/compat", "test_released_tokens.py"),)
-    return [python_job(folder, file, HOUR, JETWAY_BUILD_RELEASED="1") for folder, file in files]
+def mixed_mesh(*releases: str) -> Iterator[Job]:
+    files = [("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py")]
+    if "ef14ef45" in releases:
+        files += [("tests/compat", "test_mixed_revocations.py"), ("tests/compat", "test_released_tokens.py")]
+    for folder, file in files:
+        job = python_job(folder, file, 300, JETWAY_BUILD_RELEASED=" ".join(releases))
+        yield dataclasses.replace(job, name=f"{job.name} with {', '.join(releases)}")
+
+
+def lint_batches() -> list[Job]:
+    return python_files("tests/lint", PYTHONPATH=str(ROOT / "scripts"))
+
+
+def clang_tidy() -> list[Job]:
+    return [in_background(Job("clang-tidy", ["scripts/lint", "clang-tidy"], unit="linters", timeout=HOUR))]
 
 
 def with_private_etc(command: list) -> list:
@@ -202,8 +185,7 @@ def released_tests():
     if unknown := set(expected) - {job.name for job in jobs}:
         sys.exit(f"test: expected_failures.toml names {', '.join(unknown)}, which {LAST_RELEASE} doesn't have")
     for job in jobs:
-        job.environment["JETWAY"] = str(ROOT / JETWAY)
-        if job.name == "tests/programs/test_resolvers.py" and os.geteuid() == 0:  # its router adopts resolv.conf
+        if job.name.startswith("tests/programs/") and os.geteuid() == 0:  # they and their routers write to /etc
             job.command = with_private_etc(job.command)
         yield dataclasses.replace(job, name=f"{LAST_RELEASE}: {job.name}", expected_failures=expected.get(job.name, {}))
 
@@ -218,39 +200,54 @@ def soak():
 @dataclasses.dataclass
 class Part:
     jobs: Callable  # is called after the builds
-    builds: tuple = ("release",)
-    mostly_waits: bool = False  # a further part then runs as many jobs at a time as the default parts do
+    builds: list[Job]
+    tier: Tier = Tier.FIRST
+    mostly_waits: bool = False  # a part of the third tier then runs as many jobs at a time as the other tiers do
+    setup: str = ""  # the option of scripts/setup, if it needs fewer packages than its tier
 
 
-# These run together.
-DEFAULT = {
-    "units": Part(units),
-    "sim": Part(first_seeds),
-    "e2e": Part(lambda: python_files("tests/e2e"), ("release", "js", "python")),
-    "ninep": Part(lambda: python_files("tests/ninep")),
-    "compat": Part(lambda: python_files("tests/compat"), ("release", "js")),
-    "attacks": Part(lambda: python_files("tests/attacks")),
-    "faults": Part(lambda: python_files("tests/faults")),
-    "programs": Part(lambda: python_files("tests/programs")),
-    "clients": Part(clients, ("release", "js")),
-    "conformance": Part(conformance, ("release", "js", "python")),
-    "runner": Part(lambda: python_files("tests/runner"), ()),
-}
-# These run one after the other.
-EXTRA = {
-    "lint-batches": Part(lambda: python_files("tests/lint", PYTHONPATH=str(ROOT / "scripts")), ()),
-    "joined": Part(joined, mostly_waits=True),
-    "sanitizers": Part(sanitizers, ("asan",)),
-    "qemu": Part(qemu),
-    "cluster": Part(lambda: [python_job("tests/cluster", limit=900)]),  # the files share a Docker engine
-    "kubernetes": Part(lambda: [python_job("tests/kubernetes", limit=900)], ("release", "static")),
-    "packages": Part(lambda: [python_job("tests/packages", limit=HOUR)], ("release", *RELEASES[:2])),
-    "mixed-mesh": Part(mixed_mesh, ("release", *RELEASES)),
-    "released-tests": Part(released_tests, ("release", "released-tests"), mostly_waits=True),
-    "benchmarks": Part(lambda: [Job("costs", ["tests/bench/costs"], counts.python)], ("benchmarks",)),
-    "arm64": Part(lambda: [Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)], ()),
-    "static": Part(static, ("release", "static", "static-arm64"), mostly_waits=True),
-    "build-env": Part(lambda: [python_job("tests/packages", "from_empty_clone.py", 3 * HOUR)], ()),
-    "soak": Part(soak, ("benchmarks",)),
-}
-QUICK = [DEFAULT["units"], Part(lambda: [simulation(150, "--first", "1")])]
+def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Part]:
+    """The builds run in this order. Tests that mostly wait come early, so that the later builds run beside them."""
+    optimized = builds.program()
+    program, drivers = builds.CLIENTS + builds.program(preset), builds.CLIENTS + builds.drivers(preset)
+    last, *older = map(builds.release, (LAST_RELEASE, *OLDER_RELEASES))
+
+    def folder(name: str) -> Callable[[], list[Job]]:
+        return lambda: python_files(f"tests/{name}", preset=preset)
+
+    def one(job: Job) -> Callable[[], list[Job]]:
+        return lambda: [job]
+
+    return {
+        "e2e": Part(folder("e2e"), program),
+        "ninep": Part(folder("ninep"), program),
+        "programs": Part(folder("programs"), program),
+        "faults": Part(folder("faults"), drivers),
+        "compat": Part(folder("compat"), drivers),
+        "clients": Part(lambda: clients(preset=preset), drivers),
+        "conformance": Part(lambda: conformance(preset=preset), drivers),
+        "units": Part(lambda: units(preset), builds.units(preset), setup="--quick"),
+        "sim": Part(lambda: first_seeds(tier), optimized, setup="--quick"),
+        "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
+        "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
+        "sanitizers": Part(sanitizers, builds.CLIENTS + builds.SANITIZED, Tier.CI),
+        "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
+        "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.CI),
+        "costs": Part(one(Job("costs", ["tests/bench/costs"], counts.python, alone=True)), builds.COSTS, Tier.CI),
+        "clang-tidy": Part(clang_tidy, [builds.build("lint configuration", "cmake", "--preset", "lint")], Tier.CI),
+        "lint-batches": Part(lint_batches, [], Tier.CI),
+        "joined": Part(lambda: joined(preset), program, Tier.ALL, mostly_waits=True, setup="--test"),
+        "benchmarks": Part(lambda: [python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
+        "older-releases": Part(lambda: mixed_mesh(*OLDER_RELEASES), optimized + older, Tier.ALL),
+        "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
+                               mostly_waits=True),
+        "qemu": Part(qemu, optimized, Tier.ALL),
+        "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
+        "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
+        "packages": Part(one(python_job("tests/packages")), [*optimized, last, *older[:2]], Tier.ALL),
+        "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
+        "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
+        "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),
+        "build-env": Part(one(python_job("tests/packages", "from_empty_clone.py", 3 * HOUR)), [], Tier.ALL),
+        "soak": Part(soak, builds.BENCHMARKS, Tier.ALL),
+    }

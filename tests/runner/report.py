@@ -51,9 +51,11 @@ class Report:
         self.totals = collections.defaultdict(lambda: Counts(0))
         self.failed_jobs = []
         self.reasons = {}
+        self.outcomes = collections.defaultdict(list)  # by part
 
     def add(self, outcome):
         job, counts = outcome.job, judge(outcome, self.in_ci)
+        self.outcomes[job.part or job.name].append(outcome)
         total = self.totals[job.unit]
         total.passed += counts.passed
         total.failed += counts.failed
@@ -79,6 +81,15 @@ class Report:
         if outcome.job.expected_failures:
             why = f"exactly these were expected to fail: {', '.join(outcome.job.expected_failures)}"
         print(f"    {why}; the whole output is in {log}")
+
+    def times(self, total_seconds: float) -> str:
+        """A part's time by the clock lasts from the start of its first job to the end of its last. Parts overlap."""
+        rows = []
+        for part, outcomes in self.outcomes.items():
+            seconds = max(one.ended_at for one in outcomes) - min(one.ended_at - one.seconds for one in outcomes)
+            rows.append((part, seconds, sum(one.cpu_seconds for one in outcomes)))
+        rows.append(("the whole run", total_seconds, sum(row[2] for row in rows)))
+        return "\n".join(["  clock      CPU", *(f"{clock:5.0f} s  {cpu:5.0f} s  {part}" for part, clock, cpu in rows)])
 
     def summary(self):
         tests = self.totals["tests"]

@@ -1,0 +1,42 @@
+"""The three tiers of tests. Each one contains the one before it. parts.py gives each part its tier."""
+
+import enum
+import fnmatch
+
+from jobs import Job
+
+
+class Tier(enum.IntEnum):
+    FIRST = 0
+    CI = 1
+    ALL = 2
+
+    @property
+    def command(self) -> str:
+        return ("scripts/test", "scripts/test --ci", "scripts/test --all")[self]
+
+
+def files(folder: str, names: str) -> list[str]:
+    return [f"tests/{folder}/test_{name}.py" for name in names.split()]
+
+
+# The first tier leaves out these long jobs of its parts. A shorter job tests each of their features.
+LEFT_TO_CI = [
+    *files("e2e/agents", "fleet_churn"),
+    *files("e2e/configuration", "durability"),
+    *files("e2e/jobs", "operations operations_faults"),
+    *files("e2e/membership", "slow_issuer"),
+    *files("e2e/names", "dns_messages"),
+    *files("ninep", "replicas"),
+    *files("programs", "http_rules ingress programs resolvers restarts sites web_page"),
+    *files("faults", "bad_wire crowd direct_nat discovery farm_outages outages"),
+    *files("compat", "comparison programs surface"),
+    *files("clients", "cpp install js restarts types"),
+    "conformance of blocking Python, *",
+    "clients/js/test/package.test.js",
+    "conformance of *, mock router",
+]
+
+
+def is_left_to_ci(job: Job) -> bool:
+    return any(fnmatch.fnmatchcase(job.name, pattern) for pattern in LEFT_TO_CI)
