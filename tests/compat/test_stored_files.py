@@ -27,7 +27,7 @@ class OfFaf240de(StoredMesh):
             (revocation,) = [row for row in laptop.ask("certificates")["revocations"] if row["machineId"] == "lost"]
             self.assertGreater(revocation["expiresUnixMs"], self.unix_seconds * 1000 + 100 * DAY_MS)
             self.assertCountEqual([row["value"] for row in laptop.ask("decisions")["decisions"]],
-                                  ["tcp://127.0.0.1:1", "random domain=db.internal outage_timeout=15m"])
+                                  ["tcp://127.0.0.1:1", "random outage_timeout=15m domain=db.internal"])
             self.stop("laptop")
 
     def test_roles_and_revocations_hold_and_the_issuer_can_roll_back(self):

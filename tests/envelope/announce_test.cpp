@@ -151,7 +151,8 @@ TEST_SUITE("envelope.announce") {
             {"requests", ""}};
         for (const auto& [key, type] : allowed) {
             for (const test::Sample& sample : test::samples()) {
-                CAPTURE(key);
+                const auto& shown = key;  // clang 14 can't capture a structured binding
+                CAPTURE(shown);
                 CAPTURE(sample.type);
                 CHECK(is_announce(announce_with(key, sample.value)) == (type == sample.type));
                 CHECK_FALSE(

@@ -121,7 +121,8 @@ TEST_SUITE("envelope.envelope") {
             {"headers", {}}};
         for (const auto& [key, types] : allowed) {
             for (const test::Sample& sample : test::samples()) {
-                CAPTURE(key);
+                const auto& shown = key;  // clang 14 can't capture a structured binding
+                CAPTURE(shown);
                 CAPTURE(sample.type);
                 bool expected = false;
                 for (const std::string_view type : types) {
@@ -152,7 +153,8 @@ TEST_SUITE("envelope.envelope") {
             {"inReplyTo", hex("01")},  {"headers", hex("80")},
             {"error", hex("80")},      {"data", hex("c0")}};
         for (const auto& [key, value] : values) {
-            CAPTURE(key);
+            const auto& shown = key;  // clang 14 can't capture a structured binding
+            CAPTURE(shown);
             base::Bytes body;
             Packer packer(body);
             packer.map(key == "destination" ? 2 : 3);

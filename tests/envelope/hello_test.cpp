@@ -122,7 +122,8 @@ TEST_SUITE("envelope.hello") {
             {"carries", {}}};
         for (const auto& [key, types] : allowed) {
             for (const test::Sample& sample : test::samples()) {
-                CAPTURE(key);
+                const auto& shown = key;  // clang 14 can't capture a structured binding
+                CAPTURE(shown);
                 CAPTURE(sample.type);
                 bool expected = false;
                 for (const std::string_view type : types) {

@@ -131,7 +131,7 @@ class TestFiles(WithFolder):
         self.assertRegex(outcome.output, r"(?s)OSError: cause.*AssertionError: effect")
 
     def test_a_hanging_test_is_named_with_its_stack_and_cleans_up(self):
-        methods = "def test_hangs(self):\n self.addCleanup(print, 'cleaned')\n signal.pause()"
+        methods = "def test_hangs(self):\n self.addCleanup(print, 'cleaned')\n while True: signal.pause()"
         outcome = self.run_python(methods, limit=1)
         self.assertEqual(judge(outcome, in_ci=False), counts.Counts(0, 1))
         for text in ("TIMEOUT after 1 s: test_sample.Sample.test_hangs", "line 5 in test_hangs", "cleaned\n"):

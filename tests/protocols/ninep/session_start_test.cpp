@@ -41,7 +41,8 @@ TEST_SUITE("ninep.session.start") {
         };
         for (const auto& [asked, answer] : versions) {
             Client c = Client::silent(Dialect::plain);
-            INFO(asked);
+            const auto& shown = asked;  // clang 14 can't capture a structured binding
+            INFO(shown);
             CHECK(c.ask(wire(100, none, u32(8192), s(asked))) ==
                   line(101, none, u32(8192), s(answer)));
             CHECK_FALSE(c.session->broken());
@@ -78,7 +79,8 @@ TEST_SUITE("ninep.session.start") {
                                                         {(1U << 20U) + 1, 1U << 20U},
                                                         {0xffff'ffff, 1U << 20U}}) {
                 Client c = Client::silent(dialect);
-                INFO(asked);
+                const auto& shown = asked;  // clang 14 can't capture a structured binding
+                INFO(shown);
                 CHECK(c.ask(c.version(asked)) ==
                       line(101, none, u32(answer), s(c.linux() ? "9P2000.L" : "9P2000")));
                 CHECK(c.ask(c.attach(1, 0)) == line(105, 1, Client::root()));

@@ -38,7 +38,8 @@ TEST_SUITE("services.check") {
             {"command=true", "can't be set by request"},
         };
         for (const auto& [text, expected] : wrong) {
-            INFO(text);
+            const auto& shown = text;  // clang 14 can't capture a structured binding
+            INFO(shown);
             const auto check = parse_check(text, {});
             REQUIRE_FALSE(check);
             CHECK(check.error().detail.find(expected) != std::string::npos);
