@@ -24,11 +24,15 @@ add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=52
 
 # A profile is the optimization of a release build, with a precompiled header that fits it. The other
 # arguments are headers besides the standard ones.
-function(jetway_profile profile optimization)
+function(jetway_profile profile level)
+  set(optimization "$<$<CONFIG:Release>:${level}>")
+  if(JETWAY_SANITIZE AND profile STREQUAL "hot")
+    set(optimization "$<IF:$<CONFIG:Release>,${level},-O1>")  # the simulator's tests gain more than the build loses
+  endif()
   file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/empty.cpp CONTENT "")
   add_library(jetway_${profile} OBJECT EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/empty.cpp)
   target_link_libraries(jetway_${profile} PRIVATE jetway_flags nlohmann_json::nlohmann_json)
-  target_compile_options(jetway_${profile} PRIVATE "$<$<CONFIG:Release>:${optimization}>")
+  target_compile_options(jetway_${profile} PRIVATE "${optimization}")
   set_target_properties(jetway_${profile} PROPERTIES OPTIMIZATION "${optimization}" UNITY_BUILD OFF)
   target_precompile_headers(jetway_${profile} PRIVATE
     <algorithm> <chrono> <deque> <functional> <map> <memory> <optional> <set> <span> <string> <unordered_map>
@@ -51,7 +55,7 @@ function(jetway_use_profile target profile)
     jetway_group_by_folder(${target})
   endif()
   get_target_property(optimization jetway_${profile} OPTIMIZATION)
-  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:${optimization}>")
+  target_compile_options(${target} PRIVATE "${optimization}")
   target_precompile_headers(${target} REUSE_FROM jetway_${profile})
 endfunction()
 
