@@ -4,6 +4,7 @@ file(GLOB sources CONFIGURE_DEPENDS *.cpp)
 list(FILTER sources EXCLUDE REGEX "/(fuzzer|replay)\\.cpp$")
 add_library(jetway_fuzz_targets STATIC ${sources})
 target_link_libraries(jetway_fuzz_targets PUBLIC jetway_config jetway_ingress jetway::client jetway_svc jetway_faces_http jetway_console jetway_streams jetway_names jetway_enrollment)
+jetway_use_profile(jetway_fuzz_targets cold)
 set_target_properties(jetway_fuzz_targets PROPERTIES UNITY_BUILD OFF)  # the files have helpers with the same names
 
 if(JETWAY_FUZZ)

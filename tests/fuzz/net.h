@@ -1,6 +1,7 @@
 // Net: real routers and services without sockets, connected by pipes of bytes. The caller decides
 // when bytes move, which connections break, and how time passes. After every turn of a router, Net
-// makes the same checks as sim/checks/checker.h: no envelope disappears, and every queue keeps its limit.
+// makes the same checks as sim/checks/checker.h: no envelope disappears, and every queue keeps its
+// limit.
 #pragma once
 
 #include <map>

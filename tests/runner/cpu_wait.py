@@ -46,9 +46,17 @@ class CpuWait:
         return now - self._seconds
 
 
-def job_clock() -> float:
-    """Returns CpuWait.clock() inside the job. Without the runner, this is the monotonic time."""
-    try:
-        return time.monotonic() - struct.unpack("d", Path(os.environ["JETWAY_CPU_WAIT_FILE"]).read_bytes())[0]
-    except (KeyError, OSError):
-        return time.monotonic()
+class JobClock:
+    """Reads CpuWait.clock() inside the job. Without the runner, this is the monotonic time."""
+
+    def __init__(self) -> None:
+        self._path, self._waited = os.environ.get("JETWAY_CPU_WAIT_FILE"), 0.0
+
+    def __call__(self) -> float:
+        if self._path:
+            with contextlib.suppress(OSError):  # some tests change their user, or use up their descriptors
+                (self._waited,) = struct.unpack("d", Path(self._path).read_bytes())
+        return time.monotonic() - self._waited
+
+
+job_clock = JobClock()
