@@ -14,11 +14,11 @@ import unittest
 import unittest.mock
 
 from tests.e2e.services.test_checks import Web
-from tests.e2e.streams.test_streams import Service, echo, read_all, reset
 from tests.fixtures import harness
 from tests.fixtures import releases
 from tests.fixtures.harness import SLOW, TestCase, free_addresses, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
+from tests.fixtures.programs.tcp_service import Service, echo, read_all, reset
 
 MACHINES = ["old-1", "new-1", "old-2", "new-2"]
 DIRECTIONS = [("old", "new"), ("new", "old")]

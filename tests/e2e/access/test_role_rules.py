@@ -2,9 +2,9 @@
 
 import socket
 
-from tests.e2e.streams.test_streams import Service, echo
 from tests.fixtures.harness import BINARY, SLOW, until
 from tests.fixtures.meshes.applied_mesh import AppliedMesh
+from tests.fixtures.programs.tcp_service import Service, echo
 
 RULES = "access:\n  db: {call: [role:ci], offer: ['role:data']}\n"
 

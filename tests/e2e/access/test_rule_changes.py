@@ -11,10 +11,10 @@ import signal
 import socket
 import unittest
 
-from tests.e2e.streams.test_streams import Service, echo
 from tests.fixtures.certificates import jetway_certs
 from tests.fixtures.harness import BINARY, SLOW, Client, Router, TestCase, free_addresses, plain, time_limit, until
 from tests.fixtures.meshes.applied_mesh import RULE, AppliedMesh
+from tests.fixtures.programs.tcp_service import Service, echo
 
 MACHINES = ("hub", "app", "store")
 WORKERS = ("db-prod", "web")

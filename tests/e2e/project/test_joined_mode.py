@@ -8,9 +8,9 @@ import subprocess
 import sys
 import unittest
 
-from tests.e2e.streams.test_streams import Service, echo
 from tests.fixtures.harness import ROOT, SLOW, TestCase, free_addresses, needs_topology, run_jetway, until
 from tests.fixtures.meshes.access_mesh import logged
+from tests.fixtures.programs.tcp_service import Service, echo
 
 PAYLOAD = b"x" * 50_000
 

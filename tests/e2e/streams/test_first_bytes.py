@@ -7,10 +7,10 @@ import re
 import socket
 
 import msgpack
-from tests.e2e.streams.test_streams import Service, read_all
 from tests.fixtures.harness import BINARY, SLOW, TestCase, run_jetway, until
 from tests.fixtures.peers.hostile import router_hello
 from tests.fixtures.peers.plain import GOODBYE, HELLO, frame
+from tests.fixtures.programs.tcp_service import Service, read_all
 
 DATA, END = 13, 14
 BANNER = "SSH-2.0-example\r\n"

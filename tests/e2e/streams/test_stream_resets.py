@@ -6,8 +6,8 @@ import subprocess
 import unittest
 
 from tests.e2e.streams import test_streams
-from tests.e2e.streams.test_streams import read_all, reset
 from tests.fixtures.harness import BINARY, SLOW, run_jetway, until
+from tests.fixtures.programs.tcp_service import read_all, reset
 
 
 class LikeTcp(test_streams.Streams):

@@ -5,13 +5,11 @@ or d. The service and its clients are small programs of this test.
      `── d ──'
 """
 
-import contextlib
 import hashlib
 import os
 import re
 import signal
 import socket
-import struct
 import subprocess
 import sys
 import threading
@@ -19,61 +17,9 @@ import time
 import unittest
 
 from tests.fixtures.harness import BINARY, SLOW, TestCase, ask_json, free_addresses, needs_topology, run_jetway, until
+from tests.fixtures.programs.tcp_service import Service, checksum, echo, read_all, reset
 
 PATIENCE = 4
-RESET = struct.pack("ii", 1, 0)  # SO_LINGER: closing sends a reset
-
-
-def reset(connection):
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
-    connection.close()
-
-
-def read_all(connection):
-    """Reads until the end. Raises ConnectionResetError if there is none."""
-    parts = []
-    while part := connection.recv(1 << 20):
-        parts.append(part)
-    return b"".join(parts)
-
-
-def echo(connection):
-    while data := connection.recv(1 << 20):
-        connection.sendall(data)
-
-
-def checksum(connection):
-    """Answers only when the client has ended its direction."""
-    whole = hashlib.sha256()
-    while data := connection.recv(1 << 20):
-        whole.update(data)
-    connection.sendall(whole.hexdigest().encode())
-
-
-class Service:
-    """A TCP server. `handle` gets each connection in a thread of its own, and the connection is closed after it."""
-
-    def __init__(self, handle, address=("127.0.0.1", 0)):
-        self.handle, self.connections = handle, []
-        self.listening = socket.create_server(address, backlog=1024)
-        self.port = self.listening.getsockname()[1]
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def _accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                connection, _ = self.listening.accept()
-                self.connections.append(connection)
-                threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
-
-    def _serve(self, connection):
-        with contextlib.suppress(OSError), connection:
-            self.handle(connection)
-
-    def close(self):
-        with contextlib.suppress(OSError):
-            self.listening.shutdown(socket.SHUT_RDWR)
-        self.listening.close()
 
 
 class Streams(TestCase):
