@@ -124,7 +124,7 @@ class Applying(AppliedMesh):
         self.routers["hub"].kill()
         shutil.copytree(state, backup)
         hub = self.start("hub")
-        until(lambda: hub.ask("status")["machines"] == 3, 20, "the hub's return")
+        self.await_settled()
         self.succeeds(self.apply(""))
         hub.kill()
         shutil.rmtree(state)

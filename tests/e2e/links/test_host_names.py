@@ -48,8 +48,7 @@ listen gate
         self.world.process("haproxy", "haproxy", "-db", "-f", configuration).expected = (0, 143, -signal.SIGTERM)
 
     def assert_links(self, **how):
-        _, a = self.start("ba", **how)
-        until(lambda: a.ask("status")["machines"] == 2, 20, "the link")
+        self.start("ba", **how)  # fails unless they link
 
     def test_a_seed_has_its_name_in_sni(self):
         self.start_gate(NAME)

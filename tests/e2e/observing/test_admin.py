@@ -13,7 +13,7 @@ import time
 import unittest
 import urllib.request
 
-from tests.fixtures.harness import SLOW, Client, TestCase, free_addresses, run_jetway, time_limit, until
+from tests.fixtures.harness import SLOW, Client, TestCase, await_settled, free_addresses, run_jetway, time_limit, until
 from tests.fixtures.programs import prometheus
 
 LINE = """\
@@ -69,11 +69,7 @@ class Admin(TestCase):
         self.routers = dict(zip(machines, self.world.routers(self.file, list(machines))))
         if "c" in machines:
             self.web = self.world.serve(self.routers["c"], "web")
-            until(lambda: self.routers["a"].ways("web"), what="a way to web")
-            # Also wait for the routes back: a router can only answer machines that it knows.
-            for machine, router in self.routers.items():
-                until(lambda: router.ask("statistics")["routes"]["machines"] == len(machines),
-                      what=f"{machine}'s ways to all")
+            await_settled(self.routers.values())
         return self.routers["a"]
 
     def connect(self, machine="a"):

@@ -4,7 +4,7 @@ import signal
 import socket
 import unittest
 
-from tests.fixtures.harness import TestCase, ask_json, free_addresses, run_jetway, until
+from tests.fixtures.harness import TestCase, ask_json, await_settled, free_addresses, run_jetway, until
 
 WEB = ["9p://127.0.0.2:1/srv/web", "9p://127.0.0.3:1/srv/web"]
 
@@ -102,7 +102,7 @@ machines:
         until(lambda: self.policy(self.a) == "sticky header:user", 10, "the policy at a")
         self.assertEqual(ask_json("policy", "web", socket=self.a.socket)["services"][0]["setAt"], "b")
         self.b.kill()
-        until(lambda: self.a.ask("status")["machines"] == 1, 20, "the end of b")
+        await_settled([self.a])
         self.assertEqual(self.policy(self.a), "sticky header:user")
         self.jetway("9p", "write", "/svc/route/ctl", "decisions web --clear")
         self.assertEqual(self.policy(self.a), "weighted")
