@@ -48,7 +48,7 @@ class Outcome:
 
 def in_background(job: Job) -> Job:
     """The job yields to the other tests. Linux may share time between sessions first."""
-    script = '[ ! -w /proc/self/autogroup ] || echo 10 >/proc/self/autogroup; exec nice "$@"'
+    script = '[ ! -w /proc/self/autogroup ] || echo 5 >/proc/self/autogroup; exec nice -5 "$@"'
     return dataclasses.replace(job, command=["sh", "-c", script, "sh", *job.command], in_background=True)
 
 
@@ -75,9 +75,10 @@ class Running:
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
     def progress(self) -> str:
-        """Has the last step that ninja has printed."""
+        """Returns a line with the last step that ninja has finished."""
         size = os.fstat(self.log.fileno()).st_size
-        steps = re.findall(r"^\[(\d+)/(\d+)\] ", os.pread(self.log.fileno(), size, 0).decode(errors="replace"), re.M)
+        printed = os.pread(self.log.fileno(), size, 0).decode(errors="replace")
+        steps = re.findall(r"^\[([1-9]\d*)/(\d+)\] ", printed, re.MULTILINE)
         step = "{} of {} steps, ".format(*steps[-1]) if steps else ""
         return f"...    {self.job.name} ({step}{time.monotonic() - self.began:.0f} s)"
 
@@ -101,6 +102,8 @@ def next_job(waiting, running, slots, cores=CORES):
     if any(job.alone for job in running) or (slots == 1 and running):
         return None
     in_front = [job for job in running if not job.in_background]
+    if any(job.unit == "builds" for job in running):  # it fills the idle time, and more tests would starve it
+        slots = min(slots, 2 * cores)
     busy = sum(job.cores for job in in_front)
 
     def has_room(job: Job) -> bool:
