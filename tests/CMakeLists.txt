@@ -16,7 +16,9 @@ add_library(test_root STATIC ${CMAKE_CURRENT_BINARY_DIR}/root.cpp)
 add_library(jetway-input-delays MODULE fixtures/input_delays.cpp)
 target_link_libraries(jetway-input-delays PRIVATE ${CMAKE_DL_LIBS})
 
-add_custom_target(units)  # the programs that ctest runs
+# Together, these two have the programs that ctest runs.
+add_custom_target(units)
+add_custom_target(mutations)
 
 # Builds the test program of a module from tests/PATH/*.cpp, and from the sub-folders after FOLDERS. ctest runs it
 # as one test. It has the name of the module's library.
@@ -124,7 +126,8 @@ function(jetway_broken_test files rule define)
   target_compile_definitions(test_sim_without_${rule} PRIVATE ${define})
   jetway_use_profile(test_sim_without_${rule} cold)
   add_test(NAME sim_without_${rule} COMMAND test_sim_without_${rule})
-  add_dependencies(units test_sim_without_${rule})
+  add_dependencies(mutations test_sim_without_${rule})
+  set_tests_properties(sim_without_${rule} PROPERTIES LABELS mutations)
 endfunction()
 
 jetway_broken_test(gossip/*.cpp feasibility JETWAY_WITHOUT_FEASIBILITY)

@@ -38,8 +38,12 @@ def program(preset: str = "release") -> list[Job]:
 
 def drivers(preset: str) -> list[Job]:
     """The C++ programs that tests run beside real routers."""
-    folders = "tests/faults/all", "tests/compat/all", "clients/embedded/all", "jetway-conformance"
+    folders = "tests/faults/all", "clients/embedded/all", "jetway-conformance"
     return [*program(preset), in_background(targets(preset, "test drivers", *folders))]
+
+
+def released_programs(preset: str) -> list[Job]:
+    return [configuration(preset), in_background(targets(preset, "programs for earlier releases", "tests/compat/all"))]
 
 
 def units(preset: str) -> list[Job]:
@@ -58,6 +62,7 @@ CLIENTS = [
           "cd clients/js; npm ci --prefer-offline --no-audit --no-fund; npm run build"),
 ]
 SANITIZED = [configuration("asan"), in_background(targets("asan", "program and tests", "all"))]
+MUTATIONS = [configuration("release"), in_background(targets("release", "mutations", "mutations"))]
 COSTS = [*program(), in_background(targets("release", "load generator", "jetway-compare-load"))]
 BENCHMARKS = [*program(), in_background(targets("release", "benchmarks", "tests/bench/all"))]
 STATIC = [*program(), in_background(targets("release", "static file", "jetway_static"))]

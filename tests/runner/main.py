@@ -30,6 +30,7 @@ def parse_arguments() -> tuple[argparse.Namespace, dict[str, Part]]:
     choice.add_argument("--ci", action="store_true", help="the second tier, which CI runs")
     choice.add_argument("--all", action="store_true", help="the third tier: all parts, with long outages; takes hours")
     choice.add_argument("--dev", action="store_true", help="use the unoptimized build, by default for the unit tests")
+    parser.add_argument("--added", action="store_true", help="with --ci: only what it adds to the first tier")
     parser.add_argument("--delays", action="store_true", help="delay the input of routers and commands at random")
     parser.add_argument("--repeat", type=int, default=1, metavar="N", help="run each job N times; all runs must pass")
     parser.add_argument("--jobs", type=int, default=min(3 * CORES + 1, 12), help="most jobs at a time (%(default)s)")
@@ -41,6 +42,8 @@ def parse_arguments() -> tuple[argparse.Namespace, dict[str, Part]]:
         parser.error("--jobs and --repeat must be at least 1")
     if options.quick and options.parts:
         parser.error("--quick chooses the parts itself")
+    if options.added and (options.parts or not options.ci):
+        parser.error("--added needs --ci, and takes no parts")
     options.tier = Tier.ALL if options.all else Tier.CI if options.ci else Tier.FIRST
     options.parts = options.parts or (["units", "sim"] if options.quick else ["units"] if options.dev else [])
     if options.all:
@@ -71,14 +74,17 @@ class Run:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options, self.durations = options, Durations()
         self.report = Report(ROOT / "build/test-logs", IN_CI)
-        self.schedule = Schedule(self.adapt, options.no_build)
+        self.schedule = Schedule(self.jobs_of, options.no_build)
         self.left_to_ci: list[str] = []
 
-    def adapt(self, jobs: list[Job]) -> list[Job]:
-        if self.options.tier == Tier.FIRST and not self.options.parts:
+    def jobs_of(self, part: Part) -> list[Job]:
+        jobs = [] if self.options.prepare else list(part.jobs())
+        if self.options.added and part.tier == Tier.FIRST:
+            jobs = list(filter(is_left_to_ci, jobs))
+        elif self.options.tier == Tier.FIRST and not self.options.parts:
             self.left_to_ci += [job.name for job in jobs if is_left_to_ci(job)]
             jobs = [job for job in jobs if not is_left_to_ci(job)]
-        jobs = [] if self.options.prepare else list(map(self.durations.applied_to, jobs))
+        jobs = list(map(self.durations.applied_to, jobs))
         further_runs = range(2, self.options.repeat + 1)
         return jobs + [dataclasses.replace(job, name=f"{job.name}, run {run}") for run in further_runs for job in jobs]
 

@@ -47,8 +47,9 @@ def program_of(preset: str) -> str:
 
 
 def units(preset="release", label=None, *options):
-    """A job for each program that ctest knows, or for those with this label."""
-    command = ["ctest", "--show-only=json-v1", "--test-dir", f"build/{preset}", *(["-L", f"^{label}$"] * bool(label))]
+    """A job for each program that ctest knows besides the mutations, or for those with this label."""
+    labels = ["-L", f"^{label}$"] if label else ["-LE", "mutations"]
+    command = ["ctest", "--show-only=json-v1", "--test-dir", f"build/{preset}", *labels]
     listing = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=60, check=False)
     tests = json.loads(listing.stdout)["tests"] if listing.returncode == 0 else []
     if not tests or not all("command" in test for test in tests):
@@ -59,7 +60,7 @@ def units(preset="release", label=None, *options):
             job.environment = {"JETWAY_TEST_TIMEOUT": "180" if preset == "release" else "600"}
             job.expected_seconds = 60 if test["name"] == "sim" else 15
             job.timeout = 900 if preset == "release" else HOUR
-            job = job if label else in_background(job)
+            job = job if options else in_background(job)
         yield job
 
 
@@ -112,13 +113,13 @@ def conformance(root=ROOT, preset="release"):
 
 def simulation(seeds, *options):
     command = [program_of("release"), "sim", "--seeds", str(seeds), *options]
-    return in_background(Job("simulator", command, counts.seeds, "seeds", timeout=HOUR + seeds))
+    return in_background(Job(f"simulator, {seeds} seeds", command, counts.seeds, "seeds", timeout=HOUR + seeds))
 
 
 def first_seeds(tier: Tier) -> list[Job]:
     """It takes about 800 seeds until every workload has met every fault."""
     if tier == Tier.FIRST:
-        return [simulation(100, "--first", "1")]
+        return [simulation(50, "--first", "1")]
     return [simulation(1000 if tier == Tier.CI else 2000, "--first", "1", "--require-coverage")]
 
 
@@ -162,7 +163,8 @@ def lint_batches() -> list[Job]:
 
 
 def clang_tidy() -> list[Job]:
-    return [in_background(Job("clang-tidy", ["scripts/lint", "clang-tidy"], unit="linters", timeout=HOUR))]
+    command = ["scripts/lint", "clang-tidy"]
+    return [in_background(Job("clang-tidy", command, unit="linters", timeout=HOUR, environment=builds.ENVIRONMENT))]
 
 
 def with_private_etc(command: list) -> list:
@@ -222,17 +224,18 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "e2e": Part(folder("e2e"), program),
         "ninep": Part(folder("ninep"), program),
         "programs": Part(folder("programs"), program),
+        "units": Part(lambda: units(preset), builds.units(preset), setup="--quick"),
         "faults": Part(folder("faults"), drivers),
-        "compat": Part(folder("compat"), drivers),
         "clients": Part(lambda: clients(preset=preset), drivers),
         "conformance": Part(lambda: conformance(preset=preset), drivers),
-        "units": Part(lambda: units(preset), builds.units(preset), setup="--quick"),
         "sim": Part(lambda: first_seeds(tier), optimized, setup="--quick"),
+        "compat": Part(folder("compat"), program + builds.released_programs(preset), Tier.CI, setup="--test"),
         "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
         "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
         "sanitizers": Part(sanitizers, builds.CLIENTS + builds.SANITIZED, Tier.CI),
         "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
         "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.CI),
+        "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.CI, setup="--quick"),
         "costs": Part(one(Job("costs", ["tests/bench/costs"], counts.python, alone=True)), builds.COSTS, Tier.CI),
         "clang-tidy": Part(clang_tidy, [builds.build("lint configuration", "cmake", "--preset", "lint")], Tier.CI),
         "lint-batches": Part(lint_batches, [], Tier.CI),

@@ -34,7 +34,7 @@ def script_tests(path: Path, preset: str, known: dict[str, Part]) -> Part | None
     owner = known[next((name for name in FOLDERS_OF_PARTS if path.is_relative_to(f"tests/{name}")), "e2e")]
     for job in jobs:
         job.alone = job.alone or owner.tier == parts.Tier.ALL  # they share a container engine
-    return Part(lambda: jobs, owner.builds, owner.tier) if jobs else None
+    return Part(lambda: jobs, owner.builds, owner.tier, setup=owner.setup) if jobs else None
 
 
 def part_of(word: str, preset: str, known: dict[str, Part]) -> Part | None:

@@ -8,9 +8,9 @@ from parts import Part
 
 
 class Schedule:
-    def __init__(self, adapt: Callable[[list[Job]], list[Job]], skips_builds: bool = False) -> None:
-        """`adapt` gets the jobs of a part, and returns those that shall run."""
-        self._adapt, self._skips_builds = adapt, skips_builds
+    def __init__(self, jobs_of: Callable[[Part], list[Job]], skips_builds: bool = False) -> None:
+        """`jobs_of` returns those jobs of a part that shall run."""
+        self._jobs_of, self._skips_builds = jobs_of, skips_builds
         self._has_built: dict[str, bool] = {}
         self._waiting: dict[str, Part] = {}
         self.unbuilt_parts: list[str] = []
@@ -35,6 +35,6 @@ class Schedule:
                 builds += missing
                 continue
             else:
-                jobs += [dataclasses.replace(job, part=name) for job in self._adapt(list(part.jobs()))]
+                jobs += [dataclasses.replace(job, part=name) for job in self._jobs_of(part)]
             del self._waiting[name]
         return jobs + builds[:1]

@@ -46,7 +46,7 @@ class Builds(WithFolder):
         }
 
     def test_tests_start_while_the_next_build_runs(self):
-        schedule = Schedule(list)
+        schedule = Schedule(lambda part: part.jobs())
         self.assertEqual(names(schedule.begin(self.parts)), ["program"])
         test, build = schedule.after(Outcome(self.program, 0, "", 1))
         self.assertEqual((test.part, build), ("e2e", self.units))
@@ -55,7 +55,7 @@ class Builds(WithFolder):
         self.assertEqual(names(schedule.begin(self.parts)), ["e2e test", "unit test"])
 
     def test_a_failed_build_stops_only_its_own_parts(self):
-        schedule = Schedule(list)
+        schedule = Schedule(lambda part: part.jobs())
         schedule.begin({**self.parts, "other": Part(list, [self.units])})
         self.assertEqual(names(schedule.after(Outcome(self.program, 1, "", 1))), ["units"])
         self.assertEqual(schedule.unbuilt_parts, ["e2e", "unit"])
@@ -76,7 +76,9 @@ class Builds(WithFolder):
 class Choice(unittest.TestCase):
     def jobs(self, tier):
         parts = [
-            part for name, part in all_parts().items() if part.tier <= tier and name not in ("units", "sanitizers")
+            part
+            for name, part in all_parts(tier=tier).items()
+            if part.tier <= tier and name not in ("units", "sanitizers", "mutations")
         ]
         return [job for part in parts for job in part.jobs()]
 

@@ -30,11 +30,11 @@ LEFT_TO_CI = [
     *files("ninep", "replicas"),
     *files("programs", "http_rules ingress programs resolvers restarts sites web_page"),
     *files("faults", "bad_wire crowd direct_nat discovery farm_outages outages"),
-    *files("compat", "comparison programs surface"),
     *files("clients", "cpp install js restarts types"),
     "conformance of blocking Python, *",
     "clients/js/test/package.test.js",
     "conformance of *, mock router",
+    "simulator, 1000 seeds",
 ]
 
 
