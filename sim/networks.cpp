@@ -47,7 +47,8 @@ void draw_written_links(Topology& topology, base::Random& random) {
 void make_wide_area(Link& link, base::Random& random) {
     link.bandwidth = std::uint64_t{32'000} << random.below(9);
     link.latency = milliseconds(5 + random.below(random.below(4) == 0 ? 350 : 100));
-    link.jitter = milliseconds(random.below(2) * random.below(20));
+    const std::uint64_t has_jitter = random.below(2);
+    link.jitter = milliseconds(has_jitter * random.below(20));
     link.queue = milliseconds(20 + random.below(600));
     link.loss_per_mille = random.below(3) == 0 ? 10 : 0;
 }
@@ -144,8 +145,9 @@ config::MachineConfig joined_machine(const Topology& topology, MachineId id) {
 void draw_joined(Network& network, base::Random& random, std::size_t machines) {
     constexpr std::size_t sites_max = 4;
     network.shape = "joined mesh";
-    Topology& topology = network.topology =
-        draw_sites(random, machines, random.below(2) == 0 ? 1 : 3, 1 + random.below(sites_max));
+    const std::size_t site_count = 1 + random.below(sites_max);
+    const std::size_t seeds_max = random.below(2) == 0 ? 1 : 3;
+    Topology& topology = network.topology = draw_sites(random, machines, seeds_max, site_count);
     std::array<base::Duration, 1 + sites_max> distances{};
     std::array<Nat, 1 + sites_max> nats{};
     for (std::size_t site = 0; site <= sites_max; ++site) {

@@ -18,7 +18,8 @@ constexpr std::array orderly_faults = {Fault::upgrade,    Fault::drain,     Faul
 constexpr std::array stalling_faults = {Fault::half_open, Fault::one_way, Fault::reset,
                                         Fault::rebind, Fault::pause};
 // Rented machines fail like this, one at a time.
-constexpr std::array machine_faults = {Fault::crash, Fault::crash, Fault::power_loss, Fault::offline, Fault::offline};
+constexpr std::array machine_faults = {Fault::crash, Fault::crash, Fault::power_loss,
+                                       Fault::offline, Fault::offline};
 // These hide other problems, or take long.
 constexpr std::array rare_faults = {Fault::corrupt, Fault::greedy, Fault::echo,    Fault::twin,
                                     Fault::liar,    Fault::forger, Fault::overload};
@@ -60,10 +61,10 @@ bool draw_kinds(Plan& plan, base::Random& random) {
         const auto is_among = [fault](const auto& all) {
             return std::ranges::count(all, fault) > 0;
         };
-        if (mix == 0    ? false
+        if (mix == 0                           ? false
             : mix <= 6 || plan.has_lone_faults ? fault == single
-            : mix <= 9  ? is_among(orderly_faults) && random.below(3) != 0
-            : mix <= 11 ? is_among(stalling_faults) && random.below(2) == 0
+            : mix <= 9                         ? is_among(orderly_faults) && random.below(3) != 0
+            : mix <= 11                        ? is_among(stalling_faults) && random.below(2) == 0
                         : random.below(is_among(rare_faults) ? rare_one_in : one_in) == 0) {
             plan.kinds.push_back(fault);
         }
@@ -74,16 +75,18 @@ bool draw_kinds(Plan& plan, base::Random& random) {
 void draw_rounds(Plan& plan, base::Random& random, bool has_only_stalls) {
     const bool has_operations =
         plan.has(Fault::upgrade) || plan.has(Fault::drain) || plan.has(Fault::worker_stop);
-    for (std::uint64_t left = 1 + random.below(2) * random.below(3); left > 0; --left) {
+    const std::uint64_t has_more_rounds = random.below(2);
+    for (std::uint64_t left = 1 + has_more_rounds * random.below(3); left > 0; --left) {
         const std::uint64_t kind = random.below(16);
-        plan.rounds.emplace_back(milliseconds(has_only_stalls ? 500 + random.below(5'000)
+        plan.rounds.emplace_back(milliseconds(has_only_stalls        ? 500 + random.below(5'000)
                                               : plan.has_lone_faults ? 25'000 + random.below(25'000)
-                                              : kind == 0     ? random.below(90'000) + 500
+                                              : kind == 0            ? random.below(90'000) + 500
                                               : kind < 5 || has_operations
                                                   ? 12'000 + random.below(18'000)
                                                   : 500 + random.below(8'000)));
     }
-    plan.begins_at_start = !has_only_stalls && random.below(plan.kind == Kind::written ? 3 : 12) == 0;
+    plan.begins_at_start =
+        !has_only_stalls && random.below(plan.kind == Kind::written ? 3 : 12) == 0;
 }
 
 // A lone fault matters most to what is under way for long. A fault that few runs have gets more
@@ -114,13 +117,14 @@ void add_needed_works(Plan& plan, base::Random& random) {
     if (plan.has(Fault::worker_stop) && !plan.has_programs()) {
         plan.works.insert(Work::pool_jobs);
     }
-    plan.has_long_job =
-        plan.has(Work::pool_jobs) && plan.machines() <= long_job_machines_max && random.below(32) == 0;
+    plan.has_long_job = plan.has(Work::pool_jobs) && plan.machines() <= long_job_machines_max &&
+                        random.below(32) == 0;
 }
 
 void draw_services(Plan& plan, base::Random& random) {
     Topology& topology = plan.topology;
-    topology.deal_services(1 + random.below(plan.machines()), 1 + random.below(3));
+    const std::size_t instances = 1 + random.below(3);
+    topology.deal_services(1 + random.below(plan.machines()), instances);
     for (const Machine& machine : topology.machines) {
         plan.names.push_back(machine.services);
         for (const std::string& name : machine.services) {
@@ -152,7 +156,8 @@ void draw_services(Plan& plan, base::Random& random) {
 }
 
 void draw_access(Plan& plan, base::Random& random) {
-    std::vector<std::string> names = {"s0", service_name::protected_stream, service_name::protected_flow};
+    std::vector<std::string> names = {"s0", service_name::protected_stream,
+                                      service_name::protected_flow};
     for (const std::string& name : {service_name::pool, service_name::plain}) {
         if (random.below(4) != 0) {
             names.push_back(name);
@@ -180,7 +185,8 @@ void fit_written_settings(Plan& plan, base::Random& random, bool has_only_stalls
     }
     plan.has_short_timeouts = true;
     options.terminal.dead_after = milliseconds(900 + random.below(2'000));
-    if (std::ranges::all_of(plan.topology.links, [](const Link& link) { return link.bandwidth == 0; })) {
+    if (std::ranges::all_of(plan.topology.links,
+                            [](const Link& link) { return link.bandwidth == 0; })) {
         options.streams.patience = std::chrono::seconds(2 + random.below(14));
         options.streams.is_patience_fixed = true;
     }
@@ -239,9 +245,11 @@ Plan draw_plan(base::Random& random, std::size_t least, std::size_t most,
                std::optional<Network::Kind> kind, const std::set<Work>& works) {
     const std::uint64_t eighth = random.below(8);
     Plan plan;
-    static_cast<Network&>(plan) = draw_network(
-        random, kind.value_or(eighth < 5 ? Kind::joined : eighth == 5 ? Kind::seeded : Kind::written),
-        least, most);
+    static_cast<Network&>(plan) = draw_network(random,
+                                               kind.value_or(eighth < 5    ? Kind::joined
+                                                             : eighth == 5 ? Kind::seeded
+                                                                           : Kind::written),
+                                               least, most);
     const bool has_only_stalls = draw_kinds(plan, random);
     draw_rounds(plan, random, has_only_stalls);
     plan.works = works.empty() ? draw_works(plan, random) : works;

@@ -47,8 +47,8 @@ void Servers::begin(const Period& period) {
         }
     }
     for (std::uint64_t i = random_.below(period.is_calm ? 20 : 300); i > 0; --i) {
-        world_.at(stage_.any_time(random_, period.until),
-                  [this, host = stage_.any_host(random_)] { connect(host); });
+        const HostId host = stage_.any_host(random_);
+        world_.at(stage_.any_time(random_, period.until), [this, host] { connect(host); });
     }
     // Their leases are renewed and their health is checked all the time.
     stage_.timeline.note_use(Work::servers, world_.now(), period.until);

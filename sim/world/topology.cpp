@@ -83,7 +83,8 @@ base::Result<Topology> make_topology(std::string_view kind, std::size_t machines
             topology.join(earlier(i), i);
         }
         for (std::size_t i = 0; i < machines; ++i) {
-            topology.join(random.below(machines), random.below(machines));
+            const std::size_t other = random.below(machines);
+            topology.join(random.below(machines), other);
         }
     } else if (kind == "scale-free") {
         std::vector<std::size_t> ends = {0};

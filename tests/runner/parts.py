@@ -125,6 +125,7 @@ def first_seeds(tier: Tier) -> list[Job]:
 
 def sanitizers():
     yield from units("asan")
+    yield python_job("tests/sim", "compare_builds.py", 600, "asan")
     yield from python_files("tests/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
     if is_long_run():
         for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py", "test_ingress_traces.py"):
@@ -232,7 +233,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "compat": Part(folder("compat"), program + builds.released_programs(preset), Tier.CI, setup="--test"),
         "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
         "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
-        "sanitizers": Part(sanitizers, builds.CLIENTS + builds.SANITIZED, Tier.CI),
+        "sanitizers": Part(sanitizers, builds.CLIENTS + optimized + builds.SANITIZED, Tier.CI),
         "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
         "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.CI),
         "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.CI, setup="--quick"),
