@@ -99,6 +99,7 @@ def main(limit, folder, pattern):
         suite.current.doCleanups()
         suite.current.doClassCleanups()
         raise
+    signal.alarm(0)  # Python removes the handler before it exits, and the alarm would then kill it
     for test, traceback in result.problems():
         print(f"FAILED {test.id()}\n{traceback}")
     for test, reason in result.skipped:
