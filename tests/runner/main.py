@@ -44,6 +44,12 @@ def parse_arguments() -> tuple[argparse.Namespace, dict[str, Part]]:
         parser.error("--quick chooses the parts itself")
     if options.added and (options.parts or not options.ci):
         parser.error("--added needs --ci, and takes no parts")
+    if options.prepare and options.no_build:
+        parser.error("--prepare with --no-build would do nothing")
+    if not (delay := os.environ.get("JETWAY_DELAY_MS", "0")).isdecimal():
+        parser.error(f"JETWAY_DELAY_MS must be a number of milliseconds, such as 50, and not {delay!r}")
+    if (mode := os.environ.get("JETWAY_MESH", "plain")) not in ("plain", "joined"):
+        parser.error(f"JETWAY_MESH must be plain or joined, and not {mode!r}")
     options.tier = Tier.ALL if options.all else Tier.CI if options.ci else Tier.FIRST
     options.parts = options.parts or (["units", "sim"] if options.quick else ["units"] if options.dev else [])
     if options.all:
@@ -125,6 +131,8 @@ def main() -> int:
         signal.signal(number, lambda received, _frame: sys.exit(128 + received))
     if options.delays:
         os.environ.setdefault("JETWAY_DELAY_MS", "50")
+    if delay := os.environ.get("JETWAY_DELAY_MS"):
+        print(f"The input of routers and commands is delayed by up to {delay} ms.")
     if not options.no_build and "JETWAY_IN_BUILD_ENV" not in os.environ:  # scripts/build-env has installed
         install(parts, options.dev)
     run = Run(options)

@@ -214,6 +214,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
     optimized = builds.program()
     program, drivers = builds.CLIENTS + builds.program(preset), builds.CLIENTS + builds.drivers(preset)
     last, *older = map(builds.release, (LAST_RELEASE, *OLDER_RELEASES))
+    costs = Job("costs", ["tests/bench/costs"], counts.python, alone=True)
 
     def folder(name: str) -> Callable[[], list[Job]]:
         return lambda: python_files(f"tests/{name}", preset=preset)
@@ -237,11 +238,11 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
         "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.CI),
         "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.CI, setup="--quick"),
-        "costs": Part(one(Job("costs", ["tests/bench/costs"], counts.python, alone=True)), builds.COSTS, Tier.CI),
+        "costs": Part(one(costs), builds.COSTS, Tier.CI),
         "clang-tidy": Part(clang_tidy, [builds.build("lint configuration", "cmake", "--preset", "lint")], Tier.CI),
         "lint-batches": Part(lint_batches, [], Tier.CI),
         "joined": Part(lambda: joined(preset), program, Tier.ALL, mostly_waits=True, setup="--test"),
-        "benchmarks": Part(lambda: [python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
+        "benchmarks": Part(lambda: [costs, python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
         "older-releases": Part(lambda: mixed_mesh(*OLDER_RELEASES), optimized + older, Tier.ALL),
         "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
                                mostly_waits=True),

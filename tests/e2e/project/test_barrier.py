@@ -51,6 +51,8 @@ class Barrier(TestCase):
 
     def test_after_a_kill_no_router_has_a_route_to_the_machine(self):
         self.mesh.routers.pop("b").kill()
+        with self.assertRaisesRegex(AssertionError, "b gives no answer"):
+            await_settled(self.routers, deadline=0)
         self.mesh.await_settled()
         self.assertEqual([router.table() for router in self.routers[:2]], [set(), set()])
 
