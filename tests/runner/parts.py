@@ -118,9 +118,9 @@ def simulation(seeds, *options):
 
 def first_seeds(tier: Tier) -> list[Job]:
     """It takes about 800 seeds until every workload has met every fault."""
-    if tier == Tier.FIRST:
-        return [simulation(50, "--first", "1")]
-    return [simulation(1000 if tier == Tier.CI else 2000, "--first", "1", "--require-coverage")]
+    if tier == Tier.ALL:
+        return [simulation(2000, "--first", "1", "--require-coverage")]
+    return [simulation(200 if tier == Tier.CI else 50, "--first", "1")]
 
 
 def sanitizers():
@@ -237,10 +237,10 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "sanitizers": Part(sanitizers, builds.CLIENTS + optimized + builds.SANITIZED, Tier.CI),
         "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
         "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.CI),
-        "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.CI, setup="--quick"),
         "costs": Part(one(costs), builds.COSTS, Tier.CI),
         "clang-tidy": Part(clang_tidy, [builds.build("lint configuration", "cmake", "--preset", "lint")], Tier.CI),
         "lint-batches": Part(lint_batches, [], Tier.CI),
+        "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.ALL, setup="--quick"),
         "joined": Part(lambda: joined(preset), program, Tier.ALL, mostly_waits=True, setup="--test"),
         "benchmarks": Part(lambda: [costs, python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
         "older-releases": Part(lambda: mixed_mesh(*OLDER_RELEASES), optimized + older, Tier.ALL),

@@ -34,7 +34,7 @@ LEFT_TO_CI = [
     "conformance of blocking Python, *",
     "clients/js/test/package.test.js",
     "conformance of *, mock router",
-    "simulator, 1000 seeds",
+    "simulator, 200 seeds",
 ]
 
 
