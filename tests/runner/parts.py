@@ -20,10 +20,10 @@ LIMITS = {"tests/clients": 600, "tests/cluster": 900, "tests/kubernetes": 900, "
 ALONE = {
     "tests/attacks/test_all_at_once.py",
     "tests/e2e/agents/test_fleet_churn.py",
+    "tests/e2e/jobs/test_operations_faults.py",
     "tests/faults/test_discovery.py",
 }
 ALONE_IN_LONG_RUN = {
-    "tests/e2e/jobs/test_operations_faults.py",
     "tests/e2e/jobs/test_operations_released.py",
     "tests/faults/test_crowd.py",
     "tests/faults/test_slow_service.py",
