@@ -27,6 +27,7 @@ class Unit:
     source: Path
     compiler: list[str]  # with its flags
     file_count: int = 1
+    is_analyzed: bool = True
 
 
 class Tidy:
@@ -56,6 +57,7 @@ class Tidy:
         reported = "|".join(re.escape(file) for file in self.reported if Path(file).name in names)
         configuration = self.root / ".clang-tidy"
         options = ["--quiet", f"--config-file={configuration}", rf"--header-filter=/({reported})(\.cpp)?$"]
+        options += [] if unit.is_analyzed else ["--checks=-clang-analyzer-*"]
         command = [PROGRAM, *options, str(unit.source), "--", *unit.compiler[1:]]
         inputs = "\n".join([self.version, configuration.read_text(), *command, code]).replace(str(self.root), "")
         passed = self.cache / hashlib.sha256(inputs.encode()).hexdigest()
@@ -108,4 +110,6 @@ class Tidy:
             link.symlink_to(self.root / header)
         include(links + [self.root / file for file in files if file not in headers])
         beside_headers = sorted({f"-iquote{(self.root / header).parent}" for header in headers})
-        return Unit(source, compiler + beside_headers + FEWER_PATHS, len(files))
+        # A test's one path runs under sanitizers, and the analyzer would take three quarters of its time here.
+        has_product_code = any("tests" not in Path(file).parts for file in files)
+        return Unit(source, compiler + beside_headers + FEWER_PATHS, len(files), has_product_code)
