@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/cursor.h"
@@ -11,6 +12,7 @@ namespace jetway::router {
 
 namespace {
 
+constexpr std::string_view alias_prefix = "job-";
 constexpr std::size_t note_text_max = 300;
 constexpr std::size_t searched_id_max = 64;
 constexpr std::uint64_t loss_timeout_ms_max = std::uint64_t{25} * 3'600'000;
@@ -169,8 +171,18 @@ base::Bytes with_value(base::ByteView body, base::ByteView value, base::ByteView
 
 base::Bytes alias_of(JobId attempt) {
     base::Bytes id;
-    envelope::Packer(id).text("job-" + std::to_string(attempt));
+    envelope::Packer(id).text(std::string(alias_prefix) + std::to_string(attempt));
     return id;
+}
+
+bool looks_like_alias(base::ByteView id) {
+    constexpr std::uint64_t random_id_min = 10'000'000'000'000;  // above counters and times in ms
+    std::string_view text;
+    if (!envelope::Cursor(id).read_text(text) || !text.starts_with(alias_prefix)) {
+        return false;
+    }
+    const base::Result<std::uint64_t> number = base::parse_count(text.substr(alias_prefix.size()));
+    return number && *number >= random_id_min;
 }
 
 void append_note(base::Bytes& to, const JobNote& note) {

@@ -110,6 +110,8 @@ base::Bytes with_value(base::ByteView body, base::ByteView value, base::ByteView
 
 // The id that a worker gets if the caller's id doesn't tell the job from others. Raw msgpack.
 base::Bytes alias_of(JobId attempt);
+// A caller could choose such an id, too.
+bool looks_like_alias(base::ByteView id);
 
 void append_note(base::Bytes& to, const JobNote& note);
 // Leaves out the notes that are malformed, or have an unknown verb.

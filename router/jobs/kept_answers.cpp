@@ -173,11 +173,12 @@ bool KeptAnswers::is_released(KeptAnswer& answer, const Transit& transit, base::
             answer.release = needed;
         }
     }
-    // No owner will ask for an orphan whose service turns out to be no pool.
-    if (const ServiceEntry* service = peers_.table().service(answer.service);
-        answer.tag.owner.empty() && service != nullptr &&
-        service->policy->kind != services::Policy::Kind::pool) {
-        answer.is_released = true;
+    const ServiceEntry* service = peers_.table().service(answer.service);
+    if (answer.tag.owner.empty() && looks_like_alias(transit.view.in_reply_to)) {
+        answer.release_timeout = answer.loss_timeout;  // only the owner knows the caller's id
+    } else if (answer.tag.owner.empty() && service != nullptr &&
+               service->policy->kind != services::Policy::Kind::pool) {
+        answer.is_released = true;  // no owner will ask for this orphan
     }
     if (answer.release == not_needed || answer.release == if_several || answer.is_released) {
         return true;

@@ -31,7 +31,8 @@ Network farm_network(std::uint64_t variant) {
 }
 
 struct Farm : Scenario {
-    explicit Farm(std::uint64_t variant) : Scenario(farm_network(variant)) {
+    explicit Farm(std::uint64_t variant, const std::string& policy = "pool")
+        : Scenario(farm_network(variant)) {
         pass(seconds(1));
         for (HostId host = 0; host < world.hosts(); ++host) {
             router::Options& options = world.host(host).options;
@@ -46,7 +47,7 @@ struct Farm : Scenario {
         collector.serve("collect", 100);
         pass(seconds(20));
         world.ask(app, {.name = "policy",
-                        .texts = {{"service", "render"}, {"policy", "pool"}},
+                        .texts = {{"service", "render"}, {"policy", policy}},
                         .flags = {},
                         .numbers = {}});
         pass(seconds(10));
@@ -180,6 +181,22 @@ TEST_SUITE("sim.jobs") {
             farm.pass(seconds(60));
             CHECK(farm.marked == farm.outcomes[2].size() - 1);
         }
+    }
+
+    TEST_CASE("an answer has its caller's id although the owner asks late after a crash") {
+        Farm farm(0, "pool reruns=1");
+        farm.lengths[1] = seconds(6);
+        farm.caller.send({"render", 1, "collect"});
+        farm.caller.send({"render", 1, "collect"});  // so the worker gets a generated id
+        farm.pass(seconds(5));
+        farm.set_online(app, false);
+        farm.world.crash(gpu, false);
+        farm.world.start(gpu, 2'000);
+        farm.pass(seconds(30));
+        farm.set_online(app, true);
+        farm.pass(seconds(60));
+        CHECK(farm.outcomes.size() == 1);
+        CHECK(farm.outcomes[1] == std::vector<std::string>{"", ""});
     }
 
     TEST_CASE("jobs outlast a crash of their worker's router, also if they end meanwhile") {
