@@ -42,7 +42,7 @@ base::Result<T> parse_state(std::string_view text, const Read& read) {
 
 // The parts of a file that isn't JSON any more. It relies on the layout of state_text(): each key
 // and each row begins a line, with one blank and with two.
-Json intact_parts_of(std::string_view text) {
+Json intact_parts_of(std::string_view text, const Json& empty_file) {
     Json state = Json::object();
     const auto pieces_of = [](std::string_view rest, std::string_view mark) {
         std::vector<std::string_view> pieces;
@@ -54,10 +54,18 @@ Json intact_parts_of(std::string_view text) {
         return pieces;
     };
     for (const std::string_view entry : pieces_of(text, "\n \"")) {
+        const std::string key(entry.substr(1, entry.find('"', 1) - 1));
+        if (!empty_file.contains(key)) {
+            continue;
+        }
         const std::string whole(entry.ends_with(',') ? entry.substr(0, entry.size() - 1)
                                                      : entry.substr(0, entry.find("\n}")));
         if (const base::Result<Json> intact = envelope::parse_json("{" + whole + "}")) {
-            state.update(*intact);
+            for (const auto& member : intact->items()) {
+                if (empty_file.contains(member.key())) {
+                    state[member.key()] = member.value();
+                }
+            }
             continue;
         }
         Json rows = Json::array();
@@ -66,7 +74,7 @@ Json intact_parts_of(std::string_view text) {
                 rows.push_back(std::move(*intact));
             }
         }
-        state[std::string(entry.substr(1, entry.find('"', 1) - 1))] = std::move(rows);
+        state[key] = std::move(rows);
     }
     return state;
 }
@@ -75,13 +83,14 @@ Json intact_parts_of(std::string_view text) {
 template <typename T>
 T salvage_state(std::string_view text, std::string (*write)(const T&),
                 base::Result<T> (*parse)(std::string_view)) {
+    const Json empty = *envelope::parse_json(write({}));
     base::Result<Json> whole = envelope::parse_json(text);
-    const Json found = whole && whole->is_object() ? std::move(*whole) : intact_parts_of(text);
+    const Json found =
+        whole && whole->is_object() ? std::move(*whole) : intact_parts_of(text, empty);
     if (const Json format = found.value("format", Json());
         format.is_number() && format != state_format) {
         return {};
     }
-    const Json empty = Json::parse(write({}));
     Json kept = empty;
     for (const auto& entry : empty.items()) {
         const auto is_readable = [&](Json value) {

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <cmath>
 #include <nlohmann/json.hpp>
+#include <numeric>
 
 #include "envelope/cursor.h"
 #include "envelope/digest.h"
@@ -47,6 +48,87 @@ bool loses_digits(std::string_view number) {
     std::erase(digits, '.');
     return digits != number.substr(0, number.find_last_not_of('0') + 1);
 }
+
+// An object of the library searches all its keys for each new one, and copies all its values
+// whenever it grows. So the members are collected here first.
+using JsonMembers = std::vector<std::pair<std::string, Json>>;
+
+Json object_of(JsonMembers members) {
+    return Json::object_t(std::make_move_iterator(members.begin()),
+                          std::make_move_iterator(members.end()));
+}
+
+// A repeated key keeps its first position and its last value.
+void merge_repeated_keys(JsonMembers& members) {
+    std::vector<std::size_t> order(members.size());
+    std::iota(order.begin(), order.end(), 0);
+    std::ranges::stable_sort(
+        order, {}, [&](std::size_t i) -> auto& { return members[i].first; });
+    for (std::size_t i = order.size(); i-- > 1;) {
+        if (members[order[i]].first == members[order[i - 1]].first) {
+            members[order[i - 1]].second =
+                std::exchange(members[order[i]].second, Json(Json::value_t::discarded));
+        }
+    }
+    std::erase_if(members, [](const auto& member) { return member.second.is_discarded(); });
+}
+
+// Builds a value from the events of the library's parser.
+class JsonBuilder {
+public:
+    bool null() { return add(nullptr); }
+    bool boolean(bool value) { return add(value); }
+    bool number_integer(std::int64_t value) { return add(value); }
+    bool number_unsigned(std::uint64_t value) { return add(value); }
+    bool number_float(double value, const std::string& /*text*/) { return add(value); }
+    bool string(const std::string& value) { return add(value); }
+    bool binary(const Json::binary_t& value) { return add(value); }
+    bool start_array(std::size_t /*size*/) { return open(); }
+    bool start_object(std::size_t /*size*/) { return open(); }
+    bool key(const std::string& name) {
+        open_.back().members.emplace_back(name, nullptr);
+        return true;
+    }
+    bool end_array() { return close(std::move(open_.back().elements)); }
+    bool end_object() {
+        merge_repeated_keys(open_.back().members);
+        return close(object_of(std::move(open_.back().members)));
+    }
+    // "[json.exception.parse_error.101] parse error at line 1, column 2: …"
+    bool parse_error(std::size_t /*at*/, const std::string& /*token*/, const Json::exception& why) {
+        const std::string_view what = why.what();
+        const std::size_t start = what.find("] ");
+        problem_ = start == std::string_view::npos ? what : what.substr(start + 2);
+        return false;
+    }
+
+    Json take() { return std::move(open_.front().elements.front()); }
+    const std::string& problem() const { return problem_; }
+
+private:
+    struct Container {
+        Json::array_t elements;
+        JsonMembers members;
+    };
+
+    bool open() {
+        open_.emplace_back();
+        return true;
+    }
+    bool close(Json container) {
+        open_.pop_back();
+        return add(std::move(container));
+    }
+    bool add(Json value) {
+        Container& parent = open_.back();
+        (parent.members.empty() ? parent.elements.emplace_back() : parent.members.back().second) =
+            std::move(value);
+        return true;
+    }
+
+    std::vector<Container> open_{1};  // the first one holds the result
+    std::string problem_;
+};
 
 // Converts one msgpack value, with all values inside it.
 class Reader {
@@ -100,13 +182,11 @@ private:
     }
 
     bool read_map(Json& to, std::size_t depth) {
-        to = Json::object();
         std::uint32_t entries = 0;
         if (!cursor_.read_map(entries)) {
             return fail(cut);
         }
-        // Adds to the underlying vector, since operator[] would search all keys every time.
-        auto& members = to.get_ref<Json::object_t&>();
+        JsonMembers members;
         for (std::uint32_t i = 0; i < entries; ++i) {
             Json key;
             Json value;
@@ -120,8 +200,9 @@ private:
             if (key_text_ > max_json_key_text) {
                 return fail("its keys that aren't text are too long to show");
             }
-            members.push_back({std::move(name), std::move(value)});
+            members.emplace_back(std::move(name), std::move(value));
         }
+        to = object_of(std::move(members));
         return true;
     }
 
@@ -314,16 +395,11 @@ base::Result<Json> parse_json(std::string_view text) {
         return base::Error{
             "bad-data", "the JSON is nested more than " + std::to_string(max_json_depth) + " deep"};
     }
-    try {
-        return Json::parse(text);
-    } catch (const nlohmann::json::exception& e) {
-        // "[json.exception.parse_error.101] parse error at line 1, column 2: …"
-        const std::string_view what = e.what();
-        const std::size_t start = what.find("] ");
-        return base::Error{
-            "bad-data",
-            std::string(start == std::string_view::npos ? what : what.substr(start + 2))};
+    JsonBuilder builder;
+    if (!Json::sax_parse(text, &builder)) {
+        return base::Error{"bad-data", builder.problem()};
     }
+    return builder.take();
 }
 
 std::string write_json(const Json& value) {

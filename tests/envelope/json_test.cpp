@@ -120,6 +120,11 @@ TEST_SUITE("envelope.json") {
         CHECK(encoded("foo") == "Zm9v");
         CHECK(encoded("foobar") == "Zm9vYmFy");
     }
+
+    TEST_CASE("keys keep their order, and a repeated one has its last value") {
+        const std::string text = R"({"b":1,"a":{"x":[],"x":[{},-2]},"b":2,"c":null,"b":3.5})";
+        CHECK(write_json(*parse_json(text)) == R"({"b":3.5,"a":{"x":[{},-2]},"c":null})");
+    }
 }
 
 }  // namespace jetway::envelope
