@@ -28,11 +28,33 @@ bool patterns_overlap(std::string_view a, std::string_view b) {
     return a.starts_with(b.substr(0, head)) && a.ends_with(b.substr(b.size() - tail));
 }
 
+// The texts before the first `*` of some patterns. Two patterns can only overlap if one of these
+// texts begins with the other.
+class PatternHeads {
+public:
+    void add(const std::string& pattern) { heads_.insert(pattern.substr(0, pattern.find('*'))); }
+    bool may_overlap(std::string_view pattern) const {
+        std::string_view head = pattern.substr(0, std::min(pattern.find('*'), envelope::max_name));
+        const auto longer = heads_.lower_bound(head);
+        bool is_found = longer != heads_.end() && longer->starts_with(head);
+        while (!is_found && !head.empty()) {
+            head.remove_suffix(1);
+            is_found = heads_.contains(head);
+        }
+        return is_found;
+    }
+
+private:
+    std::set<std::string, std::less<>> heads_;
+};
+
 // The indexes of the keys, in the order in which their rules apply. That is the written order, but a
 // merged pattern never hides one that overrides it, as `"*"` would hide the map's own `"db-*"`.
 std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems& problems) {
     std::vector<std::size_t> order;
     std::vector<std::size_t> merged_patterns;  // sorted like `order`
+    PatternHeads heads;
+    PatternHeads reversed_tails;
     for (std::size_t i = 0; i < keys.size(); ++i) {
         const YamlNode& key = keys[i];
         const auto competes = [&](std::size_t other) {
@@ -43,7 +65,10 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
             order.push_back(i);
             continue;
         }
-        const auto rival = std::ranges::find_if(merged_patterns, competes);
+        const std::string reversed(key.text.rbegin(), key.text.rend());
+        const auto rival = heads.may_overlap(key.text) && reversed_tails.may_overlap(reversed)
+                               ? std::ranges::find_if(merged_patterns, competes)
+                               : merged_patterns.end();
         const auto cover = std::find_if(rival, merged_patterns.end(), [&](std::size_t other) {
             return competes(other) && envelope::matches(keys[other].text, key.text);
         });
@@ -60,6 +85,8 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
             cover == merged_patterns.end() ? order.end() : std::ranges::find(order, *cover), i);
         if (key.merge_rank > 0) {
             merged_patterns.insert(cover, i);
+            heads.add(key.text);
+            reversed_tails.add(reversed);
         }
     }
     return order;
@@ -120,6 +147,26 @@ std::optional<std::string> MachineName::read(const Section& section, std::string
     return machine;
 }
 
+RuleIndex::RuleIndex(const std::vector<envelope::AccessRule>& rules) {
+    for (const envelope::AccessRule& rule : rules) {
+        if (rule.service.find('*') == std::string::npos) {
+            by_name_.emplace(rule.service, &rule);
+        } else {
+            patterns_.rules.push_back(rule);
+        }
+    }
+}
+
+const envelope::AccessRule* RuleIndex::find(std::string_view service) const {
+    const auto named = by_name_.find(service);
+    return named != by_name_.end() ? named->second : patterns_.find(service);
+}
+
+envelope::AccessRules RuleIndex::rules_of(std::string_view service) const {
+    const envelope::AccessRule* rule = find(service);
+    return rule != nullptr ? envelope::AccessRules{.rules = {*rule}} : envelope::AccessRules{};
+}
+
 std::optional<std::string> why_not_call(const MachineConfig& caller, std::string_view service,
                                         const MachineConfig& provider) {
     for (const envelope::AccessRules* of_file : {&caller.router.access, &provider.router.access}) {
@@ -152,7 +199,7 @@ void check_issuers(const Deployment& deployment, Problems& problems) {
     }
 }
 
-void check_access(const MachineConfig& machine, Problems& problems) {
+void check_access(const MachineConfig& machine, const RuleIndex& rules, Problems& problems) {
     const envelope::AccessRules access =
         machine.router.access.with_roles(envelope::RoleLookup::any());
     const Security& security = machine.security;
@@ -176,7 +223,13 @@ void check_access(const MachineConfig& machine, Problems& problems) {
             "`key`");
     }
     for (const router::ConfiguredService& service : machine.router.services) {
-        const auto why = access.why_not_offer(service.name, machine.name);
+        const envelope::AccessRule* rule = rules.find(service.name);
+        if (rule == nullptr || !rule->offer || envelope::matches_any(*rule->offer, machine.name)) {
+            continue;
+        }
+        const auto why = rules.rules_of(service.name)
+                             .with_roles(access.roles)
+                             .why_not_offer(service.name, machine.name);
         if (why && machine.name != any_machine) {
             problems.add(machine.place, *why + ", but has it under `services`");
         }

@@ -1,6 +1,7 @@
 // Reads `access` and `security.issuer`, and checks what depends on them (docs/access.md).
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,6 +26,19 @@ struct MachineName {
     static std::optional<std::string> read(const Section& section, std::string_view name);
 };
 
+// Finds the rule of a service without a search through all rules of a large file.
+class RuleIndex {
+public:
+    explicit RuleIndex(const std::vector<envelope::AccessRule>& rules);  // it borrows them
+
+    const envelope::AccessRule* find(std::string_view service) const;
+    envelope::AccessRules rules_of(std::string_view service) const;
+
+private:
+    std::map<std::string_view, const envelope::AccessRule*> by_name_;
+    envelope::AccessRules patterns_;
+};
+
 // Why the routers of these two machines would refuse a call.
 std::optional<std::string> why_not_call(const MachineConfig& caller, std::string_view service,
                                         const MachineConfig& provider);
@@ -33,6 +47,6 @@ std::optional<std::string> why_not_call(const MachineConfig& caller, std::string
 void check_issuers(const Deployment& deployment, Problems& problems);
 
 // Refuses rules and an issuer that could not take effect at this machine.
-void check_access(const MachineConfig& machine, Problems& problems);
+void check_access(const MachineConfig& machine, const RuleIndex& rules, Problems& problems);
 
 }  // namespace jetway::config

@@ -42,8 +42,7 @@ public:
     void check_remote(const YamlNode& section) {
         const YamlNode* admin = section.find("admin");
         const YamlNode* remote = admin == nullptr ? nullptr : admin->find("remote");
-        if (remote == nullptr || remote->kind != YamlNode::Kind::sequence ||
-            std::ranges::any_of(machines_, finds_others)) {
+        if (remote == nullptr || remote->kind != YamlNode::Kind::sequence || has_discovery_) {
             return;
         }
         for (const YamlNode& name : remote->items) {
@@ -57,6 +56,7 @@ public:
 
     Deployment finish() {
         Deployment deployment;
+        deployment.machines.reserve(machines_.size());
         infer_reverse_proxies();
         add_link_warnings(machines_, problems_);
         infer_listeners();
@@ -279,11 +279,15 @@ private:
     void infer_reverse_proxies() {
         using Scheme = Address::Scheme;
         std::set<std::pair<std::string, Scheme>> dialled;
+        std::set<const std::vector<Address>*> seed_lists;  // most machines share one
         for (const MachineDraft& machine : machines_) {
             for (const LinkConfig& link : machine.config.links) {
                 dialled.emplace(link.peer, link.address.scheme);
             }
-            for (const Address& seed : machine.config.seeds) {
+            seed_lists.insert(&machine.config.seeds.get());
+        }
+        for (const std::vector<Address>* seeds : seed_lists) {
+            for (const Address& seed : *seeds) {
                 dialled.emplace(any_machine, seed.scheme);
             }
         }
@@ -322,6 +326,7 @@ private:
 
     std::vector<MachineDraft> machines_;
     Problems& problems_;
+    bool has_discovery_ = std::ranges::any_of(machines_, finds_others);
     std::map<std::string, std::size_t> by_name_;
     std::map<std::string, Owner> owners_;  // by address: the machine that it leads to
 
@@ -330,18 +335,19 @@ private:
     std::size_t suggestions_ = 0;
 };
 
-// `security.network` holds for seeds, too. Each of the two can come from the top of the file or from
-// the machine, so this runs after both were read.
-void apply_network_scheme(const YamlNode* seeds, MachineConfig& machine, Problems& problems) {
-    if (seeds == nullptr || !machine.security.network_tls || !problems.empty()) {
-        return;
+// The seeds of a machine with `security.network: tls`. Their problems were reported before.
+base::SharedList<Address> seeds_with_tls(const YamlNode* node) {
+    base::SharedList<Address> seeds;
+    Problems ignored;
+    if (node == nullptr) {
+        return seeds;
     }
-    machine.seeds.clear();
-    for (const YamlNode& seed : one_or_list_of(*seeds, "a list of addresses", problems)) {
-        if (auto address = address_of(seed, problems, Address::Scheme::tls)) {
-            machine.seeds.push_back(std::move(*address));
+    for (const YamlNode& seed : one_or_list_of(*node, "", ignored)) {
+        if (auto address = address_of(seed, ignored, Address::Scheme::tls)) {
+            seeds.push_back(std::move(*address));
         }
     }
+    return seeds;
 }
 
 std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* default_seeds,
@@ -351,15 +357,25 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
     if (node.keys.empty() && (section.is_map() || node.kind == YamlNode::Kind::null)) {
         problems.add(node.place, "machines: expected at least one machine");
     }
+    const RuleIndex default_rules(defaults.router.access.rules);
+    const base::SharedList<Address> default_tls_seeds = seeds_with_tls(default_seeds);
+    machines.reserve(node.keys.size());
     for (std::size_t i = 0; i < node.keys.size(); ++i) {
         const YamlNode& name = node.keys[i];
         if (name.text != any_machine) {
             check_name(name.text, name.place, "a machine", problems);
         }
         machines.push_back(read_machine(name, node.items[i], defaults, problems));
-        const YamlNode* seeds = node.items[i].find("seeds");
-        apply_network_scheme(seeds != nullptr ? seeds : default_seeds, machines.back().config,
-                             problems);
+        MachineConfig& machine = machines.back().config;
+        if (node.items[i].find("access") != nullptr) {
+            check_access(machine, RuleIndex(machine.router.access.rules.get()), problems);
+        } else {
+            check_access(machine, default_rules, problems);
+        }
+        if (machine.security.network_tls && problems.empty()) {
+            const YamlNode* seeds = node.items[i].find("seeds");
+            machine.seeds = seeds != nullptr ? seeds_with_tls(seeds) : default_tls_seeds;
+        }
     }
     return machines;
 }

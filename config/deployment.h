@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/shared_list.h"
 #include "base/time.h"
 #include "config/expect.h"
 #include "config/problem.h"
@@ -150,7 +151,7 @@ struct NamesConfig {
     std::vector<Address> listen{};    // where DNS questions are answered; empty: nowhere
     std::vector<Address> upstream{};  // the DNS servers for all other names
     std::string domain = "mesh.internal";
-    std::vector<std::string> domains{};  // below which services may have domains of their own
+    base::SharedList<std::string> domains{};  // below which services may have domains of their own
     bool endpoints = false;  // answers have the addresses of instances, and not those of doors
     base::Duration ttl = std::chrono::seconds(5);
     std::string doors = "127.192.0.0/10";  // the range for the addresses of services
@@ -185,7 +186,7 @@ struct MachineConfig {
     std::vector<LocalTerminalConfig> debugs;  // debug terminals, besides the default one
     std::vector<std::string> loopbacks;       // loopback terminals, besides `lo`
     std::vector<Address> listen;              // for neighbours: as written, or inferred
-    std::vector<Address> seeds;               // where this machine finds the others
+    base::SharedList<Address> seeds;          // where this machine finds the others
     std::vector<Address> advertise;           // where the others find this machine
     std::vector<Forward> forwards;
 
@@ -210,11 +211,11 @@ struct MachineConfig {
     Admin admin;
     std::vector<Listener> ninep;  // where /svc is served, besides its default socket
     std::string proxy;            // a URL, or `none`; empty: that of the environment
-    std::vector<std::string> no_proxy;
+    base::SharedList<std::string> no_proxy;
     // Each `domain` of the file with its service, of all machines. May be null.
     std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
     std::set<std::string, std::less<>> written{};  // the paths of the settings that the file has
-    std::vector<std::string> trusted_networks{};   // see config/trusted_networks.h
+    base::SharedList<std::string> trusted_networks{};  // see config/trusted_networks.h
 };
 
 struct Deployment {

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/units.h"
-#include "config/access.h"
 #include "config/settings.h"
 #include "envelope/address.h"
 
@@ -49,7 +48,6 @@ public:
             }
         }
         choose_default_socket();
-        check_access(config(), problems_);
         return std::move(draft_);
     }
 

@@ -180,6 +180,7 @@ void read_ports(const Section& section, router::ConfiguredService& service) {
                      "`ports` are further ports at the host of `address`: expected an address such "
                      "as `tcp://127.0.0.1:25`");
     }
+    std::set<std::string> listed(service.capabilities.begin(), service.capabilities.end());
     for (const YamlNode& item : list_of(*list, "a list of ports", problems)) {
         const base::Result<std::uint64_t> port = base::parse_count(item.text);
         if (!port || *port == 0 || *port > UINT16_MAX) {
@@ -188,8 +189,7 @@ void read_ports(const Section& section, router::ConfiguredService& service) {
         }
         const std::string capability = envelope::port_capability(static_cast<std::uint16_t>(*port));
         const auto is_main = [&port](const auto& address) { return address.port == *port; };
-        if (!std::ranges::all_of(service.addresses, is_main) &&
-            std::ranges::count(service.capabilities, capability) == 0) {
+        if (!std::ranges::all_of(service.addresses, is_main) && listed.insert(capability).second) {
             service.capabilities.push_back(capability);
         }
     }

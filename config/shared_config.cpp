@@ -54,8 +54,10 @@ MachineConfig SharedConfig::combine(MachineConfig own) const {
     }
     // With `endpoints`, programs would connect around the routers, and so around the rules.
     own.names.endpoints = own.names.endpoints && file_.access.empty();
+    std::set<std::string> seeds;
+    std::ranges::transform(own.seeds, std::inserter(seeds, seeds.end()), &Address::text);
     for (const Address& seed : file_.seeds) {
-        if (!own.refuse_unknown_neighbours && std::ranges::count(own.seeds, seed) == 0) {
+        if (!own.refuse_unknown_neighbours && seeds.insert(seed.text()).second) {
             own.seeds.push_back(seed);
         }
     }
@@ -92,9 +94,9 @@ std::vector<router::ProcessFigures::Setting> SharedConfig::sources(const Machine
                        : state_.is_locked ? "in place of mesh.yml"
                                           : of_mesh});
     }
-    for (const Address& seed : combined.seeds) {
+    for (std::size_t i = 0; i < combined.seeds.size(); ++i) {
         all.push_back(
-            {"seeds", seed.text(), std::ranges::count(own.seeds, seed) > 0 ? of_machine : of_mesh});
+            {"seeds", combined.seeds[i].text(), i < own.seeds.size() ? of_machine : of_mesh});
     }
     for (const std::string_view path : shared_settings) {
         all.push_back({std::string(path), find_setting(path).text(combined),

@@ -51,11 +51,16 @@ bool share_a_port(const Address& a, const Address& b) {
 
 void warn_of_shared_ports(const MachineConfig& machine, Problems& problems) {
     std::map<std::uint16_t, std::vector<const Address*>> by_port;
+    std::map<std::uint16_t, std::vector<const Address*>> wildcards_by_port;
+    std::set<std::string> places;
     const auto look_at = [&](const Address& address) {
         if (address.is_unix_socket() || address.port == 0) {
             return;
         }
-        for (const Address* other : by_port[address.port]) {
+        // A new host can only clash with a wildcard.
+        const bool is_new =
+            places.insert(address.place()).second && !is_wildcard_host(address.host);
+        for (const Address* other : (is_new ? wildcards_by_port : by_port)[address.port]) {
             if (share_a_port(*other, address)) {
                 problems.warn(machine.place, in_quotes(machine.name) + " can't listen at both " +
                                                  in_quotes(other->place()) + " and " +
@@ -65,6 +70,9 @@ void warn_of_shared_ports(const MachineConfig& machine, Problems& problems) {
             }
         }
         by_port[address.port].push_back(&address);
+        if (is_wildcard_host(address.host)) {
+            wildcards_by_port[address.port].push_back(&address);
+        }
     };
     std::for_each(machine.listen.begin(), machine.listen.end(), look_at);
     for_each_listener(machine, look_at);

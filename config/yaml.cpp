@@ -293,7 +293,7 @@ private:
         }
         parent.keys_before_merge = parent.node.keys.size();
         if (value.kind == YamlNode::Kind::sequence) {
-            parent.merged = std::move(value.items);
+            parent.merged = value.items.get();
         } else {
             parent.merged.push_back(std::move(value));
         }
@@ -402,8 +402,8 @@ void remove_extension_keys(YamlNode& map) {
     if (map.kind != YamlNode::Kind::map) {
         return;
     }
-    std::vector<YamlNode> keys = std::exchange(map.keys, {});
-    std::vector<YamlNode> items = std::exchange(map.items, {});
+    auto keys = std::exchange(map.keys, {});
+    auto items = std::exchange(map.items, {});
     for (std::size_t i = 0; i < keys.size(); ++i) {
         if (!keys[i].text.starts_with("x-")) {
             map.keys.push_back(std::move(keys[i]));

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/shared_list.h"
 #include "config/problem.h"
 
 namespace jetway::config {
@@ -23,9 +24,9 @@ struct YamlNode {
 
     Kind kind = Kind::null;
     Place place;
-    std::string text;             // scalar
-    std::vector<YamlNode> keys;   // map: unique scalars; the value of keys[i] is items[i]
-    std::vector<YamlNode> items;  // sequence or map
+    std::string text;                  // scalar
+    base::SharedList<YamlNode> keys;   // map: unique scalars; the value of keys[i] is items[i]
+    base::SharedList<YamlNode> items;  // sequence or map
     // Of a key: 0 unless it has its position from `<<`. The keys of a merged map have a higher rank
     // than those of the maps that override it.
     std::uint32_t merge_rank = 0;

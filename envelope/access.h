@@ -10,6 +10,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/shared_list.h"
+
 namespace jetway::envelope {
 
 struct AccessRule {
@@ -39,8 +41,8 @@ struct RoleLookup {
 };
 
 struct AccessRules {
-    std::vector<AccessRule> rules{};  // in the order of their files
-    bool protects_all = false;        // security.end_to_end
+    base::SharedList<AccessRule> rules{};  // in the order of their files
+    bool protects_all = false;             // security.end_to_end
     // Set while the rules of `mesh.yml` aren't known, and one rule refuses all calls in their place.
     std::string why_locked{};
     RoleLookup roles{};

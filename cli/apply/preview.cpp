@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/near_miss.h"
+#include "config/access.h"
 #include "envelope/claims.h"
 #include "envelope/pattern.h"
 #include "router/services/words.h"
@@ -31,30 +32,6 @@ std::vector<std::string> difference_of(const config::MeshFile& before,
     }
     return lines;
 }
-
-// Finds the rule of a service without a search through all rules of a large file.
-class RuleIndex {
-public:
-    explicit RuleIndex(const config::MeshFile& file) {
-        for (const envelope::AccessRule& rule : file.access) {
-            if (rule.service.find('*') == std::string::npos) {
-                by_name_.emplace(rule.service, &rule);
-            } else {
-                patterns_.rules.push_back(rule);
-            }
-        }
-    }
-
-    envelope::AccessRules rules_of(const std::string& service) const {
-        const auto named = by_name_.find(service);
-        const auto* rule = named != by_name_.end() ? named->second : patterns_.find(service);
-        return rule != nullptr ? envelope::AccessRules{.rules = {*rule}} : envelope::AccessRules{};
-    }
-
-private:
-    std::map<std::string_view, const envelope::AccessRule*> by_name_;
-    envelope::AccessRules patterns_;
-};
 
 // The own rules of each machine that has an instance. Without instances, one empty set of rules.
 std::vector<const envelope::AccessRules*> rules_at_instances(const std::string& service,
@@ -298,8 +275,8 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
             }
         }
     }
-    const RuleIndex old_rules(before);
-    const RuleIndex new_rules(after);
+    const config::RuleIndex old_rules(before.access);
+    const config::RuleIndex new_rules(after.access);
     for (const std::string& service : concerned) {
         AccessChanges(old_rules.rules_of(service).with_roles(mesh.role_lookup()),
                       new_rules.rules_of(service).with_roles(mesh.role_lookup()),

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/shared_list.h"
 #include "router/connections/arrival.h"
 
 namespace jetway::router {
@@ -57,9 +58,9 @@ std::string not_sent_to(std::string_view destination);  // the reason when that 
 
 // Who may change the router, for example drain it.
 struct ControlRights {
-    std::vector<std::uint32_t> users{0};  // root, and the user that the router runs as
-    std::optional<std::uint32_t> group;   // `control_group`
-    std::vector<std::string> remote;      // other machines (`admin.remote`)
+    std::vector<std::uint32_t> users{0};   // root, and the user that the router runs as
+    std::optional<std::uint32_t> group;    // `control_group`
+    base::SharedList<std::string> remote;  // other machines (`admin.remote`)
 
     friend bool operator==(const ControlRights&, const ControlRights&) = default;
 };

@@ -95,6 +95,19 @@ access:
         CHECK(parse_revocations(revocations_text(*stored))->front().statement ==
               stored->front().statement);
     }
+
+    TEST_CASE("machines share the lists at the top of their file") {
+        const Checked checked = parse_deployment(
+            "{security: {certificates: c, network: tls}, access: {db: {call: [a]}}, seeds: 'h:1',"
+            " admin: {remote: [a]}, no_proxy: [h], machines: {a: {services: [db]}, b: {}}}");
+        REQUIRE(checked.deployment);
+        const MachineConfig& a = checked.deployment->machines[0];
+        const MachineConfig& b = checked.deployment->machines[1];
+        CHECK(&a.router.access.rules.at(0) == &b.router.access.rules.at(0));
+        CHECK(&a.router.control.remote.at(0) == &b.router.control.remote.at(0));
+        CHECK(&a.seeds.at(0) == &b.seeds.at(0));
+        CHECK(&a.no_proxy.at(0) == &b.no_proxy.at(0));
+    }
 }
 
 }  // namespace jetway::config
