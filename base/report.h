@@ -22,6 +22,7 @@ inline constexpr const char* announce_refused = "announce-refused";
 inline constexpr const char* answers_without_end = "answers without end";
 inline constexpr const char* breaker_open = "breaker open";
 inline constexpr const char* cant_keep_state = "can't keep the state";
+inline constexpr const char* mesh_config_read_differently = "mesh configuration read differently";
 inline constexpr const char* cant_obey_mesh_config = "can't obey the mesh configuration";
 inline constexpr const char* certificate = "certificate";
 inline constexpr const char* connection_refused = "connection refused";

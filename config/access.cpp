@@ -167,6 +167,27 @@ envelope::AccessRules RuleIndex::rules_of(std::string_view service) const {
     return rule != nullptr ? envelope::AccessRules{.rules = {*rule}} : envelope::AccessRules{};
 }
 
+std::optional<std::pair<std::string, std::string>> find_swapped_rules(
+    const std::vector<envelope::AccessRule>& before,
+    const std::vector<envelope::AccessRule>& after) {
+    std::map<std::string_view, std::size_t> old_positions;
+    for (const envelope::AccessRule& rule : before) {
+        old_positions.emplace(rule.service, old_positions.size());
+    }
+    std::map<std::size_t, const envelope::AccessRule*> earlier;  // by their old positions
+    for (const envelope::AccessRule& rule : after) {
+        const auto own = earlier.emplace(old_positions[rule.service], &rule).first;
+        for (auto other = std::next(own); other != earlier.end(); ++other) {
+            const envelope::AccessRule& first = *other->second;
+            if (patterns_overlap(first.service, rule.service) &&
+                (first.call != rule.call || first.offer != rule.offer)) {
+                return std::pair(first.service, rule.service);
+            }
+        }
+    }
+    return std::nullopt;
+}
+
 std::optional<std::string> why_not_call(const MachineConfig& caller, std::string_view service,
                                         const MachineConfig& provider) {
     for (const envelope::AccessRules* of_file : {&caller.router.access, &provider.router.access}) {

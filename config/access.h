@@ -39,6 +39,12 @@ private:
     envelope::AccessRules patterns_;
 };
 
+// Two lists have the same rules. This finds two patterns whose order matters and has changed, and
+// returns them in the order of `after`.
+std::optional<std::pair<std::string, std::string>> find_swapped_rules(
+    const std::vector<envelope::AccessRule>& before,
+    const std::vector<envelope::AccessRule>& after);
+
 // Why the routers of these two machines would refuse a call.
 std::optional<std::string> why_not_call(const MachineConfig& caller, std::string_view service,
                                         const MachineConfig& provider);

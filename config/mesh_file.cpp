@@ -144,7 +144,7 @@ std::vector<std::pair<std::string, std::string>> MeshFile::values() const {
     return all;
 }
 
-CheckedMeshFile parse_mesh_file(std::string_view text) {
+CheckedMeshFile parse_mesh_file(std::string_view text, MergedKeys merged_keys) {
     CheckedMeshFile checked;
     Problems problems;
     if (text.size() > envelope::MeshDocument::text_bytes_max) {
@@ -152,7 +152,7 @@ CheckedMeshFile parse_mesh_file(std::string_view text) {
                              ": patterns such as `web-*` make rules shorter");
     }
     if (std::optional<YamlNode> root =
-            problems.empty() ? parse_yaml(text, problems) : std::nullopt) {
+            problems.empty() ? parse_yaml(text, problems, merged_keys) : std::nullopt) {
         remove_extension_keys(*root);
         MeshFile& file = checked.file;
         const Section top(*root, "a map with keys such as `access`", problems);
@@ -178,6 +178,28 @@ CheckedMeshFile parse_mesh_file(std::string_view text) {
     checked.file.warnings = problems.take_warnings();
     checked.problems = problems.take();
     return checked;
+}
+
+std::string changed_reading_of(std::string_view text) {
+    if (text.size() > envelope::MeshDocument::legacy_text_bytes_max ||
+        text.find("<<") == std::string_view::npos) {
+        return {};
+    }
+    const MeshFile now = parse_mesh_file(text).file;
+    const MeshFile before = parse_mesh_file(text, MergedKeys::last).file;
+    if (const auto swapped = find_swapped_rules(before.access, now.access)) {
+        return "because of `<<`, the access rule " + in_quotes(swapped->first) +
+               " now applies before " + in_quotes(swapped->second) +
+               ", and 0.2.0 had the opposite order";
+    }
+    for (const auto& [service, policy] : now.policies) {
+        const auto other = before.policies.find(service);
+        if (other != before.policies.end() && other->second.text() != policy.text()) {
+            return "because of `<<`, the `split` of " + in_quotes(service) +
+                   " has another order than in 0.2.0, so callers get other versions";
+        }
+    }
+    return {};
 }
 
 }  // namespace jetway::config

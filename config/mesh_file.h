@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "config/deployment.h"
+#include "config/yaml.h"
 
 namespace jetway::config {
 
@@ -38,6 +39,10 @@ struct CheckedMeshFile {
     bool are_rules_understood = false;
 };
 
-CheckedMeshFile parse_mesh_file(std::string_view text);
+CheckedMeshFile parse_mesh_file(std::string_view text,
+                                MergedKeys merged_keys = MergedKeys::in_place);
+
+// Says what a router of 0.2.0 reads differently in this file. Empty if there is nothing.
+std::string changed_reading_of(std::string_view text);
 
 }  // namespace jetway::config

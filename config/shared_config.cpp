@@ -20,6 +20,12 @@ SharedConfig::SharedConfig(const std::optional<envelope::MeshDocument>& document
     state_ = {.serial = document->serial, .digest = document->short_digest()};
     issuer_ = document->issuer;
     file_ = std::move(checked.file);
+    if (const std::string change =
+            document->signed_by.empty() ? changed_reading_of(document->text) : "";
+        !change.empty()) {
+        warning_ = "mesh.yml was applied by an earlier release, and " + change +
+                   ": check `jetway config`, and run `jetway apply` again";
+    }
     if (checked.problems.empty()) {
         return;
     }

@@ -22,6 +22,8 @@ public:
 
     const router::ProcessFigures::MeshConfig& state() const { return state_; }
     const MeshFile& file() const { return file_; }
+    // Not empty if the release that has signed the file may have read it differently.
+    const std::string& warning() const { return warning_; }
 
     // The configuration that the machine runs with.
     MachineConfig combine(MachineConfig own) const;
@@ -34,6 +36,7 @@ private:
     router::ProcessFigures::MeshConfig state_;
     MeshFile file_;
     std::string issuer_;
+    std::string warning_;
 };
 
 }  // namespace jetway::config

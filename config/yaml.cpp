@@ -42,11 +42,8 @@ TreeSize tree_size(const YamlNode& node) {
     return size;
 }
 
-// The limit grows with the file, so that aliases can't make a small one take much memory.
-TreeSize tree_size_max(std::size_t file_bytes) {
-    return {.nodes = std::min(200'000 + 4 * file_bytes, max_yaml_nodes),
-            .text_bytes = 4'000'000 + 16 * file_bytes};
-}
+// Stored files may be as large as any release has allowed, so don't lower these limits.
+constexpr TreeSize tree_size_max{.nodes = max_yaml_nodes, .text_bytes = std::size_t{256} << 20U};
 
 std::size_t depth_of(const YamlNode& node) {
     std::size_t deepest = 0;
@@ -86,8 +83,8 @@ char mask_question_marks(std::string& text) {
 // a handler can't stop the parser in another way.
 class TreeBuilder : public YAML::EventHandler {
 public:
-    TreeBuilder(Problems& problems, char question_mark, TreeSize limit)
-        : problems_(problems), question_mark_(question_mark), limit_(limit) {}
+    TreeBuilder(Problems& problems, char question_mark, MergedKeys merged_keys)
+        : problems_(problems), question_mark_(question_mark), merged_keys_(merged_keys) {}
 
     YamlNode take() { return std::move(root_); }
 
@@ -172,6 +169,9 @@ private:
         YamlNode own = std::exchange(map.node, {});
         map.node.kind = own.kind;
         map.node.place = own.place;
+        if (merged_keys_ == MergedKeys::last) {
+            map.keys_before_merge = own.keys.size();
+        }
         std::map<std::string, std::size_t> positions;
         const auto add = [&](YamlNode& from, std::size_t i) {
             const auto [at, is_new] = positions.emplace(from.keys[i].text, positions.size());
@@ -208,12 +208,13 @@ private:
 
     void spend(const TreeSize& size, const YAML::Mark& mark) {
         spent_.add(size);
-        if (spent_.nodes > limit_.nodes) {
-            throw YAML::ParserException(
-                mark, "more than " + std::to_string(limit_.nodes) + " values, aliases included");
+        if (spent_.nodes > tree_size_max.nodes) {
+            throw YAML::ParserException(mark, "more than " + std::to_string(tree_size_max.nodes) +
+                                                  " values, aliases included");
         }
-        if (spent_.text_bytes > limit_.text_bytes) {
-            throw YAML::ParserException(mark, "more than " + std::to_string(limit_.text_bytes) +
+        if (spent_.text_bytes > tree_size_max.text_bytes) {
+            throw YAML::ParserException(mark, "more than " +
+                                                  std::to_string(tree_size_max.text_bytes) +
                                                   " bytes of text, aliases included");
         }
     }
@@ -304,7 +305,7 @@ private:
     std::vector<Open> open_;
     std::map<YAML::anchor_t, YamlNode> anchors_;
     YamlNode root_;
-    TreeSize limit_;
+    MergedKeys merged_keys_;
     TreeSize spent_;
     int documents_ = 0;
 };
@@ -324,7 +325,7 @@ void refuse_deep_brackets(const std::string& text) {
     }
     std::istringstream stream(std::string(text.begin(), end));
     Problems ignored;
-    TreeBuilder builder(ignored, '?', tree_size_max(text.size()));
+    TreeBuilder builder(ignored, '?', MergedKeys::in_place);
     try {
         YAML::Parser(stream).HandleNextDocument(builder);
     } catch (const YAML::ParserException& error) {
@@ -369,7 +370,8 @@ Place YamlNode::place_of(std::string_view key) const {
     return place;
 }
 
-std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems) {
+std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
+                                   MergedKeys merged_keys) {
     if (text.size() > max_yaml_bytes) {
         problems.add({}, "the file is larger than " + std::to_string(max_yaml_bytes) + " bytes");
         return std::nullopt;
@@ -385,7 +387,7 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems) {
         refuse_deep_brackets(source);
         std::istringstream stream(source);
         YAML::Parser parser(stream);
-        TreeBuilder builder(problems, question_mark, tree_size_max(text.size()));
+        TreeBuilder builder(problems, question_mark, merged_keys);
         while (parser.HandleNextDocument(builder)) {
         }
         return builder.take();

@@ -41,9 +41,13 @@ inline constexpr std::size_t max_yaml_bytes = 8U << 20U;
 inline constexpr std::size_t max_yaml_nodes = 1'000'000;
 inline constexpr std::size_t max_yaml_depth = 32;
 
+// Where the keys from `<<` stand in their map. Routers before 0.3.0 put them last.
+enum class MergedKeys { in_place, last };
+
 // The tree of the document in `text`, or nothing and a problem. Duplicate keys give a tree and
 // problems. An empty text is a null node.
-std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems);
+std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
+                                   MergedKeys merged_keys = MergedKeys::in_place);
 
 // Removes the keys of a map that start with `x-`. At the top of a file, they hold anchors, or data
 // for other programs.

@@ -14,6 +14,7 @@ namespace {
 // The CA's key also signs certificates and revocations, which begin differently.
 constexpr std::string_view mesh_statement_tag = "jetway.mesh/1";
 constexpr std::uint32_t mesh_statement_fields = 6;
+constexpr std::string_view signed_by_comment = "\n# jetway:signed-by ";
 
 bool read_mesh_statement(MeshDocument& document) {
     Cursor cursor(document.statement);
@@ -31,6 +32,12 @@ bool read_mesh_statement(MeshDocument& document) {
     document.issuer = issuer;
     document.previous = previous;
     document.text = base::as_text(text);
+    if (const std::size_t at = document.text.rfind(signed_by_comment);
+        at != std::string::npos &&
+        valid_name(document.text.substr(at + signed_by_comment.size()))) {
+        document.signed_by = document.text.substr(at + signed_by_comment.size());
+        document.text.resize(at);
+    }
     return document.serial > 0 && document.serial <= MeshDocument::serial_max &&
            valid_name(issuer) && is_sha256_hex(previous);
 }
@@ -52,7 +59,12 @@ base::Bytes mesh_statement(const MeshDocument& document) {
     Packer packer(bytes);
     packer.array(mesh_statement_fields).text(mesh_statement_tag);
     packer.number(document.serial).number(document.signed_unix_ms);
-    packer.text(document.issuer).text(document.previous).binary(base::as_bytes(document.text));
+    const std::string marked = document.text + std::string(signed_by_comment) + document.signed_by;
+    const bool is_marked =
+        !document.signed_by.empty() && marked.size() <= MeshDocument::legacy_text_bytes_max;
+    packer.text(document.issuer)
+        .text(document.previous)
+        .binary(base::as_bytes(is_marked ? marked : document.text));
     return bytes;
 }
 

@@ -24,6 +24,9 @@ struct MeshDocument {
     std::string text{};
     base::Bytes statement{};  // the fields above, as they are signed
     base::Bytes signature{};
+    // The release that has signed it, if releases disagree on what `text` means. Older routers allow
+    // no further field, so it is a comment at the end of the signed text.
+    std::string signed_by{};
 
     // A total order of statements, so that all routers keep the same one.
     bool supersedes(const MeshDocument& other) const;

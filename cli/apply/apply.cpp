@@ -100,6 +100,7 @@ public:
                           .issuer = issuer,
                           .previous = envelope::sha256_hex(base::as_bytes(present.text)),
                           .text = text};
+        next.signed_by = config::changed_reading_of(text).empty() ? "" : JETWAY_VERSION;
         next.statement = envelope::mesh_statement(next);
         const base::Result<base::Bytes> signature = ca_.sign(next.statement);
         base::Result<void> done = signature ? keep_version(path_, present) : signature.error();
@@ -278,6 +279,10 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
             "a higher serial, which would replace this one");
     }
     std::ranges::copy(signer.warnings_of_tokens(*text), std::back_inserter(preview.warnings));
+    const std::string changed_reading = config::changed_reading_of(*text);
+    if (!changed_reading.empty()) {
+        preview.warnings.push_back(changed_reading);
+    }
     print_preview(preview, *mesh, present.serial);
     if (std::ranges::any_of(new_features, [&](const NewFeature& feature) {
             return feature.is_in(*text) &&
@@ -289,7 +294,8 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
     if (options.dry_run) {
         return exit_yes;
     }
-    if (*text == present.text && present.issuer == issuer && signer.has_signed(present)) {
+    if (*text == present.text && present.issuer == issuer && signer.has_signed(present) &&
+        (changed_reading.empty() || !present.signed_by.empty())) {
         return publish_document(*router, signer, present, *mesh, preview, timeout);
     }
     if (!is_confirmed(options)) {

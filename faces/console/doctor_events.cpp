@@ -62,7 +62,8 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                                          base::event::instance_starts_drained,
                                                          base::event::cant_keep_state,
                                                          base::event::next_start_differs,
-                                                         base::event::cant_obey_mesh_config};
+                                                         base::event::cant_obey_mesh_config,
+                                                         base::event::mesh_config_read_differently};
     using Kind = std::vector<std::string>;
     std::map<Kind, std::pair<std::uint64_t, const Json*>> kinds;
     std::map<Kind, std::uint64_t> first_age_ms;

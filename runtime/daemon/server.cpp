@@ -339,6 +339,9 @@ router::ProcessFigures Server::figures() {
         if (!next_start_warning_.empty()) {
             warnings.push_back(next_start_warning_);
         }
+        if (!mesh_config_.in_force().warning().empty()) {
+            warnings.push_back(mesh_config_.in_force().warning());
+        }
         std::ranges::copy(names_.clashes(), std::back_inserter(warnings));
         std::ranges::copy(excluded_instances(router_), std::back_inserter(warnings));
         return warnings;
@@ -349,10 +352,9 @@ router::ProcessFigures Server::figures() {
 void Server::warn_of_next_start(std::string warning) {
     next_start_warning_ = std::move(warning);
     if (!next_start_warning_.empty()) {
-        report(
-            {base::Report::Level::warning,
-             base::event::next_start_differs,
-             {{"why", next_start_warning_}}});
+        report({base::Report::Level::warning,
+                base::event::next_start_differs,
+                {{"why", next_start_warning_}}});
     }
 }
 

@@ -151,6 +151,37 @@ TEST_SUITE("config.mesh_file") {
         CHECK(parse_mesh_file("services: [{name: ssh, policy: random outage_timeout=15m}]")
                   .problems.size() == 1);
     }
+
+    TEST_CASE("a file that 0.2.0 read differently is reported until a newer release signs it") {
+        const auto warning = [](const std::string& text, const std::string& release) {
+            envelope::MeshDocument document{.serial = 1,
+                                            .issuer = "hub",
+                                            .previous = std::string(64, '0'),
+                                            .text = text,
+                                            .signed_by = release};
+            document.statement = envelope::mesh_statement(document);
+            const auto read = envelope::read_mesh_document(envelope::pack_mesh_document(document));
+            REQUIRE(read);
+            CHECK(read->text == text);
+            return SharedConfig(*read, {}).warning();
+        };
+        for (const char* text :
+             {"access: {<<: {'db-*': {}}, '*-prod': {call: [a]}}",
+              "access: {<<: {'db-*': {}, '*-prod': {}}, '*-prod': {call: [a]}}\n",
+              "services: [{name: web, split: {<<: {v1: 1}, v2: 1}}]"}) {
+            CAPTURE(text);
+            CHECK(warning(text, "").find("0.2.0") != std::string::npos);
+            CHECK(warning(text, "0.4.0").empty());
+        }
+        for (const char* text :
+             {"access: {'*-prod': {call: [a]}, <<: {'db-*': {}}}",
+              "access: {<<: {'*': {}}, 'db-*': {call: [a]}}",
+              "access: {<<: {'db-*': {}}, 'web-*': {call: [a]}, db-1: {call: []}}",
+              "access: {<<: {'db-*': {call: [a]}}, '*-prod': {call: [a]}}"}) {
+            CAPTURE(text);
+            CHECK(warning(text, "").empty());
+        }
+    }
 }
 
 }  // namespace jetway::config

@@ -124,8 +124,9 @@ TEST_SUITE("config.yaml") {
     }
 
     TEST_CASE("a merged key stands where it is first named, and the map's own value wins") {
-        const Read result = read("{a: own, <<: [{b: one, a: one, c: one}, {d: two, b: two}], "
-                                 "e: own, c: own}");
+        const Read result = read(
+            "{a: own, <<: [{b: one, a: one, c: one}, {d: two, b: two}], "
+            "e: own, c: own}");
         REQUIRE(result.root);
         std::string entries;
         for (const YamlNode& key : result.root->keys) {
@@ -137,14 +138,15 @@ TEST_SUITE("config.yaml") {
     TEST_CASE("aliases can't multiply a long text or a long list") {
         const auto repeated = [](const std::string& item) {
             std::string list = "[";
-            for (int i = 0; i < 700; ++i) {
+            for (int i = 0; i < 1'100; ++i) {
                 list += item + ",";
             }
             return list + "]";
         };
         const std::string word(10'000, 'x');
         for (const std::string& value : {word, "{? " + word + ": 1}", repeated("x")}) {
-            CHECK(first_problem(read("a: &a " + value + "\nb: " + repeated("*a")))
+            CHECK(first_problem(read("a: &a " + value + "\nb: &b " + repeated("*a") +
+                                     "\nc: " + repeated("*b")))
                       .ends_with("aliases included"));
         }
     }

@@ -100,6 +100,11 @@ bool MeshConfigKeeper::read_document() {
                          : base::Report{base::Report::Level::error,
                                         base::event::cant_obey_mesh_config,
                                         {{"why", state.problem}}});
+    if (!fresh.warning().empty()) {
+        carriers_.report({base::Report::Level::warning,
+                          base::event::mesh_config_read_differently,
+                          {{"why", fresh.warning()}}});
+    }
     in_force_ = std::move(fresh);
     return true;
 }
