@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/address.h"
+#include "base/written_by.h"
 #include "envelope/address.h"
 #include "envelope/digest.h"
 #include "envelope/json.h"
@@ -19,7 +20,8 @@ constexpr int state_format = 1;
 // It keeps the file small enough to be read. A proof that isn't stored comes from a neighbour again.
 constexpr std::size_t stored_long_proof_bytes_max = std::size_t{16} << 20U;
 
-std::string state_text(const Json& state) {
+std::string state_text(Json state) {
+    state[base::written_by_key] = JETWAY_VERSION;
     return state.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 

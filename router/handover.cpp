@@ -2,6 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/written_by.h"
+
 template <>
 struct nlohmann::adl_serializer<jetway::base::Instant> {
     static void to_json(json& to, jetway::base::Instant instant) {
@@ -48,29 +50,34 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made_unix_ms, clients,
                                    jobs, envelopes, awaited_pools, protected_calls)
 
-// Routers of 0.2.0 neither write nor read these.
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobTicket, job, attempt, number, owner_incarnation,
-                                   worker_incarnation, loss_timeout_ms, has_reruns,
-                                   has_known_receiver, has_several_receivers, receiver)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(OutcomeTag, job, answer, owner)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobRequest, service, source, answer_to, id, is_protected,
-                                   is_streamed)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(OwnedJob, request, attempt, reruns, lost_workers, receiver,
-                                   loss_timeout, is_cancelled, has_timed_out, body, flags, hops,
-                                   arrived, sent_at, wait_left)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(SentAttempt, ticket, request, machine, worker)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(OwnedJobs::Stored, jobs, attempts)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempt, ticket, request, state, text, has_alias, is_disowned)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(KeptAnswer, tag, service, is_protected, loss_timeout, release,
-                                   release_timeout, machine, may_have_arrived, has_known_receiver,
-                                   body, flags, hops, is_released)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempts::Unmatched, request, service, id, since)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(JobAttempts::Stored, attempts, seen, orphans, strays)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(KeptJobs, incarnations, owned, attempts, answers, concluded)
+// Routers of 0.2.0 neither write nor read these. A missing key gets its default, so more can be added.
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,
+                                                worker_incarnation, loss_timeout_ms, has_reruns,
+                                                has_known_receiver, has_several_receivers, receiver)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OutcomeTag, job, answer, owner)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobRequest, service, source, answer_to, id,
+                                                is_protected, is_streamed)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJob, request, attempt, reruns, lost_workers,
+                                                receiver, loss_timeout, is_cancelled, has_timed_out,
+                                                body, flags, hops, arrived, sent_at, wait_left)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SentAttempt, ticket, request, machine, worker)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJobs::Stored, jobs, attempts)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempt, ticket, request, state, text, has_alias,
+                                                is_disowned)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptAnswer, tag, service, is_protected,
+                                                loss_timeout, release, release_timeout, machine,
+                                                may_have_arrived, has_known_receiver, body, flags,
+                                                hops, is_released)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempts::Unmatched, request, service, id, since)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempts::Stored, attempts, seen, orphans,
+                                                strays)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, attempts, answers,
+                                                concluded)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;
     all["format"] = format;
+    all[base::written_by_key] = JETWAY_VERSION;
     all["kept_jobs"] = handover.kept_jobs;
     for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
         all["jobs"][i]["attempt"] = handover.jobs[i].attempt;

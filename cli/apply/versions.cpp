@@ -1,8 +1,10 @@
 #include "cli/apply/versions.h"
 
 #include <algorithm>
-#include <filesystem>
+#include <iterator>
+#include <sstream>
 
+#include "base/written_by.h"
 #include "cli/membership/machine_setup.h"
 #include "envelope/digest.h"
 #include "runtime/io/files/file.h"
@@ -14,23 +16,25 @@ namespace {
 constexpr std::size_t versions_max = 10;
 constexpr const char* rollback_file = "/unfinished-rollback";
 
-// `needed` are those that a rollback may ask for. They stay even if the clock was wrong.
-void remove_old_versions(const std::string& folder, const std::vector<std::string>& needed) {
-    namespace fs = std::filesystem;
-    std::vector<std::pair<fs::file_time_type, fs::path>> others;
-    std::error_code failed;
-    for (fs::directory_iterator entry(folder, failed), end; !failed && entry != end;
-         entry.increment(failed)) {
-        const std::string hash = entry->path().stem();
-        if (entry->path().extension() == ".yml" && hash.size() == needed.front().size() &&
-            std::ranges::count(needed, hash) == 0) {
-            others.emplace_back(entry->last_write_time(failed), entry->path());
+// Only listed versions are ever removed, because 0.2.0 has promised to keep all of its own.
+base::Result<void> rotate_versions(const std::string& ca_folder, const std::string& newest) {
+    constexpr std::size_t list_bytes_max = 65'536;
+    const std::string path = ca_folder + "/mesh-versions.list";
+    const base::Result<std::string> stored = io::read_regular_file(path, list_bytes_max);
+    std::istringstream words(stored ? *stored : "");
+    std::vector<std::string> hashes(std::istream_iterator<std::string>(words), {});
+    std::erase_if(hashes, [](const std::string& word) { return !envelope::is_sha256_hex(word); });
+    if (std::erase(hashes, newest) > 0 || io::is_missing(version_path(ca_folder, newest))) {
+        hashes.push_back(newest);
+    }
+    std::string list = base::written_by_line;
+    for (std::size_t i = 0; i < hashes.size(); ++i) {
+        if (i + versions_max >= hashes.size() ||
+            !io::remove_file(version_path(ca_folder, hashes[i]))) {
+            list += hashes[i] + "\n";
         }
     }
-    std::ranges::sort(others, std::greater<>());
-    for (std::size_t i = versions_max - needed.size(); i < others.size(); ++i) {
-        fs::remove(others[i].second, failed);
-    }
+    return io::write_file(path, list, 0644);
 }
 
 }  // namespace
@@ -49,9 +53,9 @@ base::Result<void> keep_version(const std::string& ca_folder,
     const AsOwnerOf owner(ca_folder);
     const std::string hash = envelope::sha256_hex(base::as_bytes(present.text));
     const std::string path = version_path(ca_folder, hash);
-    remove_old_versions(io::folder_of(path), {hash, present.previous});
-    const base::Result<void> made = io::make_folders(io::folder_of(path));
-    return made ? io::write_file(path, present.text, 0644) : made;
+    base::Result<void> done = io::make_folders(io::folder_of(path));
+    done = done ? rotate_versions(ca_folder, hash) : done;
+    return done ? io::write_file(path, present.text, 0644) : done;
 }
 
 base::Result<void> begin_rollback(const std::string& ca_folder,

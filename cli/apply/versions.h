@@ -1,6 +1,7 @@
 // What `apply` keeps in the CA's folder between its runs. Root acts as the owner of that folder.
 //
 //   mesh-versions/SHA256.yml    the texts that were in force most recently
+//   mesh-versions.list          those of them that may be removed, from the oldest on
 //   unfinished-rollback         the digest of a rollback that is signed, but not yet reported
 #pragma once
 

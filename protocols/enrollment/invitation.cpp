@@ -5,6 +5,7 @@
 
 #include "base/in_quotes.h"
 #include "base/spelling.h"
+#include "base/written_by.h"
 #include "envelope/address.h"
 #include "envelope/claims.h"
 #include "envelope/digest.h"
@@ -87,7 +88,8 @@ std::string invitation_text(const Invitation& invitation) {
                                  {"salt", invitation.salt},
                                  {"cancelled", invitation.is_cancelled},
                                  {"lastRenewal", invitation.last_renewal},
-                                 {"recentUses", std::move(recent)}}) +
+                                 {"recentUses", std::move(recent)},
+                                 {base::written_by_key, JETWAY_VERSION}}) +
            "\n";
 }
 

@@ -1,5 +1,6 @@
 #include "runtime/daemon/dns/domain_keeper.h"
 
+#include "base/written_by.h"
 #include "protocols/names/resolv_conf.h"
 #include "router/domain_sources.h"
 #include "runtime/io/files/file.h"
@@ -50,7 +51,7 @@ void DomainKeeper::configure(const config::MachineConfig& machine, const StateFo
     if (file_.set_path(state.path(name)) && !earlier.empty()) {
         names_.read_holders(file_.load(earlier.front()).value_or(""));
     }
-    file_.save(names_.holders_text(), names_.holders_text().empty());
+    file_.save(names_.holders_text() + base::written_by_line, names_.holders_text().empty());
     computed_.reset();
     follow_soon();
 }
@@ -67,7 +68,7 @@ void DomainKeeper::follow_table() {
         claims.push_back({domain, service, set_at});
     }
     if (names_.follow(claims, std::bind_front(&DomainKeeper::has_given_up, this))) {
-        file_.save(names_.holders_text());
+        file_.save(names_.holders_text() + base::written_by_line);
     }
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/address.h"
+#include "base/written_by.h"
 #include "envelope/address.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "runtime/io/files/file.h"
@@ -197,7 +198,7 @@ void Doors::save() {
         save_timer_.set(carriers_.loop().now() + save_delay);
     } else if (std::exchange(saved_, book_.size()) != book_.size()) {
         loaded_ = true;
-        state_.save(book_.text());
+        state_.save(book_.text() + base::written_by_line);
     }
 }
 

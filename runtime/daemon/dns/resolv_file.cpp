@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "base/written_by.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/lookup/lookup.h"
@@ -234,8 +235,9 @@ base::Result<void> ResolvFile::replace(const std::string& text) const {
 }
 
 base::Result<void> ResolvFile::write_record(const names::Takeover& takeover) const {
-    return record_ == takeover ? base::Result<void>()
-                               : io::write_file(record_path(), takeover.text(), 0644);
+    return record_ == takeover
+               ? base::Result<void>()
+               : io::write_file(record_path(), takeover.text() + base::written_by_line, 0644);
 }
 
 base::Result<void> ResolvFile::take_over(const names::Takeover& takeover) const {

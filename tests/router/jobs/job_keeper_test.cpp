@@ -318,6 +318,18 @@ TEST_SUITE("router.jobs") {
         CHECK(ids.contains(RecentIds::generation_size + 1));
         CHECK(ids.all().size() == RecentIds::generation_size + 1);
     }
+
+    TEST_CASE("a hand-over names its release, and a key that a kept job lacks has its default") {
+        Handover handover;
+        handover.kept_jobs.answers.push_back({.service = "farm", .hops = 3});
+        auto stored = nlohmann::json::from_msgpack(write_handover(handover));
+        CHECK(stored["writtenBy"] == JETWAY_VERSION);
+        REQUIRE(stored["kept_jobs"]["answers"][0].erase("hops") == 1);
+        const auto read =
+            read_handover(std::string(base::as_text(nlohmann::json::to_msgpack(stored))));
+        REQUIRE(read);
+        CHECK(read->kept_jobs.answers.at(0).service == "farm");
+    }
 }
 
 }  // namespace jetway::router::testing::jobs
