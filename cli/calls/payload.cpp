@@ -161,7 +161,7 @@ base::Result<void> check_showable(base::ByteView raw) {
     return {};
 }
 
-std::string show_data(base::ByteView raw, bool to_terminal) {
+std::string show_data(base::ByteView raw, bool to_terminal, bool is_exact) {
     if (raw.empty()) {
         return {};
     }
@@ -172,7 +172,7 @@ std::string show_data(base::ByteView raw, bool to_terminal) {
     }
     std::string text = to_terminal ? printable_lines(content) : std::string(content);
     const bool ends_line = !text.empty() && text.back() == '\n';
-    if ((form == Form::text || to_terminal) && !ends_line) {
+    if (((form == Form::text && !is_exact) || to_terminal) && !ends_line) {
         text += '\n';
     }
     return text;

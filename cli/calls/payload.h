@@ -32,8 +32,9 @@ base::Result<base::Bytes> pack_payload(const std::string& content, bool json, bo
 base::Result<void> check_showable(base::ByteView raw);
 
 // For stdout: text with a newline, bytes as they are, everything else as JSON. For a terminal,
-// control characters are replaced, and bytes get a newline too.
-std::string show_data(base::ByteView raw, bool to_terminal);
+// control characters are replaced, and bytes get a newline too. Elsewhere, `is_exact` treats text
+// like bytes.
+std::string show_data(base::ByteView raw, bool to_terminal, bool is_exact = false);
 
 // For the stdin of a program: text and bytes as they are, everything else as JSON.
 std::string show_exactly(base::ByteView raw);

@@ -1,4 +1,8 @@
 // `jetway send`, and `jetway request`, which waits for the answer.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -13,6 +17,7 @@
 #include "cli/output.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
@@ -44,6 +49,19 @@ struct SendOptions {
     OutgoingEnvelope envelope;
 };
 
+// A terminal's rules can forbid the question.
+bool may_be_pool(client::Client& client, const OutgoingEnvelope& what, base::Duration timeout) {
+    envelope::Json arguments = {{"destination", what.destination}};
+    for (std::size_t next = 0;; ++next) {
+        const auto answer = client::control(client, {"explain", arguments, {}}, timeout);
+        const std::string policy = answer ? console::text_at(*answer, "policy") : "pool";
+        if (policy.starts_with("pool") || next == what.headers.size()) {
+            return policy.starts_with("pool");
+        }
+        arguments["header"] = what.headers[next];  // a rule can lead to another service
+    }
+}
+
 int run_send(const SendOptions& options) {
     const base::Result<base::Bytes> data = read_payload(options.payload);
     if (!data) {
@@ -52,7 +70,16 @@ int run_send(const SendOptions& options) {
     client::Runtime runtime;
     int exit_code = exit_yes;
     const auto client = reach_router(runtime, options.router, exit_code);
-    return client ? send_one_way(*client, options.envelope, *data) : exit_code;
+    if (!client) {
+        return exit_code;
+    }
+    // A pool cancels the jobs of a caller that ends, but not its hairpins. `echo` drops answers.
+    OutgoingEnvelope what = options.envelope;
+    if (what.reply_to.empty() && !envelope::split_address(what.destination).everywhere() &&
+        may_be_pool(*client, what, options.router.timeout)) {
+        what.reply_to = "echo";
+    }
+    return send_one_way(*client, what, *data);
 }
 
 }  // namespace
@@ -108,7 +135,7 @@ void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
 void add_send(CLI::App& verb, Context& context) {
     verb.footer(
         "Exit code 0 means that this machine's router took the envelopes, not that they\n"
-        "arrived.\n\n"
+        "arrived. A pool runs the job after this command has ended, and drops its answer.\n\n"
         "Examples:\n"
         "  jetway send display-server 'hello'\n"
         "  jetway send gpu-server --file frame.bin --raw --reply-to display-server@machine-a\n"
@@ -132,7 +159,15 @@ struct RequestOptions {
     OutgoingEnvelope envelope;
     bool json = false;
     bool stream = false;
+    bool no_newline = false;
 };
+
+// A script that reads lines has a pipe, or appends to a file.
+bool is_stdout_new_file() {
+    struct stat found {};
+    return ::fstat(STDOUT_FILENO, &found) == 0 && S_ISREG(found.st_mode) && found.st_size == 0 &&
+           (::fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND) == 0;
+}
 
 class Requester {
 public:
@@ -164,7 +199,7 @@ public:
         } else if (const base::Result<void> checked = check_showable(answer->data); !checked) {
             return fail("request to " + options_.envelope.destination, checked.error());
         } else {
-            print(show_data(answer->data, to_terminal_));
+            print(show_data(answer->data, to_terminal_, is_exact(answer->data)));
         }
         return exit_yes;
     }
@@ -223,6 +258,14 @@ public:
     }
 
 private:
+    bool is_exact(base::ByteView data) const {
+        std::string_view text;
+        return options_.no_newline ||
+               (envelope::Cursor(data).read_text(text) &&
+                text.find('\0') != std::string_view::npos) ||
+               (options_.payload.raw && options_.envelope.count == 1 && is_stdout_new_file());
+    }
+
     // A machine stands there once for each answer.
     std::multiset<std::string> machines_with(const Json& services) const {
         const envelope::Address to = envelope::split_address(options_.envelope.destination);
@@ -299,6 +342,8 @@ void add_request(CLI::App& verb, Context& context) {
         "Prints strings and bytes as they are, and everything else as JSON. With @* it prints a\n"
         "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
         "answer. With --reply-to it does not wait for the answer. Ctrl-C cancels the request.\n\n"
+        "A string that lacks a final newline gets one, unless it contains a NUL byte, or you\n"
+        "give --no-newline, or --raw with `>FILE`.\n\n"
         "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
         "for the handler to begin. The exit code is 0 only if the whole answer has come.\n\n"
         "Examples:\n"
@@ -311,6 +356,8 @@ void add_request(CLI::App& verb, Context& context) {
     add_payload(verb, options->payload);
     add_router_options(verb, options->router);
     verb.add_flag("--json", options->json, "print the whole answer as JSON");
+    verb.add_flag("--no-newline", options->no_newline, "add no newline to a string")
+        ->excludes("--json");
     verb.add_flag("--stream", options->stream, "make a streamed call")
         ->excludes("--json", "--reply-to", "--count");
     verb.callback([options, &context] { context.exit_code = run_request(*options, context); });

@@ -35,6 +35,8 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
         to = view.source;
     } else if (to_sender && from != nullptr) {
         to = from->address;
+    } else if (view.reply_to == "echo") {  // the sender wants no answer, but may still hear this
+        to = view.source;
     }
     const envelope::Address address = envelope::split_address(to);
     // A pool's whole backlog can fail at once, and each job needs its outcome.
