@@ -278,6 +278,10 @@ base::Result<io::Certificate> wait_to_join(const AgentMember& member, JoinReques
     for (unsigned attempt = 0;; ++attempt) {
         const base::Result<JoinOutcome> joined = join_as_agent(member, rejoin);
         if (joined) {
+            const std::string ignored = ignored_part_of(member.token, member.machine, *joined);
+            if (!ignored.empty() && rejoin != JoinRequest::Rejoin::never) {
+                complain("warning: " + ignored);
+            }
             return joined->certificate;
         }
         if (joined.error().cause.code != issuer_unavailable) {

@@ -22,6 +22,8 @@ namespace {
 constexpr const char* running_program = "/proc/self/exe";
 constexpr const char* installed_units_folder = "/usr/local/lib/systemd/system/";
 constexpr const char* installed_sysusers_file = "/usr/local/lib/sysusers.d/jetway.conf";
+// It tells a first installation that was cut off from units that the operator has disabled.
+constexpr const char* unfinished_install_file = "/usr/local/lib/jetway-unfinished-install";
 
 struct InstalledFile {
     std::string path;
@@ -95,6 +97,9 @@ base::Result<void> write_installed_files(const CLI::App& app) {
     }
     std::vector<InstalledFile> files = supporting_files(app);
     files.insert(files.begin(), InstalledFile{installed::program, std::move(*program), 0755});
+    if (io::is_missing(std::string(installed_units_folder) + "jetway.service")) {
+        files.insert(files.begin(), InstalledFile{unfinished_install_file, ""});
+    }
     if (io::is_missing(packaged_deployment)) {
         files.push_back({packaged_deployment, installed::deployment});
     }
@@ -106,16 +111,19 @@ base::Result<void> write_installed_files(const CLI::App& app) {
     return done;
 }
 
+base::Result<void> load_installed_units() {
+    base::Result<void> done = run_programs(
+        {{"systemd-sysusers", installed_sysusers_file}, {"systemctl", "daemon-reload"}});
+    if (done && !io::is_missing(unfinished_install_file)) {
+        done =
+            run_programs({{"systemctl", "enable", "--force", "jetway.socket", "jetway.service"}});
+    }
+    return done ? io::remove_file(unfinished_install_file) : done;
+}
+
 // The socket stays open in an upgrade, so that programs wait. The restart returns when the router
 // has told systemd that it is ready.
 base::Result<void> start_installed_router() {
-    if (base::Result<void> enabled =
-            run_programs({{"systemd-sysusers", installed_sysusers_file},
-                          {"systemctl", "daemon-reload"},
-                          {"systemctl", "enable", "--force", "jetway.socket", "jetway.service"}});
-        !enabled) {
-        return enabled;
-    }
     if (!run_systemctl({"restart", "jetway.service"})) {
         return base::Error{"failed",
                            "the files are installed, but the router didn't start: `journalctl -u "
@@ -142,12 +150,17 @@ int install_jetway(const CLI::App& app) {
     base::Result<void> done = check_may_install();
     done = done ? check_installed_deployment() : done;
     done = done ? write_installed_files(app) : done;
-    done = done ? start_installed_router() : done;
+    done = done ? load_installed_units() : done;
+    const bool is_enabled = done && run_systemctl({"is-enabled", "jetway.service"});
+    const bool shall_run = done && (is_enabled || run_systemctl({"is-active", "jetway.service"}));
+    done = shall_run ? start_installed_router() : done;
     if (!done) {
         return fail_setup(done.error());
     }
     print(std::string(is_upgrade ? "Replaced " : "Installed ") + installed::program +
-          ". The router runs, and starts at boot.\n");
+          (is_enabled  ? ". The router runs, and starts at boot.\n"
+           : shall_run ? ". The router runs, and jetway.service stays disabled.\n"
+                       : ". jetway.service stays disabled and stopped.\n"));
     if (is_replaceable(packaged_deployment)) {
         print("To connect machines: jetway init --address HOST:PORT, or jetway join TOKEN\n");
     }

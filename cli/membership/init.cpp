@@ -3,6 +3,7 @@
 
 #include "base/units.h"
 #include "cli/membership/machine_setup.h"
+#include "cli/names/names.h"
 #include "cli/verbs.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
@@ -136,6 +137,7 @@ int init_mesh(const InitOptions& options) {
     }
     base::Result<void> done = enrollment::check_machine_name(name);
     SetupJournal journal("init", machine.certificates_folder());
+    done = done && options.setup.names ? check_may_apply_names() : done;
     done = done ? machine.prepare(journal) : done;
     if (!done && done.error().code == "EEXIST") {
         return repeat_init(options, *seeds, done.error());

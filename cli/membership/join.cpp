@@ -77,6 +77,10 @@ int join_mesh(const JoinOptions& options) {
         complain("warning: " + token->issuer + " has not said whether this machine is revoked: " +
                  joined->why_unconfirmed->detail);
     }
+    if (const std::string ignored = ignored_part_of(*token, options.setup.machine, *joined);
+        !ignored.empty()) {
+        complain("warning: " + ignored);
+    }
     if (!joined->journal) {
         print("This machine has already joined as " + name + ". Nothing has changed.\n");
         return exit_yes;

@@ -10,6 +10,8 @@
 #include "base/plain_text.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_client.h"
+#include "cli/mesh_facts.h"
+#include "cli/names/names.h"
 #include "config/state_files.h"
 #include "envelope/claims.h"
 #include "envelope/digest.h"
@@ -264,6 +266,7 @@ private:
         const std::string name = asked_name();
         base::Result<void> done =
             name.empty() ? base::Result<void>() : enrollment::check_machine_name(name);
+        done = done && options_.names ? check_may_apply_names() : done;
         if (!former_) {
             return done ? machine_.prepare(*journal_) : done;
         }
@@ -383,6 +386,23 @@ base::Result<enrollment::Token> take_join_token(const std::string& file) {
 
 std::string id_of_token(const enrollment::Token& token) {
     return envelope::sha256_hex(base::as_bytes(base::to_hex(token.secret)));
+}
+
+std::string ignored_part_of(const enrollment::Token& token, const std::string& asked_name,
+                            const JoinOutcome& outcome) {
+    const io::Certificate& certificate = outcome.certificate;
+    const envelope::Claims claims = envelope::read_claims(certificate.uris);
+    const std::string name = certificate.subject();
+    if (claims.is_ephemeral && !asked_name.empty() && asked_name != name) {
+        return "--machine has no effect, because the issuer names an ephemeral member";
+    }
+    if (claims.token == id_of_token(token) || outcome.journal) {
+        return {};
+    }
+    return "the token was not used, so its name and roles don't apply. This machine stays " + name +
+           ", with " + (claims.roles.empty() ? "no role" : "the roles " + name_list(claims.roles)) +
+           ". At the issuer, `jetway roles " + name +
+           "` changes its roles, and after `jetway revoke " + name + "` it can join again";
 }
 
 base::Result<JoinOutcome> join_machine(const JoinRequest& request) {

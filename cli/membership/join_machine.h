@@ -42,6 +42,10 @@ struct JoinOutcome {
     transport::ProxySettings proxy{};  // that of the environment, if it was used
 };
 
+// Says which part of a request the outcome doesn't follow. Empty if none.
+std::string ignored_part_of(const enrollment::Token& token, const std::string& asked_name,
+                            const JoinOutcome& outcome);
+
 base::Result<JoinOutcome> join_machine(const JoinRequest& request);
 
 }  // namespace jetway::cli

@@ -1,6 +1,8 @@
 // `jetway names`: lets the programs of this machine ask the router for names of services.
 #include "cli/names/names.h"
 
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
@@ -10,6 +12,7 @@
 #include "cli/deployment_file.h"
 #include "cli/machine/machine_watch.h"
 #include "cli/machine/systemd.h"
+#include "cli/membership/machine_setup.h"
 #include "cli/names/names_probe.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
@@ -439,6 +442,13 @@ base::Result<void> write_resolv_conf(const config::NamesConfig& names, const std
     return done;
 }
 
+bool resolved_needs_its_fallback(const config::NamesConfig& names) {
+    const auto in_use = io::read_file("/run/systemd/resolve/resolv.conf", longest_file);
+    std::vector<std::string> hosts = names::values_of(in_use ? *in_use : "", "nameserver");
+    std::erase(hosts, daemon::local_dns_address(names).host);
+    return daemon::read_resolved_conf(names, "").has_only_fallback(hosts);
+}
+
 int apply_setup(const Asker& asker, const config::MachineConfig& machine,
                 const std::string& original_resolv_conf, const NamesOptions& options) {
     DnsSample before;
@@ -448,6 +458,14 @@ int apply_setup(const Asker& asker, const config::MachineConfig& machine,
         if (before.empty() && is_running(asker, "") && is_ours(std::string(asker.path)) &&
             take_back_drop_in(asker, "")) {
             before = sample_other_names(original_resolv_conf, machine);
+        }
+        // activate() can try the change only if it can restart resolved, and some name resolves.
+        if (&asker == &resolved_asker && (before.empty() || !is_running(asker, "")) &&
+            resolved_needs_its_fallback(machine.names)) {
+            complain(
+                "systemd-resolved has only the servers of `FallbackDNS=`, and would stop asking "
+                "them: write them into `DNS=` of resolved.conf, or add --force");
+            return exit_negative;
         }
     }
     const base::Result<void> applied = &asker == &programs_asker
@@ -529,6 +547,15 @@ int set_up(const NamesOptions& options) {
 std::string names_setting() {
     const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read();
     return setting_for(asker_of("", resolv ? resolv->original() : ""));
+}
+
+base::Result<void> check_may_apply_names() {
+    const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read();
+    const std::string path(asker_of("", resolv ? resolv->original() : "").path);
+    if (::geteuid() != 0 && !check_writable(io::folder_of(path))) {
+        return base::Error{"EACCES", "nothing has changed, because --names must write " + path};
+    }
+    return {};
 }
 
 int apply_names(const std::string& file, const std::string& machine) {

@@ -55,17 +55,26 @@ void ResolvedConf::read(std::string_view text) {
         const std::string value = base::trimmed_text(line.substr(equals + 1));
         if (key == "DNSOverTLS") {
             uses_tls = !value.empty() && value != "0" && base::parse_bool(value).value_or(true);
-        } else if (key == "DNS" && value.empty()) {
-            servers.clear();
-        } else if (key == "DNS") {
+        } else if (key == "DNS" || key == "FallbackDNS") {
+            std::vector<base::Address>& list = key == "DNS" ? servers : fallback;
+            if (value.empty()) {
+                list.clear();
+            }
             std::istringstream words(value);
             for (std::string word; words >> word;) {
                 if (const std::optional<base::Address> server = parse_resolved_server(word)) {
-                    servers.push_back(*server);
+                    list.push_back(*server);
                 }
             }
         }
     }
+}
+
+bool ResolvedConf::has_only_fallback(const std::vector<std::string>& in_use) const {
+    return servers.empty() && !fallback.empty() &&
+           std::ranges::all_of(in_use, [this](const std::string& host) {
+               return std::ranges::count(fallback, host, &base::Address::host) > 0;
+           });
 }
 
 }  // namespace jetway::names

@@ -46,7 +46,7 @@ bool is_locked(const ingress::Folder& folder) {
 }
 
 base::Result<int> take_lock(const ingress::Folder& folder) {
-    io::Descriptor lock(::open(folder.lock().c_str(), O_RDONLY | O_CREAT, 0600));
+    io::Descriptor lock(::open(folder.lock().c_str(), O_RDWR | O_CREAT, 0600));
     if (lock.get() < 0 || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
         const int error = errno;
         return base::Error{error == EWOULDBLOCK ? "EWOULDBLOCK" : "EIO",

@@ -87,7 +87,7 @@ base::Result<FileLock> make_locked_file(const std::string& path) {
         const base::Result<void> locked =
             file >= 0 ? lock_open_file(file, path, lock_timeout) : base::Result<void>();
         if (!locked) {
-            if (locked.error().code == "EBUSY") {
+            if (locked.error().code != "ENOENT") {
                 return locked.error();
             }
         } else if (is_new) {

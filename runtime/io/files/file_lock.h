@@ -13,12 +13,12 @@
 
 namespace jetway::io {
 
-// Locks `file`, which was opened as `path`. Errors: EBUSY after the timeout, or ENOENT if the
-// previous holder has renamed or removed it.
+// Locks `file`, which was opened as `path`. Errors: EBUSY after the timeout, ENOENT if the
+// previous holder has renamed or removed it, or other errno names.
 base::Result<void> lock_open_file(int file, const std::string& path, base::Duration timeout);
 
 using FileLock = std::unique_ptr<Descriptor>;
-// Opens and locks a file or folder. Errors: as above, or other errno names.
+// Opens and locks a file or folder.
 base::Result<FileLock> lock_file(const std::string& path,
                                  base::Duration timeout = std::chrono::minutes(2));
 

@@ -47,6 +47,18 @@ TEST_SUITE("names.resolved_conf") {
         conf.read("[Resolve]\nDNSOverTLS=no");
         CHECK_FALSE(conf.uses_tls);
     }
+
+    TEST_CASE("the fallback counts only while no other server is known") {
+        ResolvedConf conf;
+        CHECK_FALSE(conf.has_only_fallback({}));
+        conf.read(
+            "[Resolve]\nFallbackDNS=192.0.2.9\nFallbackDNS=\nFallbackDNS=192.0.2.1#a.example\n");
+        CHECK(conf.has_only_fallback({}));
+        CHECK(conf.has_only_fallback({"192.0.2.1"}));
+        CHECK_FALSE(conf.has_only_fallback({"192.0.2.9"}));
+        conf.read("[Resolve]\nDNS=192.0.2.1\n");
+        CHECK_FALSE(conf.has_only_fallback({"192.0.2.1"}));
+    }
 }
 
 }  // namespace jetway::names
