@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: "{{ $labels.service }} has a standby, but no primary is up."
 
+      - alert: JetwayServiceWithSeveralPrimaries
+        expr: max by (service) (jetway_service_several_primaries) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} has several primaries, and each gets writes."
+
       - alert: JetwayBreakerOpen
         expr: max by (service) (max_over_time(jetway_service_open_breakers[2m])) > 0
         for: 5m

@@ -290,6 +290,15 @@ private:
                     look);
             }
         }
+        for (const Json& row : list_at(router.status, "severalPrimaries")) {
+            const std::string what = "service " + text_at(row, "service") +
+                                     " has several primaries, and each gets writes (" +
+                                     joined_at(row, "servers") + "): stop or drain all but one";
+            if (warnings_.insert(what).second) {
+                add(Severity::error, router.machine, what,
+                    "jetway explain " + text_at(row, "service"));
+            }
+        }
         const std::string drained = joined_at(router.status, "drainedPrograms");
         if (!drained.empty() && !flag_at(router.status, "drained")) {
             add(Severity::note, router.machine,

@@ -498,6 +498,11 @@ private:
         for (const auto& [service, count] : breakers) {
             out_.add({{"service", service}}, count);
         }
+        gauge("jetway_service_several_primaries",
+              "1 if the service has a primary at this machine, and another server is up.");
+        for (const Json& row : at(all_, "severalPrimaries")) {
+            out_.add({{"service", text(row, "service")}}, 1);
+        }
         gauge("jetway_service_without_primary",
               "1 if the service has a standby at this machine, and no primary is up.");
         for (const Json& row : at(all_, "withoutPrimary")) {

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "base/address.h"
 #include "envelope/digest.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
@@ -213,6 +214,38 @@ Json without_primary_json(const RouterState& router) {
     return rows;
 }
 
+// The servers that take connections for a service. Several machines can register the same one.
+std::set<std::string> usable_servers(const RouteTable& table, const ServiceEntry& service) {
+    std::set<std::string> servers;
+    for (const Offer& offer : service.offers) {
+        const MachineEntry& machine = table.machine_at(offer.machine);
+        if (offer.up() && offer.reach != nullptr && machine.reachable()) {
+            const envelope::InstanceAddress& at = offer.reach->address;
+            const bool is_local = at.is_unix_socket() || base::is_loopback_host(at.host);
+            servers.insert(at.text() + (is_local ? " at " + machine.name : ""));
+        }
+    }
+    return servers;
+}
+
+// The services that have a primary at this machine, and another server that is up.
+Json several_primaries_json(const RouterState& router) {
+    const RouteTable& table = router.forwarder.table();
+    const auto is_primary = [](const Registration& one) {
+        return one.check.asks_role() && !one.may_be_standby();
+    };
+    Json rows = Json::array();
+    for (const auto& [name, instances] : router.registrations.services()) {
+        const ServiceEntry* service = table.service(name);
+        if (service != nullptr && std::ranges::any_of(instances, is_primary)) {
+            if (const auto servers = usable_servers(table, *service); servers.size() > 1) {
+                rows.push_back({{"service", name}, {"servers", servers}});
+            }
+        }
+    }
+    return rows;
+}
+
 // The instances whose breaker at this router is open.
 Json open_breakers_json(const RouterState& router) {
     const RouteTable& table = router.forwarder.table();
@@ -384,6 +417,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["drainedPrograms"] = router.services.drained_programs();
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
+    answer["severalPrimaries"] = several_primaries_json(router);
     return packed(answer);
 }
 
@@ -483,6 +517,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["events"] = router.events.newest();
     answer["serviceMetrics"] = service_metrics_json(router);
     answer["openBreakers"] = open_breakers_json(router);
+    answer["severalPrimaries"] = several_primaries_json(router);
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
     answer["missedEvents"] = router.forwarder.counters().missed_events;

@@ -27,13 +27,22 @@ std::string postgres_message(std::string type, std::string_view body) {
     return type.append(base::as_text(length)).append(body);
 }
 
+// PgBouncer has one SQLSTATE for all its errors.
 base::Error postgres_error(std::string_view fields) {
+    constexpr std::string_view too_many_connections = "C53300";
+    bool is_busy = false;
+    std::string message;
     while (!fields.empty()) {
-        if (const std::string_view field = next_part(fields, "\0"sv); field.starts_with('M')) {
-            return {"postgres", "PostgreSQL says: " + std::string(field.substr(1))};
+        const std::string_view field = next_part(fields, "\0"sv);
+        is_busy = is_busy || field == too_many_connections ||
+                  field.starts_with("Mno more connections allowed");
+        if (field.starts_with('M')) {
+            message = field.substr(1);
         }
     }
-    return foreign_answer("PostgreSQL");
+    return message.empty()
+               ? foreign_answer("PostgreSQL")
+               : base::Error{is_busy ? server_is_busy : "postgres", "PostgreSQL says: " + message};
 }
 
 RoleAnswer read_postgres_role(std::string_view answer) {
@@ -71,7 +80,10 @@ RoleAnswer read_redis_role(std::string_view answer) {
     std::string_view lines = answer.substr(0, answer.rfind('\n') + 1);
     const std::string_view first = next_part(lines, "\r\n");
     if (first.starts_with('-')) {
-        return base::Error{"redis", "Redis says: " + std::string(first.substr(1))};
+        const bool is_busy =
+            first.starts_with("-BUSY ") || first.starts_with("-ERR max number of clients");
+        return base::Error{is_busy ? server_is_busy : "redis",
+                           "Redis says: " + std::string(first.substr(1))};
     }
     if (!first.empty() && !first.starts_with('*')) {
         return foreign_answer("Redis");
@@ -89,14 +101,17 @@ RoleAnswer read_redis_role(std::string_view answer) {
 
 }  // namespace
 
-std::string role_query(Check::Kind kind) {
+RoleQuery role_query(Check::Kind kind) {
     if (kind == Check::Kind::redis) {
-        return "*1\r\n$4\r\nROLE\r\n";
+        return {"*1\r\n$4\r\nROLE\r\n", "", ""};
     }
-    // These log in with version 3.0 of the protocol, ask, and log out.
-    return postgres_message("", "\0\3\0\0user\0jetway\0database\0postgres\0\0"sv) +
-           postgres_message("Q", "select pg_catalog.pg_is_in_recovery()\0"sv) +
-           postgres_message("X", "");
+    return {postgres_message("", "\0\3\0\0user\0jetway\0database\0postgres\0\0"sv),  // version 3.0
+            postgres_message("Q", "select pg_catalog.pg_is_in_recovery()\0"sv),
+            postgres_message("X", "")};
+}
+
+bool is_logged_in(std::string_view answer) {
+    return answer.find(postgres_message("Z", "I")) != std::string_view::npos;  // ReadyForQuery
 }
 
 RoleAnswer read_role(Check::Kind kind, std::string_view answer) {

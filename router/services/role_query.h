@@ -12,7 +12,17 @@
 
 namespace jetway::services {
 
-std::string role_query(Check::Kind kind);
+// A connection pooler drops a query if the logout follows at once, so each step waits for the server.
+struct RoleQuery {
+    std::string opening;
+    std::string after_login;
+    std::string logout;
+};
+RoleQuery role_query(Check::Kind kind);
+bool is_logged_in(std::string_view answer);
+
+// The error code for a server that runs, but has no room for the check.
+inline constexpr const char* server_is_busy = "busy";
 
 // `answer` is all that the server has sent so far. The result is `primary`, `standby` or an error.
 // It is empty while more bytes are needed, but never for more than 16 KiB.

@@ -54,6 +54,9 @@ io::Endpoint endpoint_of(const envelope::InstanceAddress& address) {
 }
 
 ProbeOutcome outcome_of(const base::Error& why) {
+    if (why.code == services::server_is_busy) {
+        return ProbeOutcome::excused;
+    }
     return why.code == "ECONNREFUSED" || why.code == "ENOENT" ? ProbeOutcome::refused
                                                               : ProbeOutcome::silent;
 }

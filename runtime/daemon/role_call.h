@@ -21,18 +21,18 @@ public:
 
     // `preface` goes before the query.
     RoleCall(io::Loop& loop, const io::Endpoint& server, const services::Check& check,
-             base::Bytes preface, Done on_done);
+             const base::Bytes& preface, Done on_done);
 
 private:
     void on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream);
     void finish(const base::Result<services::ProbeOutcome>& result);
 
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
-    void on_writable() override {}
+    void on_writable() override;
     void on_closed(const base::Error& why) override;
 
     services::Check::Kind kind_;
-    base::Bytes query_;
+    services::RoleQuery query_;
     std::string answer_;
     Done on_done_;
     std::unique_ptr<io::Stream> stream_;

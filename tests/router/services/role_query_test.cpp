@@ -48,6 +48,16 @@ TEST_SUITE("services.role_query") {
         CHECK(role_in(Check::Kind::postgres, "R\0\0\0\10\0\0\0\3"s)
                   .starts_with("PostgreSQL wants a password"));
     }
+
+    TEST_CASE("a server without a free connection is busy, and one that starts is not") {
+        const auto is_busy = [](Check::Kind kind, const std::string& answer) {
+            return read_role(kind, answer)->error().code == server_is_busy;
+        };
+        CHECK(is_busy(Check::Kind::postgres, "E\0\0\0\20Mno\0C53300\0\0"s));
+        CHECK_FALSE(is_busy(Check::Kind::postgres, "E\0\0\0\20Mno\0C57P03\0\0"s));
+        CHECK(is_busy(Check::Kind::redis, "-ERR max number of clients reached\r\n"));
+        CHECK_FALSE(is_busy(Check::Kind::redis, "-NOAUTH\r\n"));
+    }
 }
 
 }  // namespace jetway::services::testing
