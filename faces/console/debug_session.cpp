@@ -194,7 +194,10 @@ void DebugSession::go_on() {
         if (followed) {
             end_command();
         }
-        if (!followed || line->too_long || !split_words(line->text).empty()) {
+        if (line->wants_timing_mark) {
+            output_ += LineReader::timing_mark;
+            end_answer();
+        } else if (!followed || line->too_long || !split_words(line->text).empty()) {
             run_line(*line);
         }
     }

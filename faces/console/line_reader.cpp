@@ -9,11 +9,13 @@ namespace {
 // RFC 854
 constexpr std::uint8_t iac = 255;
 constexpr std::uint8_t dont = 254;
+constexpr std::uint8_t telnet_do = 253;
 constexpr std::uint8_t will = 251;
 constexpr std::uint8_t subnegotiation_begin = 250;
 constexpr std::uint8_t interrupt_process = 244;
 constexpr std::uint8_t telnet_break = 243;
 constexpr std::uint8_t subnegotiation_end = 240;
+constexpr char timing_mark_option = 6;
 constexpr std::size_t longest_subnegotiation = 256;
 
 }  // namespace
@@ -40,7 +42,7 @@ bool LineReader::take_telnet(std::uint8_t byte, bool& ends_line) {
             return byte == iac;
         case Telnet::command:
             if (byte >= will && byte <= dont) {
-                telnet_ = Telnet::option;
+                telnet_ = byte == telnet_do ? Telnet::requested_option : Telnet::option;
             } else {
                 negotiated_ = 0;
                 telnet_ = byte == subnegotiation_begin ? Telnet::subnegotiation : Telnet::none;
@@ -48,6 +50,7 @@ bool LineReader::take_telnet(std::uint8_t byte, bool& ends_line) {
             }
             return byte != iac;  // twice means the byte itself
         case Telnet::option:
+        case Telnet::requested_option:
             telnet_ = Telnet::none;
             return true;
         case Telnet::subnegotiation:
@@ -65,6 +68,10 @@ bool LineReader::take_telnet(std::uint8_t byte, bool& ends_line) {
 std::optional<LineReader::Line> LineReader::next() {
     while (at_ < waiting_.size()) {
         const char c = waiting_[at_++];
+        if (telnet_ == Telnet::requested_option && c == timing_mark_option) {
+            telnet_ = Telnet::none;
+            return Line{.text = {}, .wants_timing_mark = true};
+        }
         bool interrupted = false;
         if (take_telnet(static_cast<std::uint8_t>(c), interrupted)) {
             if (interrupted) {

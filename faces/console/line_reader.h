@@ -22,7 +22,11 @@ public:
     struct Line {
         std::string text;       // without its end; may be any bytes
         bool too_long = false;  // then `text` is empty
+        // No line: after Ctrl-C, telnet discards all output until it gets `timing_mark` (RFC 860).
+        bool wants_timing_mark = false;
     };
+
+    static constexpr const char* timing_mark = "\xff\xfb\x06";  // IAC WILL TIMING-MARK
 
     void feed(base::ByteView bytes);
     // Input has ended. An unfinished last line counts as a line.
@@ -34,7 +38,14 @@ public:
 
 private:
     // The part of a telnet command that comes next. Commands begin with IAC.
-    enum class Telnet { none, command, option, subnegotiation, subnegotiation_command };
+    enum class Telnet {
+        none,
+        command,
+        option,
+        requested_option,
+        subnegotiation,
+        subnegotiation_command
+    };
 
     bool take_telnet(std::uint8_t byte, bool& ends_line);
 

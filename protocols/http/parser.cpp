@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/address.h"
+#include "protocols/http/headers.h"
 
 namespace jetway::http {
 
@@ -30,9 +31,9 @@ std::string usual_field_line(std::string line, bool is_response) {
 
 }  // namespace
 
-Parser::Parser(Kind kind) {
+Parser::Parser(Kind kind) : takes_any_method_(kind == Kind::relayed_request) {
     static const llhttp_settings_t settings = callbacks();
-    llhttp_init(&parser_, kind == Kind::request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
+    llhttp_init(&parser_, kind == Kind::response ? HTTP_RESPONSE : HTTP_REQUEST, &settings);
     parser_.data = this;
     parser_.lenient_flags = LENIENT_VERSION;  // HTTP/1.2 is read as 1.1 (RFC 9110, section 2.5)
 #if LLHTTP_VERSION_MAJOR >= 9
@@ -58,7 +59,9 @@ void Parser::add_name(std::string_view piece) {
 
 // Returns false if it is malformed.
 bool Parser::end_head() {
-    head.method = llhttp_method_name(static_cast<llhttp_method_t>(parser_.method));
+    head.method = !method_.empty()
+                      ? std::exchange(method_, {})
+                      : llhttp_method_name(static_cast<llhttp_method_t>(parser_.method));
     head.status = parser_.status_code;
     head.major = parser_.http_major;
     head.minor = parser_.http_minor;
@@ -128,6 +131,22 @@ std::size_t Parser::execute(std::string_view bytes) {
     return static_cast<std::size_t>(llhttp_get_error_pos(&parser_) - bytes.data());
 }
 
+// llhttp has a fixed list of methods. Only CONNECT changes how a request is read, so GET stands in
+// for all others. Returns false while the method may go on.
+bool Parser::feed_method(std::string_view line) {
+    constexpr std::size_t method_bytes_max = 64;
+    const std::string_view method = line.substr(0, line.find(' '));
+    if (method.size() > method_bytes_max || !is_token(method)) {
+        return true;
+    }
+    if (method.size() < line.size() && method != "CONNECT") {
+        method_ = method;
+        line_fed_ = method.size();
+        execute("GET");
+    }
+    return method.size() < line.size();
+}
+
 // The versions of llhttp disagree on blanks, and on lines that end with a bare LF (RFC 9112, section
 // 2.2), as they do from `nc` and shell scripts. So they get whole lines in the usual spelling. Only
 // a start line that may not be HTTP at all goes on at once, so that it fails at once.
@@ -137,7 +156,7 @@ std::size_t Parser::feed_head_line(std::string_view bytes) {
     const std::string_view line =
         std::string_view(line_).substr(0, line_.size() - (line_.ends_with('\r') ? 1 : 0));
     const bool is_response = parser_.type == HTTP_RESPONSE;
-    if (!has_start_line_) {
+    if (!has_start_line_ && (!takes_any_method_ || line_fed_ > 0 || feed_method(line))) {
         const std::size_t checked = is_response ? std::string_view("HTTP/").size() : line.size();
         line_fed_ += execute(line.substr(0, checked).substr(line_fed_));
     }

@@ -14,7 +14,8 @@ namespace jetway::http {
 
 class Parser {
 public:
-    enum class Kind { request, response };
+    // A `request` has one of the registered methods, and a `relayed_request` may have any.
+    enum class Kind { request, response, relayed_request };
 
     explicit Parser(Kind kind);
     virtual ~Parser() = default;
@@ -51,12 +52,15 @@ private:
     static llhttp_settings_t callbacks();
     std::size_t execute(std::string_view bytes);
     std::size_t feed_head_line(std::string_view bytes);
+    bool feed_method(std::string_view line);
     std::string tolerated_response_lines(const std::string& line);
     std::size_t feed_chunked(std::string_view bytes);
     void add_name(std::string_view piece);
     bool end_head();
 
     llhttp_t parser_{};
+    bool takes_any_method_;
+    std::string method_;  // if the library has got another one
     bool in_name_ = false;
     std::string line_;  // of the head, unfinished; the callers limit its length
     std::size_t line_fed_ = 0;

@@ -134,7 +134,7 @@ public:
                 lines.append(": ").append(value).append("\r\n");
             }
         }
-        return lines;
+        return lines + (head.minor > 0 ? "Via: 1.1 jetway\r\n" : "Via: 1.0 jetway\r\n");
     }
 
     // A stream may last long, and its heads are outside `limits.stream_memory`.
@@ -151,7 +151,7 @@ private:
     AfterHead on_head() override {
         is_chunked_ = head.count("transfer-encoding") > 0;
         wants_upgrade = asks_for_upgrade(head);
-        return kind_ == Kind::request ? AfterHead::body : AfterHead::other_protocol;
+        return kind_ == Kind::relayed_request ? AfterHead::body : AfterHead::other_protocol;
     }
     bool on_body(std::string_view piece) override {
         body_ += piece;
@@ -209,7 +209,7 @@ base::Result<void> ProxySession::read_socks(std::string_view& bytes) {
 
 base::Result<void> ProxySession::read_request(std::string_view& bytes) {
     if (!request_) {
-        request_ = std::make_unique<Message>(Parser::Kind::request);
+        request_ = std::make_unique<Message>(Parser::Kind::relayed_request);
     }
     if (!target_) {
         if (base::Result<void> read = request_->read_head(bytes); !read || !request_->head_whole) {

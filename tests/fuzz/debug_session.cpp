@@ -63,7 +63,11 @@ base::Result<Json> answer(Input& input) {
     }
 }
 
-void check_text(const std::string& text) {
+void check_text(std::string text) {
+    const std::string_view mark = console::LineReader::timing_mark;
+    for (std::size_t at = text.find(mark); at != std::string::npos; at = text.find(mark, at)) {
+        text.erase(at, mark.size());
+    }
     ensure(console::is_utf8(text), "what it writes is UTF-8");
     std::string one = text;
     std::erase(one, '\n');

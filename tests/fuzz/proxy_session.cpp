@@ -14,7 +14,7 @@ namespace jetway::fuzz {
 namespace {
 
 struct Service final : http::Parser {
-    Service() : Parser(Kind::request) {}
+    Service() : Parser(Kind::relayed_request) {}
     AfterHead on_head() override { return AfterHead::body; }
     void on_end() override { pause(true); }
 

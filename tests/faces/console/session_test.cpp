@@ -249,6 +249,13 @@ TEST_SUITE("console.session") {
         CHECK(desk.type("status --json\n") ==
               "{\"schema\":\"jetway.status/1\",\"machineId\":\"machine-a\"}\n\n");
     }
+
+    TEST_CASE("telnet gets the timing mark that it waits for after Ctrl-C") {
+        Desk desk;
+        desk.type("events\n");
+        CHECK(desk.type("\xff\xf4\xff\xfd\x06").ends_with("\xff\xfb\x06\n"));
+        CHECK(desk.type("at b\n") == "at b\n\n");
+    }
 }
 
 }  // namespace jetway::console
