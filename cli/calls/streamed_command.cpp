@@ -41,8 +41,8 @@ void StreamedCommand::on_dialled(base::Result<std::unique_ptr<io::Stream>> strea
 }
 
 void StreamedCommand::start() {
-    base::Result<io::ChildSocket> input = io::ChildSocket::open(loop_);
-    base::Result<io::ChildSocket> output = io::ChildSocket::open(loop_);
+    base::Result<io::ChildPipe> input = io::ChildPipe::open(loop_, io::ChildPipe::Use::input);
+    base::Result<io::ChildPipe> output = io::ChildPipe::open(loop_, io::ChildPipe::Use::output);
     if (!input || !output) {
         failure_ = {"failed", (input ? output : input).error().detail};
         return;
@@ -68,7 +68,7 @@ void StreamedCommand::start() {
                                       failure_ = result.error();
                                   }
                                   input_.stream->close();
-                                  output_.end_child_side();
+                                  last_output_ = output_.take_rest();
                                   feed();
                               },
                           .input_socket = input_.child_side->get(),
@@ -87,8 +87,8 @@ void StreamedCommand::feed() {
         caller_->stop_reading();
     } else if (!is_broken_) {
         caller_->start_reading();
-        if (input != nullptr && heard_end_ && !std::exchange(has_ended_input_, true)) {
-            input->end_writing();
+        if (input != nullptr && heard_end_) {
+            input->close();
         }
     }
     proceed();
@@ -98,8 +98,10 @@ void StreamedCommand::proceed() {
     if (is_running_) {
         return;
     }
-    const bool has_output = output_.stream && output_.stream->is_open();
-    if (!is_broken_ && !has_output && !caller_->busy() && !std::exchange(said_end_, true)) {
+    if (!is_broken_ && !last_output_.empty() && !caller_->busy()) {
+        caller_->write({{.own = std::exchange(last_output_, {}), .shared = {}}});
+    }
+    if (!is_broken_ && !caller_->busy() && !std::exchange(said_end_, true)) {
         failure_ ? caller_->end_parts_with(*failure_) : caller_->end_writing();
     }
     if (is_broken_ || (said_end_ && heard_end_ && !caller_->busy())) {

@@ -12,7 +12,7 @@
 
 #include "cli/calls/exec_pool.h"
 #include "runtime/client/service_dialler.h"
-#include "runtime/io/processes/child_socket.h"
+#include "runtime/io/processes/child_pipe.h"
 
 namespace jetway::cli {
 
@@ -63,14 +63,14 @@ private:
     Input input_handler_{*this};
     Output output_handler_{*this};
     std::unique_ptr<transport::DataStream> caller_;
-    io::ChildSocket input_;
-    io::ChildSocket output_;
+    io::ChildPipe input_;
+    io::ChildPipe output_;
     std::vector<io::WriteChunk> unfed_;
+    base::Bytes last_output_;
     std::optional<base::Error> failure_;
     bool is_running_ = false;
     bool is_broken_ = false;
     bool heard_end_ = false;
-    bool has_ended_input_ = false;
     bool said_end_ = false;
     io::Timer done_;
     std::unique_ptr<client::ServiceDialler> dialler_;

@@ -1,5 +1,6 @@
 #include "runtime/io/processes/process.h"
 
+#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -9,8 +10,10 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <optional>
 
 #include "base/ensure.h"
+#include "runtime/io/loop/descriptor.h"
 #include "runtime/io/loop/handle.h"
 #include "runtime/io/loop/loop_state.h"
 #include "runtime/io/loop/timer.h"
@@ -87,7 +90,10 @@ public:
 
     base::Result<void> start() {
         std::array<uv_stdio_container_t, 3> stdio{};
-        connect(stdio);
+        std::array<std::optional<Descriptor>, 3> child_ends;
+        if (!connect(stdio, child_ends)) {
+            return system_error(errno, "can't start " + options_.args[0]);
+        }
         auto environment = environment_with(options_.environment);
         auto environment_pointers = pointers_to(environment);
         auto args = pointers_to(options_.args);
@@ -151,7 +157,9 @@ private:
         return Handle<uv_pipe_s>(pipe.release());
     }
 
-    void connect(std::array<uv_stdio_container_t, 3>& stdio) {
+    // libuv's own pipes are sockets, which a child can't open as /dev/stdin or /dev/stdout.
+    bool connect(std::array<uv_stdio_container_t, 3>& stdio,
+                 std::array<std::optional<Descriptor>, 3>& child_ends) {
         for (std::size_t i = 0; i < stdio.size(); ++i) {
             stdio[i].flags = UV_INHERIT_FD;
             stdio[i].data.fd = static_cast<int>(i);
@@ -161,20 +169,23 @@ private:
             stdio[1].data.fd = options_.output_socket;
         }
         if (options_.stdio == Stdio::inherit || options_.stdio == Stdio::sockets) {
-            return;
+            return true;
         }
-        const auto pipe_to = [&](std::size_t i, Handle<uv_pipe_s>& pipe, int direction) {
+        const auto pipe_to = [&](std::size_t i, Handle<uv_pipe_s>& pipe) {
+            std::array<int, 2> ends{};
+            if (::pipe2(ends.data(), O_CLOEXEC) != 0) {
+                return false;
+            }
             pipe = make_pipe();
-            stdio[i].flags = static_cast<uv_stdio_flags>(UV_CREATE_PIPE | direction);
-            stdio[i].data.stream = reinterpret_cast<uv_stream_t*>(pipe.get());
+            ensure(uv_pipe_open(pipe.get(), ends[i == 0 ? 1 : 0]) == 0, "libuv takes a new pipe");
+            stdio[i].data.fd = child_ends[i].emplace(ends[i == 0 ? 0 : 1]).get();
+            return true;
         };
-        pipe_to(1, out_, UV_WRITABLE_PIPE);
         if (options_.stdio == Stdio::lines) {
             stdio[0].flags = UV_IGNORE;
-            pipe_to(2, err_, UV_WRITABLE_PIPE);
-        } else {
-            pipe_to(0, in_, UV_READABLE_PIPE);
+            return pipe_to(1, out_) && pipe_to(2, err_);
         }
+        return pipe_to(1, out_) && pipe_to(0, in_);
     }
 
     void feed() {

@@ -5,7 +5,8 @@
 //                  newline; lines over 64 KiB come in pieces
 // Stdio::exchange  stdin gets `input`; stdout is collected up to `output_limit` bytes; if there is
 //                  more, the child is killed and output_exceeded() is true; stderr is ours
-// Stdio::sockets   stdin and stdout are `input_socket` and `output_socket`; stderr is ours
+// Stdio::sockets   stdin and stdout are `input_socket` and `output_socket`, which may be pipes;
+//                  stderr is ours
 //
 // `on_exit` is called exactly once, after everything that the child has written. Both callbacks may
 // destroy the Process. The destructor kills a child that still runs.
