@@ -130,6 +130,11 @@ std::string unit_hint(const Family& family, std::string_view text, const Term& t
     if (term.unit == ",") {
         return ": " + in_quotes(text) + " has a comma; write a fraction with a point";
     }
+    if (const std::string unit = lower_case(term.unit);
+        &family == &durations &&
+        (unit.starts_with('w') || unit.starts_with('y') || unit.starts_with("mo"))) {
+        return ", not " + in_quotes(text) + ": the largest unit is `d`, as in `14d`";
+    }
     // Programs disagree on whether `16M` is decimal or binary.
     const Unit* binary = find_unit(family, std::string(term.unit) + "iB");
     if (binary != nullptr && text.ends_with(term.unit)) {
@@ -197,6 +202,13 @@ Result<Duration> parse_duration(std::string_view text) {
         return value.error();
     }
     return Duration(static_cast<std::int64_t>(*value));
+}
+
+std::string doubt_about_duration(std::string_view text) {
+    std::string_view rest = text;
+    return take_term(rest).unit == "M"
+               ? in_quotes(text) + " means minutes. For months, write days, such as `90d`"
+               : "";
 }
 
 Result<std::uint64_t> parse_size(std::string_view text) {

@@ -62,6 +62,24 @@ void add_subcommands(CLI::App& app, Context& context, std::string_view group) {
     add_router_verbs(app, context, group);
 }
 
+// CLI11 would read `010` as an octal number.
+void read_numbers_as_decimal(CLI::App& app) {
+    for (CLI::Option* option : app.get_options()) {
+        const std::string name = option->get_type_name();
+        const std::string type = name.substr(0, name.find(':'));
+        if (type == "N" || type == "PID" || type == "INT" || type == "UINT") {
+            option->transform([](std::string text) {
+                const bool is_number = text.find_first_not_of("0123456789") == std::string::npos;
+                return text.erase(
+                    0, is_number ? std::min(text.find_first_not_of('0'), text.size() - 1) : 0);
+            });
+        }
+    }
+    for (CLI::App* verb : app.get_subcommands([](CLI::App*) { return true; })) {
+        read_numbers_as_decimal(*verb);
+    }
+}
+
 }  // namespace
 
 int run_command_line(int argc, char** argv, const char* commit) {
@@ -79,6 +97,7 @@ int run_command_line(int argc, char** argv, const char* commit) {
         add_subcommands(app, context, group);
     }
     add_write_manual(app, context.exit_code);
+    read_numbers_as_decimal(app);
 
     std::vector<std::string> arguments(argv + 1, argv + argc);
     if (!arguments.empty() && arguments.front() == "help") {

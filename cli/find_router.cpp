@@ -109,7 +109,12 @@ std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_
     if (!options.token_file.empty()) {
         base::Result<std::string> token = io::read_file(options.token_file, longest_token);
         if (!token) {
-            complain(token.error().detail);
+            const std::string& name = options.token_file;
+            const bool may_be_secret =
+                io::is_missing(name) && !name.starts_with('/') && !name.starts_with('.');
+            complain(may_be_secret
+                         ? "--token-file names no file. The token itself goes into JETWAY_TOKEN"
+                         : token.error().detail);
             exit_code = exit_usage;
             return std::nullopt;
         }

@@ -4,6 +4,7 @@
 
 #include "base/spelling.h"
 #include "base/units.h"
+#include "cli/output.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "faces/console/checks.h"
@@ -29,7 +30,12 @@ CLI::Option* add_duration(CLI::App& app, const std::string& name, base::Duration
         "", "duration");
     CLI::Option* option = app.add_option_function<std::string>(
         name,
-        [&to](const std::string& text) { static_cast<void>(console::read_duration(text, to)); },
+        [&to, name](const std::string& text) {
+            static_cast<void>(console::read_duration(text, to));
+            if (const std::string doubt = base::doubt_about_duration(text); !doubt.empty()) {
+                complain("warning: " + name + ": " + doubt);
+            }
+        },
         help);
     option->type_name("DURATION")->check(check)->default_str(base::format_duration(to));
     return option;

@@ -8,6 +8,7 @@
 
 #include "cli/queued_output.h"
 #include "faces/console/text.h"
+#include "protocols/enrollment/token.h"
 
 namespace jetway::cli {
 
@@ -67,7 +68,8 @@ void print(std::string_view text) {
 }
 
 void complain(std::string_view line) {
-    const std::string whole = "jetway: " + console::printable(line) + "\n";
+    const std::string whole =
+        "jetway: " + console::printable(enrollment::without_tokens(line)) + "\n";
     QueuedOutput::write(stderr, whole);
 }
 

@@ -147,6 +147,10 @@ std::optional<base::Duration> Section::read_duration(std::string_view key,
             "from " + base::format_duration(range.min) + " to " + base::format_duration(range.max));
         return std::nullopt;
     }
+    if (const std::string doubt = base::doubt_about_duration(node->text);
+        !doubt.empty() && range.max >= std::chrono::months(1)) {
+        problems_->warn(node->place, std::string(key) + ": " + doubt);
+    }
     return *value;
 }
 

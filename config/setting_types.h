@@ -251,6 +251,9 @@ struct ProxyUrl {
     }
     static std::optional<std::string> read(const Section& section, std::string_view name) {
         auto text = section.read_text(name, values());
+        if (text && base::lower_case(*text) == "none") {
+            return "none";
+        }
         if (const auto proxy = http::parse_proxy(text.value_or("none")); !proxy) {
             section.problems().add(section.place_of(name), proxy.error().detail);
             return std::nullopt;

@@ -7,6 +7,7 @@
 #include "base/address.h"
 #include "base/in_quotes.h"
 #include "base/spelling.h"
+#include "base/units.h"
 
 namespace jetway::envelope {
 
@@ -38,6 +39,10 @@ Error too_long() {
 }
 
 Error no_scheme(std::string_view text) {
+    if (base::parse_count(text)) {
+        return refuse(in_quotes(text) + " is only a port: write " +
+                      in_quotes("tcp://127.0.0.1:" + std::string(text)));
+    }
     const std::string_view socket = text.starts_with('/') ? "unix" : "tcp";
     const std::string_view ninep = text.starts_with('/') ? "9p+unix" : "9p";
     const auto with = [text](std::string_view scheme) {

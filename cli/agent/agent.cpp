@@ -9,12 +9,14 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/listen_address.h"
 #include "base/units.h"
 #include "cli/agent/agent_member.h"
 #include "cli/agent/agent_supervisor.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
 #include "config/joined_file.h"
+#include "config/settings.h"
 #include "envelope/json.h"
 #include "runtime/io/files/file.h"
 
@@ -40,9 +42,20 @@ struct AgentOptions {
     daemon::RunOptions router;
 };
 
-// Turns the words of `jetway register --check` into the form of the deployment file.
-envelope::Json check_setting(const std::string& text) {
+// Turns the words of `jetway register --check` into the form of the deployment file. A command goes
+// on until a word such as `interval=2s`.
+envelope::Json check_setting(std::string text) {
     envelope::Json values = envelope::Json::object();
+    constexpr std::string_view command = " command=";
+    text.insert(0, " ");
+    if (const std::size_t begin = text.find(command); begin != std::string::npos) {
+        std::size_t end = text.size();
+        for (const config::Key& key : config::keys_of("check")) {
+            end = std::min(end, text.find(" " + key.name + "=", begin + 1));
+        }
+        values["command"] = text.substr(0, end).substr(begin + command.size());
+        text.erase(begin, end - begin);
+    }
     std::istringstream words(text);
     for (std::string word; words >> word;) {
         const std::size_t at = word.find('=');
@@ -86,7 +99,8 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
 
 // A port alone is one of loopback, as for a forward.
 std::optional<base::Address> monitor_address(const std::string& text) {
-    const auto address = base::parse_address(base::parse_count(text) ? "127.0.0.1:" + text : text);
+    const auto address = base::parse_address(
+        base::parse_count(text) ? "127.0.0.1:" + text : base::with_listen_host(text));
     return address && address->scheme == base::Address::Scheme::tcp ? std::optional(*address)
                                                                     : std::nullopt;
 }

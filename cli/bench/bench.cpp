@@ -252,7 +252,7 @@ void add_bench(CLI::App& verb, Context& context) {
     const auto options = std::make_shared<BenchOptions>();
     verb.add_option("WHAT", options->what, "throughput, requests or all")
         ->capture_default_str()
-        ->check(CLI::IsMember({"throughput", "requests", "all"}));
+        ->transform(CLI::IsMember({"throughput", "requests", "all"}, CLI::ignore_case));
     CLI::Option* socket =
         verb.add_option("--socket", options->socket, "the sender's router")->type_name("ADDRESS");
     CLI::Option* to_socket = verb.add_option("--to-socket", options->to_socket,

@@ -7,6 +7,7 @@
 #include "base/near_miss.h"
 #include "faces/console/text.h"
 #include "faces/console/verbs.h"
+#include "protocols/enrollment/token.h"
 
 namespace jetway::cli {
 
@@ -62,13 +63,14 @@ std::string usage_error(const CLI::App& app, const CLI::Error& error) {
     const bool is_extra = error.get_exit_code() == static_cast<int>(CLI::ExitCodes::ExtrasError);
     const std::string what =
         is_extra && !rest.empty() ? unknown(verb, rest.front()) : std::string(error.what());
-    return name_of(verb) + ": " + what + (what.ends_with('?') ? " " : ". ") + usage_of(verb) + "\n";
+    return name_of(verb) + ": " + enrollment::without_tokens(what) +
+           (what.ends_with('?') ? " " : ". ") + usage_of(verb) + "\n";
 }
 
 ExitCode complain_usage(const std::string& verb, const std::string& what) {
-    const std::string line = "jetway " + verb + ": " + console::printable(what) +
-                             (what.ends_with('?') ? " " : ". ") + "`jetway help " + verb +
-                             "` shows more\n";
+    const std::string line =
+        "jetway " + verb + ": " + console::printable(enrollment::without_tokens(what)) +
+        (what.ends_with('?') ? " " : ". ") + "`jetway help " + verb + "` shows more\n";
     std::fwrite(line.data(), 1, line.size(), stderr);
     return exit_usage;
 }

@@ -1,6 +1,7 @@
 // `jetway init`: the first machine of a mesh gets a CA, a certificate and a deployment file.
 #include <CLI/CLI.hpp>
 
+#include "base/listen_address.h"
 #include "base/units.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/names/names.h"
@@ -119,7 +120,8 @@ int init_mesh(const InitOptions& options) {
     base::Address listen = seeds->front();
     // HOST:PORT alone moves the listener, and keeps the scheme and path of the address.
     const bool is_place = options.setup.listen.find('/') == std::string::npos;
-    const base::Result<base::Address> place = base::parse_address(options.setup.listen);
+    const base::Result<base::Address> place =
+        base::parse_address(base::with_listen_host(options.setup.listen));
     if (is_place && place) {
         listen.host = place->host;
         listen.port = place->port;

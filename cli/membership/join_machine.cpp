@@ -373,6 +373,10 @@ base::Result<enrollment::Token> take_join_token(const std::string& file) {
         constexpr std::size_t input_bytes_max = 65'536;
         text.resize(input_bytes_max);
         text.resize(std::fread(text.data(), 1, text.size(), stdin));
+    } else if (enrollment::parse_token(file)) {
+        return base::Error{"usage",
+                           "--token-file takes the name of a file: put the token into one, or into "
+                           "JETWAY_JOIN_TOKEN"};
     } else if (!file.empty()) {
         const base::Result<std::string> saved = io::read_file(file, join_file_bytes_max);
         return saved ? enrollment::parse_token(*saved) : saved.error();

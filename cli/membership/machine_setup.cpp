@@ -9,7 +9,9 @@
 #include <nlohmann/json.hpp>
 
 #include "base/ensure.h"
+#include "base/listen_address.h"
 #include "base/plain_text.h"
+#include "base/units.h"
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine/systemd.h"
@@ -347,7 +349,7 @@ base::Error setup_differs(const std::string& file, const std::string& option,
 
 base::Result<void> check_same_setup(const SetupOptions& options,
                                     const config::MachineConfig& machine) {
-    const std::string text = (options.listen.starts_with(':') ? "0.0.0.0" : "") + options.listen;
+    const std::string text = base::with_listen_host(options.listen);
     const auto is_wanted = [&text](const base::Address& present) {
         const base::Result<base::Address> wanted = base::parse_address(text);
         const bool is_place = text.find('/') == std::string::npos;
@@ -394,6 +396,9 @@ base::Result<void> NewMachine::prepare(SetupJournal& journal) const {
     const config::Checked checked = config::parse_deployment(deployment_text(*this));
     if (!checked.deployment) {
         return base::Error{"usage", checked.problems.front().text};
+    }
+    if (const std::string doubt = base::doubt_about_duration(lifetime); !doubt.empty()) {
+        complain("warning: --lifetime: " + doubt);
     }
     const config::MachineConfig machine = *checked.deployment->machine(name);
     if (!config::insecure_listeners(machine).empty()) {

@@ -338,7 +338,7 @@ void add_server(CLI::App& verb, NinepVerb& options) {
         ->type_name("NAME");
     verb.add_option("--dialect", options.server.dialect,
                     "the dialect to offer first; 9P2000.L by default")
-        ->check(CLI::IsMember({"9P2000", "9P2000.L"}));
+        ->transform(CLI::IsMember({"9P2000", "9P2000.L"}, CLI::ignore_case));
     add_duration(verb, "--timeout", options.server.timeout, "how long to wait for an answer");
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/near_miss.h"
+#include "base/spelling.h"
 #include "base/units.h"
 #include "envelope/address.h"
 #include "faces/console/table.h"
@@ -325,7 +326,7 @@ base::Result<void> DebugSession::set_machine(const Words& words) {
 
 base::Result<void> DebugSession::set_level(const Words& words) {
     if (!words.plain.empty()) {
-        const std::string level = words.word(0);
+        const std::string level = base::lower_case(words.word(0));
         const auto* const found = std::find(levels.begin(), levels.end(), level);
         if (found == levels.end()) {
             return usage("there is no level " + escaped(level) +
@@ -353,7 +354,7 @@ base::Result<void> DebugSession::set_level(const Words& words) {
 }
 
 base::Result<void> DebugSession::set_prompt(const Words& words) {
-    const std::string wanted = words.plain.empty() ? "on" : words.word(0);
+    const std::string wanted = words.plain.empty() ? "on" : base::lower_case(words.word(0));
     if (wanted != "on" && wanted != "off") {
         return usage("expected `prompt on` or `prompt off`");
     }

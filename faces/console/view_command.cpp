@@ -2,6 +2,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "base/spelling.h"
 #include "envelope/instance_address.h"
 #include "faces/console/answer_text.h"
 #include "faces/console/checks.h"
@@ -33,7 +34,7 @@ struct View {
     std::function<base::Result<void>(envelope::Json& args, WallTime now)> prepare{};
     // Optional: the code to finish with.
     std::function<std::string_view(const envelope::Json& answer)> code{};
-    std::string warning{};  // optional: shown with the answer
+    std::string warning{};          // optional: shown with the answer
     std::string checked_service{};  // optional: gets an InstanceCheck
 };
 
@@ -239,9 +240,9 @@ Made make_routes(const Words& words) {
 }
 
 Made make_graph(const Words& words) {
-    const std::string format = words.has("--format") ? words.value("--format")
-                               : words.plain.empty() ? "mermaid"
-                                                     : words.word(0);
+    const std::string format = base::lower_case(words.has("--format") ? words.value("--format")
+                                                : words.plain.empty() ? "mermaid"
+                                                                      : words.word(0));
     if (format != "mermaid" && format != "dot" && format != "json") {
         return usage("expected mermaid, dot or json, not " + escaped(format));
     }

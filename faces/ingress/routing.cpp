@@ -42,7 +42,7 @@ bool add_endpoint(std::string_view text, Placement& placement) {
     using Scheme = envelope::InstanceAddress::Scheme;
     constexpr std::string_view mesh = "mesh:";
     const std::string_view service = text.substr(std::min(mesh.size(), text.size()));
-    if (text.starts_with(mesh) && envelope::valid_name(service) &&
+    if (base::lower_case(text).starts_with(mesh) && envelope::valid_name(service) &&
         !envelope::reserved_name(service)) {
         placement.services.emplace_back(service);
         return true;
@@ -129,7 +129,8 @@ void read_retry_on(const Section& section, Placement& placement) {
     const auto words = section.read_list(
         "retry_on",
         {"`connect-failure`, `gateway-error`, `5xx` or `timeout`", [](std::string_view word) {
-             return word == "timeout" || services::parse_retry_on(word).has_value();
+             return base::lower_case(word) == "timeout" ||
+                    services::parse_retry_on(word).has_value();
          }});
     if (!words) {
         return;
@@ -137,16 +138,18 @@ void read_retry_on(const Section& section, Placement& placement) {
     services::Retry::On on = services::Retry::On::connect_failure;
     for (const std::string& word : *words) {
         on = std::max(on, services::parse_retry_on(word).value_or(on));
-        placement.retries_timeouts = placement.retries_timeouts || word == "timeout";
+        placement.retries_timeouts =
+            placement.retries_timeouts || base::lower_case(word) == "timeout";
     }
     placement.retry_on = on;
 }
 
 std::optional<KeySource> parse_key_source(std::string_view text) {
     const std::size_t colon = std::min(text.find(':'), text.size());
-    const std::string_view kind = text.substr(0, colon);
+    const std::string kind = base::lower_case(text.substr(0, colon));
     const std::string name(text.substr(std::min(colon + 1, text.size())));
-    if (kind == "host" && (text == kind || (name.starts_with("*.") && is_name(name.substr(2))))) {
+    if (kind == "host" &&
+        (colon == text.size() || (name.starts_with("*.") && is_name(name.substr(2))))) {
         return KeySource{KeySource::Kind::host,
                          base::lower_case(name.substr(name.empty() ? 0 : 1))};
     }

@@ -1,7 +1,9 @@
 #include "protocols/enrollment/token.h"
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
+#include <optional>
 
 #include "base/hex.h"
 #include "base/plain_text.h"
@@ -29,8 +31,7 @@ std::uint16_t checksum_of(base::ByteView bytes) {
     return static_cast<std::uint16_t>(envelope::first_of_sha256(bytes));
 }
 
-bool read_token(base::ByteView bytes, Token& token) {
-    envelope::Cursor cursor(bytes);
+bool read_token(envelope::Cursor& cursor, Token& token) {
     std::uint32_t count = 0;
     if (!cursor.read_array(count) || count == 0 || count > Token::addresses_max) {
         return false;
@@ -55,8 +56,42 @@ bool read_token(base::ByteView bytes, Token& token) {
     token.issuer = issuer;
     token.ca_hash = base::to_hex(ca_hash);
     token.secret.assign(secret.begin(), secret.end());
-    return cursor.at_end() && envelope::valid_name(issuer) &&
-           envelope::is_sha256_hex(token.ca_hash);
+    return envelope::valid_name(issuer) && envelope::is_sha256_hex(token.ca_hash);
+}
+
+bool is_token_character(char c) {
+    return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_' || c == '+' ||
+           c == '/';
+}
+
+// Reads the token at the start of `text`, after its prefix. A token can be wrapped, so only its
+// content tells which word is its last one.
+std::optional<Token> decode_token(std::string_view text) {
+    std::string encoded;
+    std::vector<std::size_t> word_ends;
+    for (const char c : text) {
+        if (is_token_character(c)) {
+            encoded += c == '-' ? '+' : c == '_' ? '/' : c;
+        } else if (std::isspace(static_cast<unsigned char>(c)) != 0) {
+            word_ends.push_back(encoded.size());
+        } else {
+            break;
+        }
+    }
+    word_ends.push_back(encoded.size());
+    encoded.append((4 - encoded.size() % 4) % 4, 'A');
+    const base::Bytes bytes = envelope::from_base64(encoded).value_or(base::Bytes());
+    envelope::Cursor cursor(bytes);
+    Token token;
+    if (!read_token(cursor, token)) {
+        return std::nullopt;
+    }
+    const std::size_t size = bytes.size() - cursor.rest().size();
+    const std::size_t characters = (4 * (size + checksum_bytes) + 2) / 3;
+    const bool is_whole = std::ranges::binary_search(word_ends, characters) &&
+                          checksum_of(base::ByteView(bytes).first(size)) ==
+                              base::read_be<std::uint16_t>(&bytes[size]);
+    return is_whole ? std::optional(token) : std::nullopt;
 }
 
 }  // namespace
@@ -86,27 +121,44 @@ std::string token_text(const Token& token) {
 
 base::Result<Token> parse_token(std::string_view saved) {
     const std::string text = base::plain_text(saved);
-    const std::size_t start = text.find(token_prefix);
+    std::size_t start = text.find(token_prefix);
     if (start == std::string_view::npos) {
         return base::Error{"usage",
                            "that is not a token: expected the word from `jetway invite` "
                            "that begins with `jetway1-`"};
     }
-    std::string encoded = text.substr(start + token_prefix.size());
-    std::erase_if(encoded, [](char c) { return c == ' ' || (c >= '\t' && c <= '\r'); });
-    std::ranges::replace(encoded, '-', '+');
-    std::ranges::replace(encoded, '_', '/');
-    encoded.append((4 - encoded.size() % 4) % 4, '=');
-    const base::Bytes bytes = envelope::from_base64(encoded).value_or(base::Bytes());
-    Token token;
-    if (bytes.size() > checksum_bytes) {
-        const base::ByteView content = base::ByteView(bytes).first(bytes.size() - checksum_bytes);
-        if (checksum_of(content) == base::read_be<std::uint16_t>(&bytes[content.size()]) &&
-            read_token(content, token)) {
-            return token;
+    std::optional<Token> first;
+    while (start != std::string::npos) {
+        const std::size_t begin = start + token_prefix.size();
+        start = text.find(token_prefix, begin);
+        const std::optional<Token> token =
+            decode_token(std::string_view(text).substr(begin, start - begin));
+        if (!token) {
+            return base::Error{"usage", "the token is cut short or has a typo: copy it again"};
+        }
+        if (first && first != token) {
+            return base::Error{"usage", "the text has two different tokens: remove one"};
+        }
+        first = token;
+    }
+    return *first;
+}
+
+std::string without_tokens(std::string_view text) {
+    constexpr std::size_t secret_characters_min = 16;
+    std::string shown;
+    for (std::size_t at = text.find(token_prefix); at != std::string_view::npos;
+         at = text.find(token_prefix)) {
+        shown += text.substr(0, at + token_prefix.size());
+        text.remove_prefix(at + token_prefix.size());
+        const auto size = static_cast<std::size_t>(
+            std::ranges::find_if_not(text, is_token_character) - text.begin());
+        if (size >= secret_characters_min) {
+            shown += "…";
+            text.remove_prefix(size);
         }
     }
-    return base::Error{"usage", "the token is cut short or has a typo: copy it again"};
+    return shown.append(text);
 }
 
 }  // namespace jetway::enrollment

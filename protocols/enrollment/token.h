@@ -27,7 +27,9 @@ struct Token {
 
 // One word that needs no quotes in a shell.
 std::string token_text(const Token& token);
-// White space is ignored, and so is a `jetway join` before the token. Errors have the code `usage`.
+// It ignores white space in the token, and any text around it. Errors have the code `usage`.
 base::Result<Token> parse_token(std::string_view saved);
+// For messages that repeat what was typed.
+std::string without_tokens(std::string_view text);
 
 }  // namespace jetway::enrollment

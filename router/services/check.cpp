@@ -51,7 +51,7 @@ Result<void> set_count(std::string_view name, std::string_view value, std::uint3
 Result<void> set_port_or_status(std::string_view name, std::string_view value, std::uint16_t& to) {
     const Result<std::uint64_t> parsed = base::parse_count(value);
     const std::uint64_t number = parsed ? *parsed : 0;
-    if (value != "none" && (number == 0 || number > UINT16_MAX)) {
+    if (base::lower_case(value) != "none" && (number == 0 || number > UINT16_MAX)) {
         return expected(name,
                         name == "port" ? "a port from 1 to 65535"
                                        : "an HTTP status or an exit status other than 0",
@@ -79,10 +79,11 @@ Result<void> Check::set(std::string_view name, std::string_view value) {
         return set_port_or_status(name, value, name == "port" ? port : standby);
     }
     if (name == "on_demotion") {
-        if (value != "keep" && value != "close") {
+        const std::string choice = base::lower_case(value);
+        if (choice != "keep" && choice != "close") {
             return expected(name, "`keep` or `close`", value);
         }
-        closes_on_demotion = value == "close";
+        closes_on_demotion = choice == "close";
         return {};
     }
     const auto* const found = std::find(kinds.begin(), kinds.end(), name);

@@ -145,7 +145,8 @@ bool read_key(std::string_view word, Policy& policy) {
 }  // namespace
 
 std::optional<Retry::On> parse_retry_on(std::string_view word) {
-    const auto* const found = std::find(retry_conditions.begin(), retry_conditions.end(), word);
+    const auto* const found =
+        std::find(retry_conditions.begin(), retry_conditions.end(), base::lower_case(word));
     if (found == retry_conditions.end()) {
         return std::nullopt;
     }

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/spelling.h"
 #include "envelope/instance_address.h"
 #include "faces/console/fields.h"
 #include "runtime/daemon/discovery/container_engine.h"
@@ -36,7 +37,8 @@ Containers::Containers(Carriers& carriers) : carriers_(carriers) {}
 Containers::~Containers() = default;
 
 void Containers::follow(const std::string& engine) {
-    const std::string socket = engine == "docker" ? std::string(usual_socket) : engine;
+    const std::string socket =
+        base::lower_case(engine) == "docker" ? std::string(usual_socket) : engine;
     if (socket == socket_) {
         return;
     }
