@@ -70,7 +70,14 @@ export interface Handler {
 
 /** A function for serve() that only takes an `Asked`. Use it in a union with other function types. */
 export type AskedHandler = (envelope: Asked) => unknown;
-type ServedHandler = (envelope: Served) => unknown;
+// With a property, TypeScript compares this parameter in both directions. So a subclass can override serve() with
+// a handler for `Asked`, or with one for `Served`.
+interface ServedHandler {
+  (envelope: Served): unknown;
+  readonly length: number;
+}
+
+const inRun = new Set<Protocol>();
 
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -244,13 +251,17 @@ export class BaseClient {
    */
   async run(): Promise<void> {
     const stop = this.#platform.onSignal(() => {
+      // The handlers of another client may make their calls with this one.
+      this.#protocol.isNeeded = () => !this.#wasClosed && [...inRun].some((other) => other.mayRunHandlers);
       this.#protocol.signalled(this.#options.shutdownTimeout ?? Infinity, performance.now(), FIRST_REMINDER);
       this.#turn();
       this.#stopping.abort();
     });
+    inRun.add(this.#protocol);
     try {
       await this.#end;
     } finally {
+      inRun.delete(this.#protocol);
       await stop();
     }
   }
@@ -430,7 +441,7 @@ export class BaseClient {
     const error = work.reason !== undefined && thrown instanceof Error && thrown.name === "AbortError" ? work.reason : thrown;
     if (error instanceof JetwayError) {
       const { code, message, at } = error;
-      return { code, message, ...(at !== "" && { at }) };
+      return { code: String(code), message: String(message), ...(at && { at: String(at) }) };
     }
     this.#log.error("handler", `a handler of ${work.job.at.service.name} failed`, error);
     return { code: "failed", message: typeName(error) }; // the rest is nobody else's business

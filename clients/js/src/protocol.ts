@@ -39,6 +39,7 @@ const ROOM_FOR_ROUTERS = 1024; // routers add less than this to a frame
 const TO_CONNECT = 5000;
 const TO_LEAVE = 1000;
 const TO_DETACH = 8000; // for the last PONG, once all is done
+const SIBLING_POLL_INTERVAL = 100;
 const STEADY = 1000; // a connection that has lasted so long is replaced at once
 const FIRST_PAUSE = 100; // between two attempts; the next ones are twice as long,
 const LONGEST_PAUSE = 1000; // up to this one,
@@ -103,6 +104,8 @@ export class Protocol {
   #hasConnected = false;
   readonly #session: Session;
   readonly #shutdown = new Shutdown();
+  /** While this is true, a shutdown keeps the connection. */
+  isNeeded = () => false;
 
   #reader = new FrameReader();
   #longest = 0; // the highest length of a frame that the router accepts
@@ -690,12 +693,22 @@ export class Protocol {
     }
   }
 
+  get mayRunHandlers(): boolean {
+    const mayGetJobs = this.#inbox.attachments.size > 0 && (!this.#shutdown.hasBegun || this.#pings.length > 0);
+    return !this.#shutdown.hasGivenUp && (!this.#inbox.idle || (mayGetJobs && this.#phase !== "leaving"));
+  }
+
   // Requests that no handler waits for don't keep the client. What is on its way out does, until the router has it.
   #mayLeave(now: number): boolean {
     const { graceEnds, isStopping, unconfirmed } = this.#session;
     const shutdown = this.#shutdown;
     if (!this.#inbox.idle || [...this.#messages].some(({ number }) => number === 0)) {
       shutdown.routerDeadline = Infinity;
+      return false;
+    }
+    if (!shutdown.hasGivenUp && !this.mayRunHandlers && this.isNeeded()) {
+      shutdown.routerDeadline = Infinity;
+      this.#due(now + SIBLING_POLL_INTERVAL);
       return false;
     }
     if (this.address !== "" && unconfirmed.needsPing) {

@@ -11,12 +11,14 @@ const worker = (name, setUp) => `import { Client } from ${JSON.stringify(new URL
   import { once } from "node:events";
   const raise = (signal = "SIGINT") => process.kill(process.pid, signal);
   const client = new Client(), other = new Client();
+  let calls = other;
   ${setUp}
   await client.serve("${name}", async function* () {
     yield client.stopSignal.aborted;
     raise();
     await Promise.all([client, other].map((one) => once(one.stopSignal, "abort")));
     await client.request("echo", null, { timeout: 30_000 });
+    await calls.request("echo", null, { timeout: 30_000 });
     yield client.stopSignal.aborted;
   });
   console.log("ready");
@@ -29,7 +31,7 @@ const SET_UPS = {
   "a hook raises the signal again": `process.once("SIGINT", () => raise());`,
   "another copy of the library listens": `(await import("${new URL("../dist/signals.js?copy", import.meta.url)}")).onSignal(() => {});`,
   "close() came first": `other.stopSignal.onabort = () => client.close(); void other.run();`,
-  "the program handles the signal": `process.on("SIGINT", () => setImmediate(() =>
+  "the program handles the signal": `calls = client; process.on("SIGINT", () => setImmediate(() =>
     client.stopSignal.aborted ? process.exit(1) : [client, other].forEach((one) => one.close())));`,
 };
 

@@ -15,6 +15,7 @@ const ours = fileURLToPath(new URL("..", import.meta.url));
 const PROGRAMS = {
   "example.mts": "examples/service.js",
   "documented.mts": "../../tests/clients/typed/documented.mts",
+  "subclasses.mts": "../../tests/clients/typed/subclasses.mts",
   "earlier.mts": "../../tests/compat/178577a/client_types.mts",
 };
 

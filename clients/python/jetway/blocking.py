@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
-from . import forks, streams, trace
+from . import forks, greenlets, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
@@ -268,6 +268,7 @@ class Client:
             await engine.ended
             self._loop = None
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed
+        greenlets.isolate_event_loop()
         asyncio.set_event_loop(loop)
         try:
             living = loop.create_task(live())

@@ -9,7 +9,8 @@ from typing import Any
 
 import msgpack
 
-from .messages import AFTER_LENGTH, DATA, END, GOODBYE, HEADER, HELLO, VALUE, FrameReader, JetwayError, frame, unpack
+from .messages import (AFTER_LENGTH, DATA, END, GOODBYE, HEADER, HELLO, VALUE, FrameReader, JetwayError, error_fields,
+                       frame, unpack)
 
 PART_SIZE_MAX = 8 << 20
 PIECE_SIZE = 1 << 20  # longer bytes than a part can have are cut into these
@@ -82,7 +83,7 @@ class Channel(asyncio.Protocol):
     def end(self, error: JetwayError | None = None) -> None:
         """No more parts follow from this end."""
         if error is not None:
-            self._write_inner(GOODBYE, msgpack.packb({"code": str(error.code), "message": str(error.message)}))
+            self._write_inner(GOODBYE, msgpack.packb(error_fields(error)))
         self._write(frame(END, b"\xc0"))
         self._said_end = True
 

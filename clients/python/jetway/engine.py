@@ -20,7 +20,7 @@ from typing import Any, Awaitable, Callable, Deque, Dict, NamedTuple, Optional, 
 from . import forks, trace
 from .channel import Channel
 from .defaults import own_values
-from .find_router import Address, local_router
+from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
 from .messages import cancellation_of, trace_of
 from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
@@ -201,7 +201,7 @@ class Engine:
                 self.lose(None, f"no connection within {DIALLING:g} s")
             except ssl.SSLCertVerificationError as error:
                 self.lose(None, f"{error.verify_message}. Name the CA that made the router's certificate: "
-                                "tls=ssl.create_default_context(cafile=...)")
+                                "tls=ssl.create_default_context(cafile=...), or JETWAY_CA")
             except (FileNotFoundError, ConnectionRefusedError):
                 self.lose(None, "no router listens there. Start one with `jetway run`, or name another in "
                                 "JETWAY_SOCKET")
@@ -217,6 +217,8 @@ class Engine:
     async def dial(self, stream: asyncio.BaseProtocol) -> None:
         router = self._router or local_router()
         if router.path:
+            if not hasattr(socket, "AF_UNIX"):
+                raise OSError("this system has no Unix sockets. Use tcp:// or tls://")
             local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             try:
                 local.setblocking(False)
@@ -226,8 +228,9 @@ class Engine:
                 local.close()
                 raise
             return
-        context = (self._tls or ssl.create_default_context()) if router.tls else None
-        name = (self._tls_name or router.host) if router.tls else None
+        context = (self._tls or tls_of_environment()) if router.tls else None
+        usual_name = None if self._tls else os.environ.get("JETWAY_TLS_NAME")
+        name = (self._tls_name or usual_name or router.host) if router.tls else None
         await asyncio.wait_for(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
                                                            server_hostname=name), DIALLING)
 
@@ -576,7 +579,7 @@ class _Stream(asyncio.BufferedProtocol):
         if not (core.address and core.session.is_active) or transport.get_extra_info("sslcontext") is not None:
             return
         connection = transport.get_extra_info("socket")
-        if connection is None or not transport.is_closing():
+        if connection is None or not transport.is_closing() or os.name == "nt":  # there, a socket is no file
             return
         with contextlib.suppress(OSError):
             for _ in range(MOST_LAST_READS):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pathlib
 import socket
+import ssl
 import stat
 from typing import List, NamedTuple, Optional
 
@@ -26,6 +27,7 @@ class Address(NamedTuple):
 def parse_address(text: str) -> Address:
     """Raises ValueError if the text is no address of a router."""
     scheme, separator, rest = text.partition("://")
+    scheme = scheme.lower()
     if not separator:
         scheme, rest = ("unix" if "/" in text or text.endswith(".sock") else "tcp"), text
     if scheme == "unix" and rest:
@@ -45,11 +47,26 @@ def named_router(router: Optional[str]) -> Optional[Address]:
     return parse_address(name) if name else None
 
 
+def tls_of_environment() -> ssl.SSLContext:
+    """The variables are those of the `jetway` command. Raises ValueError if one of their files can't be used."""
+    names = "JETWAY_CA"
+    try:
+        context = ssl.create_default_context(cafile=os.environ.get("JETWAY_CA") or None)
+        names = "JETWAY_CERT and JETWAY_KEY"
+        if os.environ.get("JETWAY_CERT"):
+            context.load_cert_chain(os.environ["JETWAY_CERT"], os.environ.get("JETWAY_KEY") or None)
+    except OSError as error:
+        raise ValueError(f"can't load {names}: {error}") from None
+    return context
+
+
 def local_router() -> Address:
     """This user's router, or else the system's, as the command-line tools find it.
 
     Raises OSError if there are several to choose from, or if their folder is missing or isn't safe.
     """
+    if not hasattr(os, "geteuid"):
+        raise OSError("this system has no router of its own. Name one in JETWAY_SOCKET, such as tcp://127.0.0.1:7001")
     folder = _default_folder()
     if not _sockets(folder) and _sockets(SYSTEM_FOLDER):
         folder = SYSTEM_FOLDER

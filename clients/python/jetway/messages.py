@@ -37,7 +37,20 @@ class JetwayError(Exception):
         self.destination = ""
 
     def __str__(self) -> str:
-        return f"{self.code}: {self.message}" if self.message else self.code
+        return f"{self.code}: {self.message}" if self.message else str(self.code)
+
+
+def error_fields(error: JetwayError) -> Dict[str, str]:
+    """These can always be packed, whatever a handler has put into its error."""
+
+    def text_of(name: str, otherwise: str) -> str:
+        try:
+            return str(getattr(error, name)).encode(errors="backslashreplace").decode()
+        except Exception:
+            return otherwise
+
+    fields = {"code": text_of("code", "failed"), "message": text_of("message", type(error).__name__)}
+    return {**fields, "at": text_of("at", "")} if getattr(error, "at", "") else fields
 
 
 @dataclass

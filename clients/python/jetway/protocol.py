@@ -25,7 +25,7 @@ import msgpack
 from . import trace
 from .messages import (ACK, AFTER_LENGTH, ATTACH, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD,
                        MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope, Frame, FrameReader, JetwayError,
-                       Reply, UnreadableData, cancellation_of, frame, read_envelope, trace_of, unpack)
+                       Reply, UnreadableData, cancellation_of, error_fields, frame, read_envelope, trace_of, unpack)
 from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, origin_of,
                       wants_answer)
 from .restart import REDIAL_PAUSE, RESTART_WAITS, Restart, envelope_in
@@ -154,6 +154,7 @@ class Core:
         self._watching = False          # a timer for _watch() is set
 
         self._draining = False
+        self.is_needed: Callable[[], bool] = lambda: False  # by the handlers of other clients, while it drains
         self._detached = b""            # the PING that follows the DETACHs
         self._drain_ends = FOREVER
         self._out_of_time = False
@@ -170,6 +171,8 @@ class Core:
             fields["stream"] = ticket
         if headers:
             fields["headers"] = checked_headers(headers)
+        if headers or type(destination) is not str or not destination.isascii():
+            self._pack(fields)  # raises an error now and not when it is written
         return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, self._pack(data), deadline,
                                 waiter))
 
@@ -191,7 +194,7 @@ class Core:
         """Attaches a name. The call ends when the router has it."""
         if name in self._services:
             raise ValueError(f"this client serves {name} already: use another name, or another client")
-        self._pack(entry)
+        self._pack([name, entry])
         call = Call(SERVE, next(self._numbers), name, {}, b"", deadline, waiter)
         if not self._may_begin(call):
             return call
@@ -249,7 +252,7 @@ class Core:
             self._drain_ends = now + timeout
             self._at(self._drain_ends, self._end_of_drain, None)
         if self._draining:
-            return
+            return self._proceed(now)
         self._draining = True
         for service in list(self._services.values()):
             if service.call is not None:
@@ -266,6 +269,11 @@ class Core:
         """The same as close(), for a signal: the log says what the client waits for."""
         self.close(now, timeout)
         self._still_stopping(None, now)
+
+    @property
+    def may_run_handlers(self) -> bool:
+        return bool(self._services) and not self.closed and bool(
+            not self._draining or self._detached or self._working or self._inbox)
 
     def hurry(self, now: float) -> None:
         """Gives up the jobs, as if the time of close() were over. If it is over already, ends at once."""
@@ -549,7 +557,7 @@ class Core:
                 fields["source"] = self.address_of(service)
             else:  # the router puts in this connection's address
                 fields.pop("source", None)
-        elif call.kind is not SEND:
+        elif call.kind is not SEND and call.deadline != FOREVER:
             fields["timeoutMs"] = max(1, int((call.deadline - now) * 1000))
         head = self._pack(fields)
         length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(call.data)
@@ -572,7 +580,8 @@ class Core:
         elif call.kind is ANSWER:
             self._end(call)
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
-            if "error" not in call.fields:  # not `too-large`: that would say that nothing was done
+            has_long_error = len(self._pack(call.fields.get("error"))) > 2 * len(message)
+            if "error" not in call.fields or has_long_error:  # not `too-large`: that would say that nothing was done
                 call.fields.pop("headers", None)
                 call.fields.update({"headers": call.trace} if call.trace else {})
                 self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
@@ -973,9 +982,7 @@ class Core:
                 self._note("error", "answer", f"the answer of {service.name if service else 'a service'} "
                                               f"can't be packed: {type(problem).__name__}")
         if error is not None:
-            fields["error"] = {"code": str(error.code), "message": str(error.message)}
-            if error.at:
-                fields["error"]["at"] = error.at
+            fields["error"] = error_fields(error)
         origin = None if service is None or arrived is None else origin_of(envelope, service, arrived)
         self._queue_answer(fields, packed, service, now, trace_of(envelope), origin)
 
@@ -1062,6 +1069,8 @@ class Core:
         if self._detached or any(service.waiting or service.running for service in self._services.values()):
             return
         if not self._out_of_time and (self._answers or (self.address and self._ready)):
+            return
+        if not self._out_of_time and self.is_needed():
             return
         if self.address:
             self._goodbye = "due"

@@ -17,6 +17,7 @@ class _DefaultTimeout(float):
 
 
 CLOSE_TIMEOUT: float = _DefaultTimeout(8.0)
+_in_run: list[Engine] = []  # those of the clients for asyncio
 
 
 class Latch:
@@ -79,6 +80,9 @@ class Shutdown:
     def on_signal(self, engine: Engine | None) -> None:
         self._signals += 1
         if self._signals == 1:
+            if engine is not None:  # the handlers of another client may make their calls with this one
+                engine.core.is_needed = lambda: not self._was_closed and any(
+                    other.loop is engine.loop and other.core.may_run_handlers for other in _in_run)
             self._begin(engine, self._signal_timeout)
             if self._signal_timeout <= DEBOUNCE_TIME:
                 self.log_jobs(engine)
@@ -104,8 +108,15 @@ async def run_on_loop(engine: Engine, stop: Callable[[], None], shutdown: Shutdo
     """Waits until the engine has ended, and calls stop() at each signal."""
     soon = engine.loop.call_soon_threadsafe
     with stop_signals.listening(Listener(lambda: soon(stop), lambda: soon(shutdown.log_jobs, engine))):
-        while not engine.ended.done():
-            await asyncio.wait([engine.ended], timeout=stop_signals.poll() or DEBOUNCE_TIME)
+        _in_run.append(engine)
+        try:
+            while not engine.ended.done():
+                await asyncio.wait([engine.ended], timeout=stop_signals.poll() or DEBOUNCE_TIME)
+                if shutdown.has_begun and not engine.core.closed:  # the other clients may be done now
+                    engine.core.tick(engine.loop.time())
+                    engine.proceed()
+        finally:
+            _in_run.remove(engine)
         await asyncio.sleep(stop_signals.poll())
 
 

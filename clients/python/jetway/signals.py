@@ -103,4 +103,5 @@ class StopSignals:
 
 
 stop_signals = StopSignals()
-os.register_at_fork(after_in_child=stop_signals.reset)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=stop_signals.reset)

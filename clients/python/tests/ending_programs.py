@@ -98,6 +98,20 @@ async def doubled_signal_with_two_clients() -> None:
     assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
 
 
+async def job_calls_with_another_client_after_a_signal() -> None:
+    async def job(_: Envelope) -> Any:
+        signal.raise_signal(signal.SIGTERM)
+        await calls.stopping
+        return [(await calls.request("echo", number)).data for number in range(3)]
+
+    async with Client(timeout=TIMEOUT) as calls, Client() as server, Client(timeout=TIMEOUT) as caller:
+        running = asyncio.gather(calls.run(), server.run())
+        await calls.serve(f"{NAME}-idle", print)
+        await server.serve(NAME, job)
+        assert (await caller.request(NAME)).data == [0, 1, 2]
+        await running
+
+
 async def hook_that_chains() -> None:
     def hook(*arguments: Any) -> None:
         before(*arguments)
@@ -143,6 +157,7 @@ PROGRAMS: list[Callable[[], Any]] = [
     close_in_a_handler,
     close_twice,
     doubled_signal_with_two_clients,
+    job_calls_with_another_client_after_a_signal,
     hook_that_chains,
     exit_in_a_signal_handler,
     exit_in_a_callback,
