@@ -36,6 +36,15 @@ Fields end_to_end(Fields fields, FieldNames dropped) {
     for (const std::string_view name : dropped) {
         names.emplace(name);
     }
+    names.merge(connection_options(fields));
+    std::erase_if(fields, [&](const auto& one) { return names.contains(lower_case(one.first)); });
+    return fields;
+}
+
+}  // namespace
+
+std::set<std::string> connection_options(const Fields& fields) {
+    std::set<std::string> names;
     for (const auto& [name, value] : fields) {
         if (equal_ignoring_case(name, "connection")) {
             for (const std::string_view option : split_value(value, ',')) {
@@ -43,11 +52,8 @@ Fields end_to_end(Fields fields, FieldNames dropped) {
             }
         }
     }
-    std::erase_if(fields, [&](const auto& one) { return names.contains(lower_case(one.first)); });
-    return fields;
+    return names;
 }
-
-}  // namespace
 
 bool is_token(std::string_view text) {
     constexpr std::string_view delimiters = R"("(),/:;<=>?@[\]{})";

@@ -2,6 +2,7 @@
 // drop hop-by-hop fields (RFC 9110, section 7.6.1), and those that `dropped` names in lower case.
 #pragma once
 
+#include <set>
 #include <span>
 #include <string_view>
 
@@ -23,5 +24,8 @@ base::Bytes headers_of(const HttpHead& head, FieldNames dropped = {});
 
 // Skips the headers that aren't valid in HTTP, such as `:path`.
 Fields fields_of(base::ByteView headers, FieldNames dropped);
+
+// The names that `Connection` lists, in lower case.
+std::set<std::string> connection_options(const Fields& fields);
 
 }  // namespace jetway::http

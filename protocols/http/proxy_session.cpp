@@ -56,12 +56,13 @@ bool asks_for_upgrade(const HttpHead& head) {
 }
 
 // RFC 9110, section 7.6.1. A body keeps its kind of framing, so those fields always stay.
-bool ends_at_proxy(const HttpHead& head, std::string_view name) {
-    constexpr std::array<std::string_view, 6> always{
-        "connection", "proxy-connection", "proxy-authorization", "keep-alive", "upgrade", "host"};
-    return std::ranges::count(always, name) > 0 ||
-           (name != "content-length" && name != "transfer-encoding" &&
-            head.lists("connection", name));
+std::set<std::string> fields_that_end_at_proxy(const HttpHead& head) {
+    std::set<std::string> names = connection_options(head.fields);
+    names.insert(
+        {"connection", "proxy-connection", "proxy-authorization", "keep-alive", "upgrade", "host"});
+    names.erase("content-length");
+    names.erase("transfer-encoding");
+    return names;
 }
 
 bool has_clear_framing(const HttpHead& head) {
@@ -126,15 +127,18 @@ public:
     // The fields for the next hop. Their names keep their capitals, on which some programs rely.
     std::string forwarded_fields(bool upgrades) const {
         const std::string lowered = lower_case(text_);
+        const std::set<std::string> dropped = fields_that_end_at_proxy(head);
         std::string lines;
+        std::size_t searched = 0;
         for (const auto& [name, value] : head.fields) {
-            if (!ends_at_proxy(head, name) || (upgrades && name == "upgrade")) {
-                const std::size_t at = lowered.find("\n" + name + ":");
+            if (!dropped.contains(name) || (upgrades && name == "upgrade")) {
+                const std::size_t at = lowered.find("\n" + name + ":", searched);
+                searched = at == std::string::npos ? searched : at;
                 lines += at == std::string::npos ? name : text_.substr(at + 1, name.size());
                 lines.append(": ").append(value).append("\r\n");
             }
         }
-        return lines + (head.minor > 0 ? "Via: 1.1 jetway\r\n" : "Via: 1.0 jetway\r\n");
+        return lines;  // without Via, which would stop nginx from compressing
     }
 
     // A stream may last long, and its heads are outside `limits.stream_memory`.

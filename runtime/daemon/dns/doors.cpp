@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/address.h"
-#include "base/written_by.h"
 #include "envelope/address.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "runtime/io/files/file.h"
@@ -198,7 +197,7 @@ void Doors::save() {
         save_timer_.set(carriers_.loop().now() + save_delay);
     } else if (std::exchange(saved_, book_.size()) != book_.size()) {
         loaded_ = true;
-        state_.save(book_.text() + base::written_by_line);
+        state_.save(book_.text());
     }
 }
 
