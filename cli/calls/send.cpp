@@ -49,13 +49,18 @@ struct SendOptions {
     OutgoingEnvelope envelope;
 };
 
-// A terminal's rules can forbid the question.
+// A terminal's rules can forbid the question. Warns of a pool without workers.
 bool may_be_pool(client::Client& client, const OutgoingEnvelope& what, base::Duration timeout) {
     envelope::Json arguments = {{"destination", what.destination}};
     for (std::size_t next = 0;; ++next) {
         const auto answer = client::control(client, {"explain", arguments, {}}, timeout);
         const std::string policy = answer ? console::text_at(*answer, "policy") : "pool";
         if (policy.starts_with("pool") || next == what.headers.size()) {
+            if (answer && policy.starts_with("pool") &&
+                console::list_at(*answer, "candidates").empty()) {
+                complain("warning: no worker of " + what.destination +
+                         " is known, so the job runs only if one appears in time");
+            }
             return policy.starts_with("pool");
         }
         arguments["header"] = what.headers[next];  // a rule can lead to another service
@@ -111,6 +116,10 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     const base::Result<void> settled = client.settle();
     client.set_events({});
     if (refused == 0) {
+        if (!settled && settled.error().code == "timeout") {
+            return fail(about,
+                        {"timeout", settled.error().detail + "; the envelope may still arrive"});
+        }
         return settled ? exit_yes : fail(about, settled.error());
     }
     const std::string which = what.count == 1 ? std::string()
@@ -258,12 +267,20 @@ public:
     }
 
 private:
+    // Whether the answer is a file's content. A short line, such as a checksum, is none: a loop can
+    // collect several of them in one file.
     bool is_exact(base::ByteView data) const {
+        constexpr std::size_t max_line_size = 256;
         std::string_view text;
-        return options_.no_newline ||
-               (envelope::Cursor(data).read_text(text) &&
-                text.find('\0') != std::string_view::npos) ||
-               (options_.payload.raw && options_.envelope.count == 1 && is_stdout_new_file());
+        if (options_.no_newline || !envelope::Cursor(data).read_text(text) ||
+            text.find('\0') != std::string_view::npos) {
+            return true;
+        }
+        const PayloadOptions& input = options_.payload;
+        return input.raw && (!input.has_data || input.data == "-") &&
+               options_.envelope.count == 1 && is_stdout_new_file() &&
+               (text.size() > max_line_size || text.find('\n') != std::string_view::npos ||
+                text.size() == show_exactly(fields_.data).size());
     }
 
     // A machine stands there once for each answer.
@@ -343,7 +360,7 @@ void add_request(CLI::App& verb, Context& context) {
         "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
         "answer. With --reply-to it does not wait for the answer. Ctrl-C cancels the request.\n\n"
         "A string that lacks a final newline gets one, unless it contains a NUL byte, or you\n"
-        "give --no-newline, or --raw with `>FILE`.\n\n"
+        "give --no-newline, or it is the content of a file: `--raw <IN >OUT`.\n\n"
         "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
         "for the handler to begin. The exit code is 0 only if the whole answer has come.\n\n"
         "Examples:\n"

@@ -297,7 +297,10 @@ void add_header_variables(base::ByteView headers, ExecPool::Job& job) {
 ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
                           client::Client& client, const ServeOptions& options) {
     const std::string input = show_exactly(view.data);
-    const std::string asker(view.answer_to());
+    // `jetway send` directs answers to `echo`, which drops them.
+    const std::string asker(view.reply_to.starts_with("echo@") || view.reply_to == "echo"
+                                ? view.source
+                                : view.answer_to());
     const bool is_answer = view.is_answer();
     const bool is_streamed = !view.stream.empty();
     const bool has_input =
@@ -306,7 +309,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
         .input = has_input ? base::Bytes(input.begin(), input.end()) : base::Bytes(),
         .environment = {{"JETWAY_SOURCE", std::string(view.source)},
                         {"JETWAY_DESTINATION", std::string(view.destination)},
-                        {"JETWAY_REPLY_TO", asker},
+                        {"JETWAY_REPLY_TO", std::string(view.answer_to())},
                         {"JETWAY_ATTEMPT", std::to_string(client.attempt())}},
         .on_done = [&client, &options, job, asker, is_answer, is_streamed,
                     headers = headers_for(view, options)](const base::Result<base::Bytes>& output) {
