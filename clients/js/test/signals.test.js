@@ -30,7 +30,7 @@ const SET_UPS = {
     process.on("SIGINT", () => process.listenerCount("SIGINT") === 1 && process.exit(1));`,
   "a hook raises the signal again": `process.once("SIGINT", () => raise());`,
   "another copy of the library listens": `(await import("${new URL("../dist/signals.js?copy", import.meta.url)}")).onSignal(() => {});`,
-  "close() came first": `other.stopSignal.onabort = () => client.close(); void other.run();`,
+  "close() came first": `calls = client; other.stopSignal.onabort = () => client.close(); void other.run();`,
   "the program handles the signal": `calls = client; process.on("SIGINT", () => setImmediate(() =>
     client.stopSignal.aborted ? process.exit(1) : [client, other].forEach((one) => one.close())));`,
 };

@@ -49,6 +49,7 @@ class Client:
         self._work: Deque[Tuple[Callable[[Engine, Any], Call], _Waiter]] = deque()  # calls for the thread to begin
         self._lending: Optional[Lending] = None
         self._loop_ended = Latch()
+        self._can_join = True  # joining a greenlet can hang if gevent has patched `threading` late
 
     @functools.cached_property  # a program may have an attribute of its own with this name
     def stopping(self) -> Latch:
@@ -127,7 +128,8 @@ class Client:
         client = self._client
         run_on_thread(self._loop_ended, Listener(lambda: self._on_thread(client.stop), lambda: self._on_thread(
             lambda: client._ending.log_jobs(client.engine()))))
-        thread.join()
+        if self._can_join:
+            thread.join()
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
@@ -142,7 +144,8 @@ class Client:
             in_plain_handler = self._lending is not None and self._lending.is_handler_thread()
             if not in_plain_handler and threading.current_thread() is not self._thread:
                 self._loop_ended.wait()
-                self._thread.join()
+                if self._can_join:
+                    self._thread.join()
 
     def __enter__(self) -> "Client":
         return self
@@ -268,7 +271,7 @@ class Client:
             await engine.ended
             self._loop = None
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed
-        greenlets.isolate_event_loop()
+        self._can_join = not greenlets.isolate_event_loop()
         asyncio.set_event_loop(loop)
         try:
             living = loop.create_task(live())

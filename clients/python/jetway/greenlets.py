@@ -31,11 +31,12 @@ class _LoopSwitcher:
             self._earlier(event, origin_and_target)
 
 
-def isolate_event_loop() -> None:
-    """Call it in a new thread, before its loop runs. It does nothing in a real thread."""
+def isolate_event_loop() -> bool:
+    """Call it in a new thread, before its loop runs. Returns whether that thread is a greenlet."""
     module = sys.modules.get("greenlet")
     if module is None or module.getcurrent().parent is None:
-        return
+        return False
     if not isinstance(module.gettrace(), _LoopSwitcher):
         module.settrace(_LoopSwitcher(module.gettrace()))
     module.gettrace().swap(module.getcurrent())
+    return True

@@ -45,14 +45,16 @@ class WithoutCode(JetwayError):
 class Surroundings(test_clients.TestCase):
     def output_of(self, program):
         done = run_program([sys.executable, "-c", program], capture_output=True, text=True, timeout=50,
-                           env={**os.environ, "JETWAY_SOCKET": str(self.router.socket)})
+                           env={**os.environ, "JETWAY_SOCKET": str(self.router.socket),
+                                "PYTHONPATH": os.path.dirname(os.path.dirname(blocking.__file__))})
         self.assertNotIn("Traceback", done.stderr)
         return done.stdout
 
     def test_several_clients_under_gevent(self):
         if importlib.util.find_spec("gevent") is None:
             self.skipTest("missing: python3-gevent")
-        self.assertEqual(self.output_of(GEVENT), "[3, 4, 5, 6]\n")
+        for before_patching in ("", "import jetway.blocking"):
+            self.assertEqual(self.output_of(before_patching + GEVENT), "[3, 4, 5, 6]\n")
 
     def test_without_the_functions_that_windows_lacks(self):
         self.assertEqual(self.output_of(WITHOUT_UNIX), "20\nno-router\n")
