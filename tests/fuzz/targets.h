@@ -38,6 +38,7 @@ void records(base::ByteView bytes);
 void enrollment(base::ByteView bytes);
 void mesh_file(base::ByteView bytes);
 void proxy_session(base::ByteView bytes);
+void job_notes(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -73,6 +74,7 @@ inline constexpr std::array targets = {
     Target{"enrollment", enrollment},
     Target{"mesh_file", mesh_file},
     Target{"proxy_session", proxy_session},
+    Target{"job_notes", job_notes},
 };
 
 }  // namespace jetway::fuzz
