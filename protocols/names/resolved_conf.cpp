@@ -4,6 +4,7 @@
 #include <optional>
 #include <sstream>
 #include <string>
+#include <utility>
 
 #include "base/plain_text.h"
 #include "base/spelling.h"
@@ -44,11 +45,14 @@ void ResolvedConf::read(std::string_view text) {
         if (line.starts_with('#') || line.starts_with(';')) {
             continue;
         }
-        line.insert(0, continued);
-        continued = line.ends_with('\\') ? line.substr(0, line.size() - 1) + " " : "";
+        if (line.ends_with('\\')) {
+            continued.append(line).back() = ' ';
+            continue;
+        }
+        line.insert(0, std::exchange(continued, {}));
         section = line.starts_with('[') ? line : section;
         const std::size_t equals = line.find('=');
-        if (!continued.empty() || section != "[Resolve]" || equals == std::string::npos) {
+        if (section != "[Resolve]" || equals == std::string::npos) {
             continue;
         }
         const std::string key = base::trimmed_text(line.substr(0, equals));
