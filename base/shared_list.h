@@ -40,6 +40,10 @@ public:
     void push_back(T item) { edit().push_back(std::move(item)); }
     const T& operator[](std::size_t index) const { return get()[index]; }
     T& operator[](std::size_t index) { return edit()[index]; }
+    const T& at(std::size_t index) const { return get().at(index); }
+    T& at(std::size_t index) { return edit().at(index); }
+    void reserve(std::size_t count) { edit().reserve(count); }
+    void resize(std::size_t count, const T& filler = T()) { edit().resize(count, filler); }
     template <typename Iterator>
     auto insert(Iterator at, T item) {
         return edit().insert(at, std::move(item));
@@ -54,7 +58,6 @@ public:
     decltype(auto) method(Arguments&&... arguments) {                \
         return edit().method(std::forward<Arguments>(arguments)...); \
     }
-    JETWAY_FORWARD(at)
     JETWAY_FORWARD(front)
     JETWAY_FORWARD(back)
     JETWAY_FORWARD(data)
@@ -70,8 +73,6 @@ public:
     JETWAY_FORWARD(emplace_back)
     JETWAY_FORWARD(erase)
     JETWAY_FORWARD(pop_back)
-    JETWAY_FORWARD(reserve)
-    JETWAY_FORWARD(resize)
     JETWAY_FORWARD(swap)
 #undef JETWAY_FORWARD
 

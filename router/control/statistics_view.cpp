@@ -7,6 +7,7 @@
 
 #include "base/address.h"
 #include "envelope/digest.h"
+#include "envelope/pattern.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
 #include "router/links/mesh_records.h"
@@ -278,8 +279,15 @@ Json open_breakers_json(const RouterState& router) {
 std::string access_digest(const envelope::AccessRules& access) {
     constexpr std::size_t digits = 12;
     std::string text = access.protects_all ? "all" : "";
-    for (const envelope::AccessRule& rule : access.rules) {
-        if (!rule.is_shared && access.find_both(rule.service).front() == nullptr) {
+    std::set<std::string_view> shared_names;
+    std::vector<std::string> shared_patterns;
+    for (const envelope::AccessRule& rule : access.rules) {  // the shared ones come first
+        if (rule.is_shared && rule.service.find('*') != std::string::npos) {
+            shared_patterns.push_back(rule.service);
+        } else if (rule.is_shared) {
+            shared_names.insert(rule.service);
+        } else if (!shared_names.contains(rule.service) &&
+                   !envelope::matches_any(shared_patterns, rule.service)) {
             text += "\n" + rule.text();
         }
     }
