@@ -169,6 +169,8 @@ class Installing(InDebian11):
         self.shell("cmp /jetway /proc/$(systemctl show -P MainPID jetway)/exe; jetway install")
         self.assertEqual(self.shell("stat -c %i /run/jetway/hub.sock"), socket)
         self.shell("systemctl reload jetway; setpriv --reuid nobody jetway status")
+        self.assertIn("stays disabled", self.shell("systemctl disable jetway.socket jetway; jetway install"))
+        self.refusal("systemctl is-enabled jetway")
 
         self.shell("jetway uninstall")
         self.assertEqual(self.shell(files), before)

@@ -5,6 +5,7 @@ import signal
 import time
 import unittest
 
+from tests.fixtures.harness import run_jetway
 from tests.fixtures.meshes.square import POSTGRES, SLOW, Square, until
 
 INTERVAL = SLOW  # seconds between two checks
@@ -69,6 +70,40 @@ class Standby(Square):
         self.assertNotIn("read-only", load.text())
         load.signal(signal.SIGTERM)
         load.wait()
+
+    def test_a_primary_behind_pgbouncer_and_two_primaries(self):
+        if not shutil.which("pgbouncer"):
+            self.skipTest("missing: pgbouncer")
+        self.serve_postgres()
+        self.start()
+        until(lambda: "ready" in (self.world.folder / "postgres/postmaster.pid").read_text())
+        self.sql("c", "127.0.0.1", "create user jetway")
+        users = self.world.write("users", '"jetway" ""\n')
+        settings = self.world.write("pgbouncer.ini", "[databases]\n*=host=127.0.0.1\n[pgbouncer]\nunix_socket_dir=\n"
+                                    f"listen_addr=127.0.0.1\nauth_type=trust\nauth_file={users}\n")
+        self.world.process("pgbouncer", *self.net.inside("c"), *AS_POSTGRES, "pgbouncer", settings).expected = (0, 1)
+        self.register("c", "pooled", 6432, "postgres")
+        self.await_health("pooled", c="up")
+
+        self.register("c", "db", 5432, "postgres")
+        self.register("b", "db", 5432, f"postgres={self.start_replica()}")
+        self.await_health("db", b="standby", c="up")
+        self.assertNotIn("primaries", run_jetway("doctor", socket=self.routers["a"].socket).stdout)
+        self.sql("b", "127.0.0.1", "select pg_promote()")
+        self.await_health("db", b="up", c="up")
+        found = run_jetway("doctor", socket=self.routers["a"].socket).stdout
+        self.assertEqual(found.count("db has several primaries"), 1, found)
+
+    def test_a_primary_that_has_no_connection_for_the_check_stays_up(self):
+        server = self.serve_postgres()
+        self.start()
+        until(lambda: "ready" in (self.world.folder / "postgres/postmaster.pid").read_text())
+        self.sql("c", "127.0.0.1", "create user jetway")
+        self.register("c", "db", 5432, "postgres unhealthy=1")
+        until(lambda: "instance is primary" in self.routers["c"].text())
+        self.sql("c", "127.0.0.1", "alter user jetway connection limit 0")
+        until(lambda: server.text().count("too many connections") >= 2, 20, "two refused checks")
+        self.assertEqual(self.sql("a", "db", "select 1"), "1")
 
     def test_a_demoted_redis_loses_its_connections(self):
         self.serve_redis()

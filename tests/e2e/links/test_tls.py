@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -10,6 +11,7 @@ import signal
 import socket
 import ssl
 import time
+import sys
 import unittest
 
 import msgpack
@@ -120,6 +122,14 @@ class Mesh(Tls):
         until(lambda: "serving" in server.text(), 10, "the service")
         done = self.tool("request", "mirror", "--socket", at, stdin=data)
         self.assertEqual(done.stdout.strip() == data, True, done.stderr)
+        # The Python client obeys the same variables.
+        for name, expected in (("machine-a", "answered"), ("machine-b", "mismatch")):
+            program = "from jetway.blocking import Client; print(Client(timeout=99).request('mirror', 'answered').data)"
+            caller = self.world.process(f"python-{name}", sys.executable, "-uc", program, env={
+                "JETWAY_SOCKET": at, "JETWAY_CA": str(self.certs / "ca.pem"), "JETWAY_TLS_NAME": name,
+                "PYTHONPATH": str(pathlib.Path(__file__).resolve().parents[3] / "clients/python")})
+            until(lambda: expected in caller.text(), 20, expected)
+            caller.kill()
 
     def test_the_python_client_comes_through_tls(self):
         a, = self.mesh(["machine-a"])

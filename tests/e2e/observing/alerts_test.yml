@@ -27,10 +27,11 @@ tests:
       - {series: 'jetway_service_response_seconds_bucket{service="bad",le="+Inf"}', values: 0+100x90}
       - {series: 'jetway_service_open_breakers{service="bad"}', values: 1+0x90}
       - {series: 'jetway_service_without_primary{service="bad"}', values: 1+0x90}
+      - {series: 'jetway_service_several_primaries{service="bad"}', values: 1+0x90}
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 70m
-        exp_samples: [{labels: "{}", value: 11}]
+        exp_samples: [{labels: "{}", value: 12}]
       - expr: ALERTS{machine!="bad",service!="bad"}
         eval_time: 70m
         exp_samples: []

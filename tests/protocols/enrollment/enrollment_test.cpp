@@ -94,6 +94,21 @@ TEST_SUITE("enrollment") {
         CHECK(after_revocations({{.machine = "Laptop", .issued_until = 50}}, "laptop", 40) == 51);
         CHECK(after_revocations({{.machine = "other", .issued_until = 50}}, "laptop", 40) == 40);
     }
+
+    TEST_CASE("text around a token is ignored, but not a second token or a longer word") {
+        for (Token token = sample_token(); token.issuer.size() < 12; token.issuer += 'x') {
+            const std::string text = token_text(token);
+            for (const char* after :
+                 {"\"", "'\n", " # gpu", "\nREGION=eu\n", "==", ".", " -- work"}) {
+                const auto read = parse_token("TOKEN='" + text + after);
+                CHECK((read && *read == token));
+            }
+            CHECK_FALSE(parse_token(text + "x"));
+            CHECK(parse_token((text + "\n").append(token_text(sample_token()))).has_value() ==
+                  (token == sample_token()));
+            CHECK(without_tokens("no `" + text + "`") == "no `jetway1-…`");
+        }
+    }
 }
 
 }  // namespace jetway::enrollment
