@@ -30,13 +30,12 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     if (to_sender && transit.origin == Origin::router && !transit.is_denied) {
         return {};
     }
-    std::string_view to = view.answer_to();
+    // With `echo`, the sender wants no answer, but may still hear of a refusal.
+    std::string_view to = view.reply_to == "echo" ? view.source : view.answer_to();
     if (transit.is_denied && (from == nullptr || from->terminal.is_router())) {
         to = view.source;
     } else if (to_sender && from != nullptr) {
         to = from->address;
-    } else if (view.reply_to == "echo") {  // the sender wants no answer, but may still hear this
-        to = view.source;
     }
     const envelope::Address address = envelope::split_address(to);
     // A pool's whole backlog can fail at once, and each job needs its outcome.
