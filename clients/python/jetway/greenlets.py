@@ -1,4 +1,4 @@
-"""Lets each blocking client have its own event loop under gevent or eventlet.
+"""Lets each blocking client have its own event loop under gevent.
 
 There, a thread is a greenlet. But asyncio knows one running loop for each real thread, so all other greenlets would
 take a client's loop for their own.
