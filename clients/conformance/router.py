@@ -29,7 +29,7 @@ class Connection:
         self.detached = set()  # it may still answer in their names
         self.pings = []        # the bodies of its PINGs that have no answer
         self.asked = set()     # the bodies of the router's own PINGs that have no answer
-        self.heard = 0.0       # when its last frame came
+        self.silent_pings = 0  # how many PINGs it was sent since its last frame
         self.pinging = None    # the task that sends PINGs
         self.session = None    # from its HELLO
         self.intake = Intake()
@@ -182,7 +182,7 @@ class Router:
         self.inbox.wake()
 
     def _take(self, connection, kind, flags, body):
-        connection.heard = time.monotonic()
+        connection.silent_pings = 0
         got = Frame(kind, flags, unpack(body), body)
         if not connection.greeted and kind not in ("HELLO", "GOODBYE"):
             self._fault(f"sent {kind} before the router's HELLO")
@@ -266,12 +266,13 @@ class Router:
         """Sends PINGs as long as the connection lives. Any frame is a sign of life."""
         while not connection.ended:
             if connection.blocked() or not connection.writer.transport.is_reading() or not connection.intake.is_open:
-                connection.heard = time.monotonic()  # PINGs don't get through
-            elif connection.heard + PATIENCE < time.monotonic():
+                connection.silent_pings = 0  # PINGs don't get through
+            elif connection.silent_pings * PING_EVERY >= PATIENCE:  # a stall of this process doesn't count
                 self._fault(f"has been silent for {PATIENCE:g} s, although it was sent PINGs")
                 connection.reset()
             body = pack(f"the router's own, {time.monotonic()}")
             connection.asked.add(body)
+            connection.silent_pings += 1
             connection.send("PING", Packed(body))
             await asyncio.sleep(PING_EVERY)
 
