@@ -14,10 +14,15 @@ Allocations allocations() {
 }
 }  // namespace jetway::test
 
-void* operator new(std::size_t size) {
+// AddressSanitizer has its own version of this one, which wouldn't match `delete` below.
+void* operator new(std::size_t size, const std::nothrow_t&) noexcept {
     ++calls;
     total += size;
-    if (void* at = std::malloc(size == 0 ? 1 : size)) {
+    return std::malloc(size == 0 ? 1 : size);
+}
+
+void* operator new(std::size_t size) {
+    if (void* at = operator new(size, std::nothrow)) {
         return at;
     }
     throw std::bad_alloc();
