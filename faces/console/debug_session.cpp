@@ -224,7 +224,7 @@ void DebugSession::end_answer() {
 
 void DebugSession::refuse(const std::string& why) {
     ++counters_.refused;
-    output_ += "error: " + why + "\n";
+    output_ += "error: " + printable(why) + "\n";
     end_answer();
 }
 
