@@ -53,7 +53,9 @@ void check_address(std::string_view text) {
     const envelope::Address address = envelope::split_address(text);
     if (envelope::valid_address(text)) {
         ensure(text.size() <= envelope::max_address, "an address is bounded");
-        ensure(envelope::valid_name(address.service), "a service has a well formed name");
+        ensure(envelope::valid_name(address.service) ||
+                   !envelope::capability_of(address.service).empty(),
+               "it has a well formed name or a capability");
         ensure(address.machine.empty() || address.everywhere() ||
                    envelope::valid_name(address.machine),
                "a machine has a well formed name");

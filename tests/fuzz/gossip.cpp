@@ -5,6 +5,7 @@
 
 #include <map>
 #include <set>
+#include <utility>
 
 #include "envelope/address.h"
 #include "tests/fuzz/input.h"
@@ -253,7 +254,7 @@ private:
             ensure(selected.contains(machine) || once.contains(machine),
                    "a route that is lost is listed as changed");
         }
-        selected_ = std::move(selected);
+        selected_before_ = std::exchange(selected_, std::move(selected));
     }
 
     void check_machines() const {
@@ -272,7 +273,12 @@ private:
             if (const gossip::LearnedRoute* selected = machine.selected) {
                 ensure(machine.machine != "m", "there is no way to oneself");
                 const auto best = best_.find(std::string(machine.machine));
+                // The selected route stays when its cost rises: see gossip/routes.h.
+                const auto before = selected_before_.find(std::string(machine.machine));
+                const bool stays =
+                    before != selected_before_.end() && before->second == selected->link;
                 ensure(best == best_.end() ||
+                           (stays && selected->sequence == best->second.sequence) ||
                            !best->second.better_than(selected->sequence, selected->announced_cost),
                        "only what is better than all that was announced is selected");
             }
@@ -290,6 +296,7 @@ private:
     std::map<LinkId, Told> told_;
     std::map<std::string, Best> best_;
     std::map<std::string, LinkId> selected_;
+    std::map<std::string, LinkId> selected_before_;
 };
 
 }  // namespace
