@@ -111,7 +111,7 @@ private:
         }
     }
 
-    // Nobody can guess an id, so the note is about an attempt that the worker's router has had.
+    // Sends a note about a real attempt, because the fuzzer can't guess a random job id.
     void tell(std::size_t node, Input& input) {
         for (const auto& [id, attempt] : keeper(worker).attempts().all()) {
             known_.try_emplace(id, attempt.ticket, attempt.request);
