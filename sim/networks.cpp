@@ -6,6 +6,8 @@
 #include "base/ensure.h"
 #include "config/deployment.h"
 #include "config/joined_file.h"
+#include "envelope/digest.h"
+#include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::sim {
 
@@ -124,6 +126,23 @@ void draw_seeded(Network& network, base::Random& random, std::size_t machines) {
     network.has_state = random.below(2) == 0;
 }
 
+// The limits shrink with the lines and the jobs.
+void draw_thin_lines(Network& farm, base::Random& random) {
+    std::vector<std::uint64_t> rates{1'000'000};
+    while (rates.size() < farm.machines()) {
+        rates.push_back(random.below(2) == 0 ? 20'000 + random.below(40'000) : 500'000);
+    }
+    for (Link& link : farm.topology.links) {
+        link.line_of = rates[link.a] < rates[link.b] ? link.a : link.b;
+        link.bandwidth = rates[*link.line_of];
+        link.queue = milliseconds(100);
+    }
+    if (random.below(2) == 0) {
+        farm.options.terminal.queue /= 8;
+        farm.options.terminal.unacknowledged /= 8;
+    }
+}
+
 config::MachineConfig joined_machine(const Topology& topology, MachineId id) {
     config::JoinedFile file{.machine = topology.machines[id].name,
                             .issuer = topology.machines.front().name,
@@ -196,6 +215,15 @@ void Network::set_up(World& world, base::Random& random) const {
             own.access = std::move(host.options.access);
             own.takes_shortcuts = options.takes_shortcuts;
             own.tracing = options.tracing;
+            if (is_farm) {
+                own.terminal.queue = options.terminal.queue;
+                own.terminal.unacknowledged = options.terminal.unacknowledged;
+                host.certificate.key = envelope::sha256_hex(base::as_bytes(host.name));
+                host.certificate.not_after = 86'400;
+                host.certificate.claims.is_ephemeral = topology.machines[id].is_ephemeral;
+                host.certificate.claims.roles.assign(is_rented(id) ? 1 : 0, "gpu");
+                host.records.set_keys(HostRecords::keys_of(host.certificate, [] { return 1; }));
+            }
             own.direct_links = own.direct_links && !(is_edited && random.below(8) == 0);
             host.options = std::move(own);
         }
@@ -224,6 +252,38 @@ Network draw_network(base::Random& random, Network::Kind kind, std::size_t least
         draw_joined(network, random, draw_size(random, least, most, 2));
     }
     return network;
+}
+
+Network draw_farm(base::Random& random, std::size_t most) {
+    Network farm;
+    farm.kind = Network::Kind::joined;
+    farm.is_farm = farm.has_tls = farm.has_state = true;
+    Topology& topology = farm.topology =
+        draw_sites(random, std::min(most, farm_machines_min + random.below(3)), 1, 1);
+    enrollment::Invitation fleet;
+    for (MachineId id = 1; id < farm.machines(); ++id) {
+        Machine& machine = topology.machines[id];
+        machine.site = id;
+        machine.address = "192.168.1.1:9001";
+        machine.nat = static_cast<Nat>(random.below(3));
+        machine.relays = false;
+        machine.is_ephemeral = farm.is_rented(id) && random.below(3) != 0;
+        if (machine.is_ephemeral) {
+            fleet.name = "gpu" + std::to_string(id) + "-*";
+            machine.name = enrollment::ephemeral_name(fleet, machine.name);
+        }
+    }
+    const base::Duration latency = milliseconds(5 + random.below(20));
+    for (Link& link : topology.links) {
+        link.latency = latency;
+    }
+    farm.options = config::router_options(joined_machine(topology, 0));
+    farm.has_thin_lines = random.below(2) == 0;
+    farm.shape = farm.has_thin_lines ? "farm with thin lines" : "farm";
+    if (farm.has_thin_lines) {
+        draw_thin_lines(farm, random);
+    }
+    return farm;
 }
 
 }  // namespace jetway::sim

@@ -20,6 +20,9 @@ constexpr std::array stalling_faults = {Fault::half_open, Fault::one_way, Fault:
 // Rented machines fail like this, one at a time.
 constexpr std::array machine_faults = {Fault::crash, Fault::crash, Fault::power_loss,
                                        Fault::offline, Fault::offline};
+constexpr std::array farm_faults = {Fault::worker_crash, Fault::worker_hang, Fault::worker_error,
+                                    Fault::revocation};
+constexpr std::uint64_t farm_one_in = 4;
 // These hide other problems, or take long.
 constexpr std::array rare_faults = {Fault::corrupt, Fault::greedy, Fault::echo,    Fault::twin,
                                     Fault::liar,    Fault::forger, Fault::overload};
@@ -37,9 +40,12 @@ bool can_happen(Fault fault, const Network& network) {
             return network.kind != Kind::written;
         case Fault::direct_off:
         case Fault::slow_path:
-            return network.kind == Kind::joined;
+            return network.kind == Kind::joined && !network.has_thin_lines;
+        case Fault::greedy:
+        case Fault::echo:
+            return !network.has_thin_lines;
         default:
-            return true;
+            return std::ranges::count(farm_faults, fault) == 0;  // see fit_farm()
     }
 }
 
@@ -117,8 +123,27 @@ void add_needed_works(Plan& plan, base::Random& random) {
     if (plan.has(Fault::worker_stop) && !plan.has_programs()) {
         plan.works.insert(Work::pool_jobs);
     }
-    plan.has_long_job = plan.has(Work::pool_jobs) && plan.machines() <= long_job_machines_max &&
-                        random.below(32) == 0;
+    plan.has_long_job = plan.has(Work::pool_jobs) && !plan.is_farm &&
+                        plan.machines() <= long_job_machines_max && random.below(32) == 0;
+}
+
+// Most farms have broken workers. Thin lines carry nothing but jobs.
+void fit_farm(Plan& plan, base::Random& random) {
+    if (random.below(3) == 0) {
+        plan.kinds.clear();
+        plan.has_lone_faults = false;
+    }
+    for (const Fault fault : farm_faults) {
+        if (!plan.has_lone_faults && random.below(5) < 2) {
+            plan.kinds.push_back(fault);
+        }
+    }
+    if (plan.has_thin_lines) {
+        std::erase_if(plan.works, [](Work work) {
+            return work != Work::hairpins && work != Work::streamed_calls;
+        });
+    }
+    plan.works.insert(Work::pool_jobs);
 }
 
 void draw_services(Plan& plan, base::Random& random) {
@@ -164,7 +189,8 @@ void draw_access(Plan& plan, base::Random& random) {
         }
     }
     if (plan.kind == Kind::joined && !plan.is_edited) {
-        plan.shared_rules = plan.access.draw_shared(random, std::move(names), plan.topology);
+        plan.shared_rules = plan.access.draw_shared(random, std::move(names), plan.topology,
+                                                    plan.is_farm ? service_name::pool : "");
     } else {
         plan.access.draw(random, std::move(names), plan.topology, plan.options);
     }
@@ -243,16 +269,24 @@ services::Policy any_policy(base::Random& random) {
 
 Plan draw_plan(base::Random& random, std::size_t least, std::size_t most,
                std::optional<Network::Kind> kind, const std::set<Work>& works) {
+    const bool is_farm = !kind && works.empty() && least <= farm_machines_min &&
+                         most >= farm_machines_min &&
+                         base::Random(base::Random(random).next()).below(farm_one_in) == 0;
     const std::uint64_t eighth = random.below(8);
     Plan plan;
-    static_cast<Network&>(plan) = draw_network(random,
-                                               kind.value_or(eighth < 5    ? Kind::joined
-                                                             : eighth == 5 ? Kind::seeded
-                                                                           : Kind::written),
-                                               least, most);
+    static_cast<Network&>(plan) = is_farm
+                                      ? draw_farm(random, most)
+                                      : draw_network(random,
+                                                     kind.value_or(eighth < 5    ? Kind::joined
+                                                                   : eighth == 5 ? Kind::seeded
+                                                                                 : Kind::written),
+                                                     least, most);
     const bool has_only_stalls = draw_kinds(plan, random);
     draw_rounds(plan, random, has_only_stalls);
     plan.works = works.empty() ? draw_works(plan, random) : works;
+    if (is_farm) {
+        fit_farm(plan, random);
+    }
     add_needed_works(plan, random);
     draw_services(plan, random);
     if (random.below(plan.kind == Kind::joined ? 2 : 3) == 0) {

@@ -1,6 +1,7 @@
 #include "sim/run.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
@@ -60,7 +61,7 @@ public:
         : random_(seed),
           plan_(plan_for(random_, options)),
           world_(plan_.topology, plan_.options, random_.next()),
-          judge_(plan_, world_, timeline_, options.without),
+          judge_(plan_, world_, timeline_, paths_, options.without),
           checker_({.loops = !(plan_.corrupts_bytes() && judge_.grants(Exemption::corrupted_bytes)),
                     .envelopes = plan_.has(Work::messages),
                     // If only the way back is too long, a tunnel waits for its timeout.
@@ -81,6 +82,7 @@ public:
         const base::Instant begin = world_.now();
         Faults faults(stage_, {calls_.get(), flows_.get(), applies_.get()}, random_.next());
         start_machines();
+        watch_paths();
         if (!plan_.begins_at_start) {
             stage_.pass(start_time);
             recovery_.await_rest();
@@ -140,6 +142,16 @@ private:
         }
     }
 
+    void watch_paths() {
+        constexpr base::Duration interval = milliseconds(250);
+        const base::Instant now = world_.now();
+        if (now <= std::max(watch_paths_until_, checker_.last_change() + 4 * interval) ||
+            (now - base::Instant()) % (20 * interval) == base::Duration{}) {
+            paths_.sample();
+        }
+        world_.at(now + interval, [this] { watch_paths(); });
+    }
+
     void run_until(base::Instant until) {
         while (world_.now() < until && stage_.is_good()) {
             world_.run_until(std::min(until, world_.now() + milliseconds(500)));
@@ -171,6 +183,7 @@ private:
     void play_faults(Faults& faults, base::Duration length) {
         const Mark mark = begin_period("a round of faults begins");
         const base::Instant until = world_.now() + length;
+        watch_paths_until_ = until + seconds(10);
         std::vector<Fault> kinds = plan_.kinds;
         if (timeline_.is_starting(world_.now())) {
             std::erase(kinds, Fault::gone);
@@ -180,8 +193,10 @@ private:
         const base::Instant latest = plan_.has_lone_faults ? world_.now() + length / 2 : until;
         for (std::uint64_t left = kinds.empty() ? 0 : count; left > 0; --left) {
             const Fault fault = kinds[left <= kinds.size() ? left - 1 : random_.below(kinds.size())];
-            world_.at(stage_.any_time(random_, latest),
-                      [&faults, fault, until] { faults.inject(fault, until); });
+            world_.at(stage_.any_time(random_, latest), [this, &faults, fault, until] {
+                faults.inject(fault, until);
+                paths_.sample();
+            });
         }
         begin_workloads({until});
         run_until(std::max(until, mark.time + start_time) + milliseconds(1));
@@ -265,6 +280,8 @@ private:
         totals.forbidden = stage_.forbidden;
         totals.meetings = timeline_.meetings();
         totals.exemptions = judge_.counts();
+        totals.successes_near_faults = judge_.successes_near_faults();
+        totals.excusable = judge_.excusable();
         for (const Incident& incident : timeline_.incidents()) {
             ++totals.faults[static_cast<std::size_t>(incident.fault)];
         }
@@ -278,6 +295,8 @@ private:
     Plan plan_;
     World world_;
     Timeline timeline_;
+    PathLog paths_{world_};
+    base::Instant watch_paths_until_{};
     Judge judge_;
     Checker checker_;
     Stage stage_{plan_, world_, checker_, timeline_, judge_};
@@ -301,19 +320,25 @@ void add_each(std::array<std::uint64_t, Size>& sums, const std::array<std::uint6
 }  // namespace
 
 void Totals::add(const Totals& more) {
-    for (const auto count : {&Totals::runs, &Totals::joined_runs, &Totals::events, &Totals::states,
-                             &Totals::followed, &Totals::sent, &Totals::answered, &Totals::choices,
-                             &Totals::streams, &Totals::connections, &Totals::holds,
-                             &Totals::protected_served, &Totals::forbidden, &Totals::jobs,
-                             &Totals::direct_flows}) {
+    for (const auto count :
+         {&Totals::runs, &Totals::joined_runs, &Totals::events, &Totals::states, &Totals::followed,
+          &Totals::sent, &Totals::answered, &Totals::choices, &Totals::streams,
+          &Totals::connections, &Totals::holds, &Totals::protected_served, &Totals::forbidden,
+          &Totals::jobs, &Totals::direct_flows, &Totals::successes_near_faults}) {
         this->*count += more.*count;
     }
     simulated += more.simulated;
     add_each(faults, more.faults);
     add_each(exemptions, more.exemptions);
+    add_each(excusable, more.excusable);
     for (std::size_t fault = 0; fault < meetings.size(); ++fault) {
         add_each(meetings[fault], more.meetings[fault]);
     }
+}
+
+double Totals::excusable_share() const {
+    return static_cast<double>(std::reduce(excusable.begin(), excusable.end())) /
+           static_cast<double>(std::max<std::uint64_t>(1, successes_near_faults));
 }
 
 std::vector<std::string> Totals::unmet_pairs() const {

@@ -51,8 +51,11 @@ struct Totals {
     std::array<std::uint64_t, fault_names.size()> faults{};
     Meetings meetings{};
     ExemptionCounts exemptions{};
+    std::uint64_t successes_near_faults = 0;
+    ExemptionCounts excusable{};  // those of them that could have failed
 
     void add(const Totals& more);
+    double excusable_share() const;
     // The pairs of a workload and a fault that have never met, such as "events and crash".
     std::vector<std::string> unmet_pairs() const;
 };

@@ -140,7 +140,7 @@ void add_sim(CLI::App& verb, Context& context) {
         "Examples:\n"
         "  jetway sim --seeds 10000\n"
         "  jetway sim --seeds 1000000 --first 1\n"
-        "  jetway sim --seeds 3000 --without stop-resumes-no-link\n"
+        "  jetway sim --seeds 3000 --without short-queue\n"
         "  jetway sim --seed 123 --story");
     const auto options = std::make_shared<SimOptions>();
     CLI::Option* seed = verb.add_option("--seed", options->seed, "run this seed");
@@ -163,7 +163,10 @@ void add_sim(CLI::App& verb, Context& context) {
     for (const sim::ExemptionRule& rule : sim::exemption_rules) {
         exemptions.emplace_back(rule.name);
     }
-    verb.add_option("--without", options->without, "turn an exemption off; repeat it for more. --seeds lists them")
+    exemptions.insert(exemptions.end(), sim::former_exemptions.begin(),
+                      sim::former_exemptions.end());
+    verb.add_option("--without", options->without,
+                    "turn an exemption off; repeat it for more. --seeds lists them")
         ->check(CLI::IsMember(exemptions).description(""));
     verb.add_flag("--require-coverage", options->requires_coverage,
                   "fail if a workload never meets a fault")

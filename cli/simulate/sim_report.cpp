@@ -1,5 +1,7 @@
 #include "cli/simulate/sim_report.h"
 
+#include <cmath>
+
 #include "faces/console/table.h"
 #include "faces/console/text.h"
 
@@ -28,7 +30,10 @@ std::string exemptions_report(const sim::Totals& totals) {
         table.add({std::string(rule.name), console::format_count(totals.exemptions[i]),
                    (rule.is_known_fault ? "Known fault: " : "") + std::string(rule.reason)});
     }
-    return table.text(false);
+    return table.text(false) + "of " + console::format_count(totals.successes_near_faults) +
+           " calls that succeeded near a fault, " +
+           std::to_string(std::lround(100 * totals.excusable_share())) +
+           " % would have been excused\n";
 }
 
 }  // namespace jetway::cli

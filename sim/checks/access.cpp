@@ -36,7 +36,7 @@ void Access::draw(base::Random& random, std::vector<std::string> services, Topol
 }
 
 std::string Access::draw_shared(base::Random& random, std::vector<std::string> services,
-                                const Topology& topology) {
+                                const Topology& topology, std::string_view needs_role) {
     services_ = std::move(services);
     std::string callers;
     for (const Machine& machine : topology.machines) {
@@ -47,7 +47,8 @@ std::string Access::draw_shared(base::Random& random, std::vector<std::string> s
     }
     std::string entries;
     for (const std::string& service : services_) {
-        entries.append("  ").append(service).append(": {call: [").append(callers).append("]}\n");
+        entries.append("  ").append(service).append(": {call: [").append(callers);
+        entries += service == needs_role ? "], offer: [\"role:gpu\"]}\n" : "]}\n";
     }
     return entries;
 }

@@ -24,8 +24,9 @@ public:
     void draw(base::Random& random, std::vector<std::string> services, Topology& topology,
               router::Options& options);
     // The same for `mesh.yml`, which no machine can evade. Returns the entries of its `access`.
+    // Only machines with the role `gpu` may offer the service `needs_role`.
     std::string draw_shared(base::Random& random, std::vector<std::string> services,
-                            const Topology& topology);
+                            const Topology& topology, std::string_view needs_role);
     bool is_on() const { return !services_.empty(); }
     bool is_rogue(std::string_view machine) const { return machine == rogue_; }
     std::string what() const;

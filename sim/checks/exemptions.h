@@ -24,8 +24,12 @@ enum class Exemption : std::uint8_t {
     path_changed,
     false_routes,
     corrupted_bytes,
-    route_wait_too_short,
-    stop_resumes_no_link,
+    server_ill,
+    worker_crashes,
+    slot_booked_twice,
+    sent_twice,
+    rerun_in_place,
+    wrong_figures,
 };
 
 struct ExemptionRule {
@@ -35,26 +39,34 @@ struct ExemptionRule {
 };
 
 // clang-format off
-inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
+inline constexpr std::array<ExemptionRule, 20> exemption_rules = {{
     {"mesh-starts", false, "A call, or an attempt at a direct link, can fail until the machines have found each other."},
-    {"outage", false, "A call can fail while a fault may leave no route, or ends its instance."},
+    {"outage", false, "A call can fail while a fault breaks its path, or ends its instance."},
     {"outage-hides-error", false, "An error or an answer is lost if no route leads back. The caller's timeout ends the call."},
     {"own-router-ends", false, "A router that ends without a hand-over loses the calls of its programs."},
     {"client-fails", false, "A client that disconnects or doesn't read loses envelopes, and gets no new ones."},
     {"no-session", false, "A client without a session loses envelopes when its router restarts."},
     {"stream-at-restart", false, "A stream breaks when the router at one of its ends restarts."},
     {"no-instance-left", false, "A new call fails while all instances of its service or its receiver are drained or stopping."},
-    {"breaker", false, "A circuit breaker refuses calls."},
+    {"breaker", false, "A circuit breaker refuses calls after a failure, or beyond its limit of requests."},
     {"short-queue", false, "A small limits.queue has no room for the envelopes that are sent before a HOLD arrives."},
-    {"hop-limit", false, "A low hop limit, or a long detour, ends calls and also their answers and errors."},
+    {"hop-limit", false, "A low hop limit ends calls and also their answers and errors."},
     {"path-changed", false, "Envelopes can be reordered, or repeated with a mark, when their route, connection or pool changes."},
     {"false-routes", false, "A lying neighbour, or a second machine of the same name, attracts calls."},
     {"corrupted-bytes", false, "A router can't notice changed bits on a link without TLS. Only bounds and recovery are checked."},
-    {"route-wait-too-short", true, "Across slow links, a route around a drained relay takes longer than envelopes wait for it."},
-    {"stop-resumes-no-link", true, "A router that stops doesn't resume a link whose connection breaks, and calls on that link fail."},
+    {"server-ill", false, "A connection fails if no server is well, or if the retries around an ill one are used up."},
+    {"worker-crashes", false, "A job without reruns fails if its worker crashes."},
+    {"slot-booked-twice", true, "A slot is granted again while its job is on a slow line."},
+    {"sent-twice", true, "A job or an answer is repeated while it is on a slow line."},
+    {"rerun-in-place", true, "A job runs again at the machine where it was lost."},
+    {"wrong-figures", true, "`pools` leaves out the jobs that wait in a held client."},
 }};
 // clang-format on
 
 using ExemptionCounts = std::array<std::uint64_t, exemption_rules.size()>;
+
+// `--without` still takes the names of these mended faults.
+inline constexpr std::array<std::string_view, 2> former_exemptions = {"route-wait-too-short",
+                                                                      "stop-resumes-no-link"};
 
 }  // namespace jetway::sim

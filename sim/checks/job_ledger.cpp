@@ -84,7 +84,7 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool 
         stage_.judge.on_failure(again);
     }
     if (call.error.code.empty()) {
-        call.error = error;
+        call.error = entry->is_failed_by_handler && error.code == "failed" ? base::Error{} : error;
         call.ended = stage_.world.now();
     }
     if (error.code == Program::wrong_answer) {
@@ -130,6 +130,12 @@ std::size_t JobLedger::unfinished(base::Duration length_max) const {
     }));
 }
 
+std::size_t JobLedger::waiting_jobs() const {
+    return static_cast<std::size_t>(std::ranges::count_if(entries_, [](const Entry& entry) {
+        return entry.call.is_job && !entry.is_reviewed && !entry.is_done() && entry.runs == 0;
+    }));
+}
+
 void JobLedger::review(base::Duration length_max) {
     for (Entry& entry : entries_) {
         if (entry.length > length_max || std::exchange(entry.is_reviewed, true)) {
@@ -140,11 +146,18 @@ void JobLedger::review(base::Duration length_max) {
         if (entry.work != Work::pool_jobs && call.is_job) {
             stage_.timeline.note_use(Work::pool_jobs, call.sent, call.ended);
         }
+        if (entry.has_outcome && entry.runs > 0 && entry.outcomes == 1 &&
+            (call.error.code == "no-route" || call.error.code == "no-instance")) {
+            stage_.judge.fail_unless_corrupted(call.what + " has run, but fails with " +
+                                               call.error.code);
+        }
         const bool has_reached_all =
             !entry.has_outcome && entry.unmarked_runs.size() >= entry.takers;
         if (!entry.is_done() || (!call.error.code.empty() && !has_reached_all)) {
             call.ended = entry.is_done() && entry.has_outcome ? call.ended : stage_.world.now();
             stage_.judge.on_failure(call);
+        } else {
+            stage_.judge.on_success(call);
         }
     }
 }

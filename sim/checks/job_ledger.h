@@ -19,6 +19,8 @@ public:
         std::size_t takers = 1;    // how many handlers, or for `@*` machines, must get it
         bool has_outcome = false;  // it is no one-way message
         Failure call{};            // for the judge, should it fail
+        std::size_t answer_bytes = 0;
+        bool is_failed_by_handler = false;
 
         std::map<std::uint64_t, std::uint32_t> unmarked_runs{};  // by taker
         base::Instant last_began{};
@@ -56,6 +58,8 @@ public:
     // for later.
     void review(base::Duration length_max);
 
+    // The jobs of the pool that have neither begun nor ended.
+    std::size_t waiting_jobs() const;
     std::size_t size() const { return entries_.size(); }
 
 private:

@@ -11,7 +11,10 @@ using Client = Failure::Client;
 // Links must ride out stalls that begin and end within this time.
 constexpr base::Duration harmless_stall_max = std::chrono::seconds(6);
 constexpr base::Duration dead_route_time_max = std::chrono::seconds(35);
-constexpr base::Duration resume_time_max = std::chrono::seconds(2);
+constexpr base::Duration documented_stall_max = std::chrono::seconds(10);
+constexpr base::Duration recovery_time_max = std::chrono::seconds(5);
+// Catalogs, tunnels and health checks follow a route within this time.
+constexpr base::Duration path_settle_time = std::chrono::seconds(1);
 constexpr base::Duration short_outage_max = std::chrono::seconds(15);
 constexpr std::size_t queue_for_holds_min = std::size_t{200} << 10U;
 constexpr std::size_t queue_for_errors_min = std::size_t{1} << 20U;
@@ -90,31 +93,30 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
     // The refusal of a possible duplicate has the code `link-lost` instead.
     const base::Error& error = failure.error;
     return (error.code == "no-instance" || error.code == "no-route" ||
-            error.detail.ends_with("no other way leads there; it may have arrived")) &&
+            (error.code == "link-lost" && incidents.size() > 1)) &&
            std::ranges::all_of(failure.instances, has_left);
 }
 
 // A machine that is gone keeps a suspect route for a while after the mesh has healed.
 bool has_dead_route(const Failure& failure, const Timeline& timeline) {
     return std::ranges::any_of(timeline.incidents(), [&failure](const Incident& one) {
-        return one.fault == Fault::gone && one.begin <= failure.ended &&
-               failure.sent < one.begin + dead_route_time_max;
+        return (one.fault == Fault::gone || one.fault == Fault::revocation) &&
+               one.begin <= failure.ended && failure.sent < one.begin + dead_route_time_max;
     });
 }
 
-bool has_reset_during_stop(const std::vector<const Incident*>& incidents,
-                           const Topology& topology) {
-    return std::ranges::any_of(incidents, [&](const Incident* stop) {
-        const auto breaks_its_link = [&](const Incident* reset) {
-            if (reset->fault != Fault::reset) {
-                return false;
-            }
-            const Link& link = topology.links[reset->links.front()];
-            return (stop->host == link.a || stop->host == link.b) &&
-                   stop->begin <= reset->begin + resume_time_max && reset->begin <= stop->end;
-        };
-        return stop->effect == Effect::handover && std::ranges::any_of(incidents, breaks_its_link);
-    });
+bool is_an_end(const Failure& call, std::optional<HostId> host) {
+    return host == call.caller || host == call.receiver ||
+           std::ranges::count(call.instances, host, &Instance::host) > 0;
+}
+
+// A crash takes the jobs that the worker has, or is just being given.
+bool has_crashed_worker(const Failure& job, const std::vector<const Incident*>& incidents) {
+    return job.is_job && job.error.code == "link-lost" &&
+           std::ranges::any_of(incidents, [&job](const Incident* one) {
+               return one->fault == Fault::worker_crash &&
+                      (job.began == base::never || one->host == job.ran_at);
+           });
 }
 
 // Without `reruns` and `wait`, an error is the right outcome if the worker or a long outage takes the job.
@@ -124,9 +126,15 @@ bool may_job_fail(const Failure& job, const std::vector<const Incident*>& outage
     const auto has_stopped = [&outages](const Instance& one) {
         return has_effect_at(outages, Effect::handover, one.host);
     };
+    // A waiting job outlasts a crash of its worker's router, since the worker comes back.
+    const auto takes_waiting_job = [&job](const Incident* one) {
+        const bool returns = one->fault == Fault::crash || one->fault == Fault::power_loss;
+        return one->effect == Effect::kill && is_an_end(job, one->host) &&
+               (!returns || job.error.code == "link-lost");
+    };
     const bool has_lost_worker = job.began != base::never
                                      ? has_effect_at(outages, Effect::kill, job.ran_at)
-                                     : has_effect_at_an_end(outages, Effect::kill, job) ||
+                                     : std::ranges::any_of(outages, takes_waiting_job) ||
                                            std::ranges::any_of(job.instances, has_stopped);
     return has_lost_worker || plan.has_short_timeouts || span_of(outages) > short_outage_max;
 }
@@ -186,18 +194,80 @@ void Judge::on_failure(const Failure& failure) {
                                         : " fails with " + error.code + " (" + error.detail + ")"));
 }
 
+void Judge::on_success(Failure call) {
+    const Incidents near = timeline_.during(call.sent, call.ended);
+    if (call.instances.empty() || std::ranges::all_of(near, [](const Incident* one) {
+            return one->effect == Effect::none;
+        })) {
+        return;
+    }
+    ++successes_near_faults_;
+    for (const char* code : {"link-lost", "no-route"}) {
+        call.error.code = code;
+        if (const std::optional<Exemption> exemption = exemption_for(call)) {
+            ++excusable_[static_cast<std::size_t>(*exemption)];
+            return;
+        }
+    }
+}
+
+PathLog::Summary Judge::paths_of(const Failure& failure) const {
+    PathLog::Summary paths;
+    const auto add = [&](HostId one, HostId other) {
+        paths_.add_to(paths, one, other, failure.sent - path_settle_time, failure.ended);
+    };
+    add(failure.caller, failure.receiver);
+    for (const Instance& instance : failure.instances) {
+        add(failure.caller, instance.host);
+        if (failure.receiver != failure.caller) {
+            add(instance.host, failure.receiver);
+        }
+    }
+    paths.is_disturbed = paths.is_disturbed || failure.instances.empty();  // it can go anywhere
+    return paths;
+}
+
+// A fault touches a call if it happens at one of its ends, or while one of its paths is disturbed.
+Judge::Incidents Judge::incidents_touching(const Failure& failure,
+                                           const PathLog::Summary& paths) const {
+    Incidents incidents = timeline_.during(failure.sent, failure.ended);
+    const auto is_recent = [&failure](const Incident* one) {
+        return failure.sent - recovery_time_max <= one->end || one->fault == Fault::gone;
+    };
+    const bool is_strict = plan_.has_documented_times();
+    if (is_strict && std::ranges::none_of(incidents, is_recent)) {
+        return {};
+    }
+    std::erase_if(incidents, [&](const Incident* one) {
+        if (is_an_end(failure, one->host)) {
+            return !paths.is_disturbed && !is_recent(one);
+        }
+        const bool is_bystander = is_strict && one->host &&
+                                  *one->host >= plan_.topology.seeds.size() &&
+                                  !paths.crosses(*one->host) && !failure.instances.empty();
+        return one->effect != Effect::false_routes && (!paths.is_disturbed || is_bystander);
+    });
+    return incidents;
+}
+
 std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
-    const Incidents incidents = timeline_.during(failure.sent, failure.ended);
-    if (plan_.corrupts_bytes()) {
+    const PathLog::Summary paths = paths_of(failure);
+    const Incidents incidents = incidents_touching(failure, paths);
+    const bool is_owned = failure.is_job && failure.client == Client::library;
+    const bool lacks_one_outcome =
+        is_owned && (failure.error.code.empty() || failure.error.code == Failure::second_outcome);
+    if (plan_.corrupts_bytes() && std::ranges::count(timeline_.during({}, failure.ended),
+                                                     Fault::corrupt, &Incident::fault) > 0) {
         return Exemption::corrupted_bytes;
     }
-    if (timeline_.is_starting(failure.sent)) {
+    if (timeline_.is_starting(failure.sent) && !lacks_one_outcome &&
+        (paths.is_disturbed || failure.sent < began_at_ + recovery_time_max)) {
         return Exemption::mesh_starts;
     }
     if (has_effect(incidents, Effect::false_routes)) {
         return Exemption::false_routes;
     }
-    if (const std::optional<Exemption> exemption = by_settings(failure)) {
+    if (const std::optional<Exemption> exemption = by_settings(failure, paths, incidents)) {
         return exemption;
     }
     if (has_effect_at(incidents, Effect::kill, failure.caller) ||
@@ -207,10 +277,11 @@ std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
     // A caller's router that stops, and is then cut off for long, seems to have ended.
     const bool has_lost_owner = has_effect_at(incidents, Effect::handover, failure.caller) &&
                                 span_of(outages_among(incidents)) > short_outage_max;
-    if (failure.is_job && failure.client == Client::library &&
-        (failure.error.code.empty() || failure.error.code == Failure::second_outcome ||
-         (failure.has_reruns && !has_lost_owner))) {
+    if (lacks_one_outcome || (is_owned && failure.has_reruns && !has_lost_owner)) {
         return std::nullopt;
+    }
+    if (has_crashed_worker(failure, incidents)) {
+        return Exemption::worker_crashes;
     }
     if (const std::optional<Exemption> exemption = by_other_incidents(failure, incidents)) {
         return exemption;
@@ -229,18 +300,6 @@ std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
 
 std::optional<Exemption> Judge::by_short_faults(const Failure& failure,
                                                 const Incidents& incidents) const {
-    if (plan_.is_wide_area && failure.error.code == "no-route" &&
-        std::ranges::count(incidents, Fault::drain, &Incident::fault) > 0) {
-        return Exemption::route_wait_too_short;
-    }
-    if (has_reset_during_stop(incidents, plan_.topology)) {
-        return Exemption::stop_resumes_no_link;
-    }
-    // A link that resumes with a full queue has no room for its control frames, and ends.
-    if (plan_.options.terminal.queue < queue_for_holds_min && plan_.has(Work::messages) &&
-        has_effect(incidents, Effect::stall)) {
-        return Exemption::short_queue;
-    }
     // The errors for a stall's backlog can fill the short queue back to the caller, too.
     if (plan_.options.terminal.queue < queue_for_holds_min && failure.error.code.empty() &&
         !failure.is_job && has_effect(incidents, Effect::stall) &&
@@ -256,15 +315,7 @@ std::optional<Exemption> Judge::by_short_faults(const Failure& failure,
         has_effect(incidents, Effect::stall)) {
         return Exemption::short_queue;
     }
-    // In a long ring, the way back and around a stalled link has more hops than the default allows.
-    // Machines that choose two neighbours form a ring, too.
-    const bool is_ring = plan_.shape == "ring" ||
-                         (plan_.kind == Network::Kind::seeded && plan_.topology.neighbours == 2 &&
-                          (failure.error.code == "link-lost" || failure.error.code == "hop-limit"));
-    if (is_ring && 3 * plan_.machines() / 2 >= plan_.options.hop_limit &&
-        has_effect(incidents, Effect::stall)) {
-        return Exemption::hop_limit;
-    }
+
     return std::nullopt;
 }
 
@@ -275,9 +326,11 @@ bool Judge::is_beyond_hop_limit(HostId from, HostId to) const {
     return route != nullptr && route->hops >= plan_.options.hop_limit;
 }
 
-std::optional<Exemption> Judge::by_settings(const Failure& failure) const {
+std::optional<Exemption> Judge::by_settings(const Failure& failure, const PathLog::Summary& paths,
+                                            const Incidents& incidents) const {
     const std::string& code = failure.error.code;
-    if (plan_.has_low_hop_limit()) {
+    if (plan_.has_low_hop_limit() && (paths.hops >= plan_.options.hop_limit || paths.is_disturbed ||
+                                      !incidents.empty() || code == "hop-limit")) {
         // The caller's router can see that a job has no worker within reach, and must say so.
         const bool must_be_told = failure.is_job && !failure.instances.empty() &&
                                   failure.began == base::never &&
@@ -301,12 +354,11 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure) const {
         return Exemption::short_queue;
     }
     // A refusal has another code if the envelope has waited for a route, or is a possible duplicate.
-    const base::Instant shortly_before = failure.sent - 2 * router::Returning::patience;
-    const bool is_disturbed = timeline_.is_starting(shortly_before) ||
-                              !timeline_.during(shortly_before, failure.ended).empty() ||
-                              has_dead_route(failure, timeline_);
-    if (failure.has_breaker && (code == "no-instance" || code == "overloaded" ||
-                                (is_disturbed && (code == "no-route" || code == "link-lost")))) {
+    const bool is_disturbed =
+        paths.is_disturbed || !incidents.empty() || has_dead_route(failure, timeline_);
+    if (failure.has_open_breaker &&
+        (code == "no-instance" || code == "overloaded" ||
+         (is_disturbed && (code == "no-route" || code == "link-lost")))) {
         return Exemption::breaker;
     }
     return std::nullopt;
@@ -336,15 +388,25 @@ Judge::Incidents Judge::outages_among(const Incidents& incidents) const {
     Incidents delays;
     Incidents outages;
     for (const Incident* one : incidents) {
+        // An overload, and the drain of one of two seeds, do harm only together with another fault.
+        const bool is_mild = plan_.has_documented_times() &&
+                             (one->fault == Fault::overload ||
+                              (one->fault == Fault::drain && plan_.topology.seeds.size() > 1 &&
+                               !plan_.has(Fault::gone)));
+        if (is_mild &&
+            std::ranges::count(incidents, one->fault, &Incident::fault) == std::ssize(incidents)) {
+            continue;
+        }
         if (one->effect == Effect::stall || one->effect == Effect::handover) {
             delays.push_back(one);
         } else if (one->effect == Effect::outage || one->effect == Effect::kill) {
             outages.push_back(one);
         }
     }
-    const bool is_late =
-        has_effect(delays, Effect::stall) &&
-        (span_of(delays) > harmless_stall_max || has_effect(delays, Effect::handover));
+    const bool is_late = has_effect(delays, Effect::stall) &&
+                         (span_of(delays) > (plan_.has_documented_times() ? documented_stall_max
+                                                                          : harmless_stall_max) ||
+                          has_effect(delays, Effect::handover));
     if (!outages.empty() || is_late || plan_.has_short_timeouts) {
         outages.insert(outages.end(), delays.begin(), delays.end());
     }

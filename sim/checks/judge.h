@@ -1,6 +1,6 @@
 // Judge: keeps the first violation of a run, and decides whether an exemption covers a failed call.
 //
-// It reads the call's error code, the plan and the timeline. It never reads an error's text.
+// It reads the call's error code, the plan, the timeline and the paths. It never reads an error's text.
 #pragma once
 
 #include <optional>
@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/checks/exemptions.h"
+#include "sim/checks/path_log.h"
 #include "sim/faults/timeline.h"
 #include "sim/plan.h"
 
@@ -33,7 +34,7 @@ struct Failure {
     HostId receiver = 0;                // of its answer
     std::vector<Instance> instances{};  // that it may use. If there are none, it must be refused
     bool needs_every_instance = false;  // it is an event
-    bool has_breaker = false;
+    bool has_open_breaker = false;      // or one that had a reason to be open
     bool is_in_heavy_load = false;
     bool is_hairpin = false;
     bool is_job = false;      // of a pool
@@ -47,10 +48,14 @@ struct Failure {
 
 class Judge {
 public:
-    // The three references must outlive this object. The exemptions `without` cover nothing.
-    Judge(const Plan& plan, const World& world, const Timeline& timeline,
+    // The references must outlive this object. The exemptions `without` cover nothing.
+    Judge(const Plan& plan, const World& world, const Timeline& timeline, const PathLog& paths,
           std::set<Exemption> without)
-        : plan_(plan), world_(world), timeline_(timeline), without_(std::move(without)) {}
+        : plan_(plan),
+          world_(world),
+          timeline_(timeline),
+          paths_(paths),
+          without_(std::move(without)) {}
 
     // Notes a violation, unless the text is empty.
     void fail(const std::string& what);
@@ -61,17 +66,24 @@ public:
     // Says that something did not happen between `since` and now. An outage can explain that.
     void fail_unless_disturbed(base::Instant since, const std::string& what);
     void on_failure(const Failure& failure);
+    // Counts whether an exemption would have covered the call, had it failed.
+    void on_success(Failure call);
     // Returns true, and counts it, if a check may be left out.
     bool grants(Exemption exemption);
 
     const std::string& violation() const { return violation_; }
     const ExemptionCounts& counts() const { return counts_; }
+    std::uint64_t successes_near_faults() const { return successes_near_faults_; }
+    const ExemptionCounts& excusable() const { return excusable_; }
 
 private:
     using Incidents = std::vector<const Incident*>;
 
     std::optional<Exemption> exemption_for(const Failure& failure) const;
-    std::optional<Exemption> by_settings(const Failure& failure) const;
+    std::optional<Exemption> by_settings(const Failure& failure, const PathLog::Summary& paths,
+                                         const Incidents& incidents) const;
+    PathLog::Summary paths_of(const Failure& failure) const;
+    Incidents incidents_touching(const Failure& failure, const PathLog::Summary& paths) const;
     Incidents outages_among(const Incidents& incidents) const;
     std::optional<Exemption> by_outages(const Failure& failure, const Incidents& outages) const;
     std::optional<Exemption> by_other_incidents(const Failure& failure,
@@ -84,8 +96,12 @@ private:
     const Plan& plan_;
     const World& world_;
     const Timeline& timeline_;
+    const PathLog& paths_;
+    base::Instant began_at_ = world_.now();
     std::set<Exemption> without_;
     ExemptionCounts counts_{};
+    ExemptionCounts excusable_{};
+    std::uint64_t successes_near_faults_ = 0;
     std::string violation_;
 };
 

@@ -51,7 +51,8 @@ std::string Recovery::wrong_with_members() const {
         for (HostId id = 0; world_.runs(at) && id < world_.hosts(); ++id) {
             const router::Roster& roster = world_.host(at).router->records().roster();
             const std::string& name = stage_.name(id);
-            if (id != at &&
+            if (id != at && !stage_.plan.topology.machines[id].is_ephemeral &&
+                !world_.host(id).is_revoked &&
                 (!roster.has(name) ||
                  roster.find_missing(name, world_.now()).has_value() == world_.runs(id))) {
                 return "the roster of " + stage_.name(at) + " is wrong about " + name;

@@ -151,6 +151,12 @@ void Faults::inject(Fault fault, base::Instant until) {
             return turn_direct_links_off();
         case Fault::slow_path:
             return targets_.flows->slow_down_a_link();
+        case Fault::worker_crash:
+        case Fault::worker_hang:
+        case Fault::worker_error:
+            return break_worker(fault, until);
+        case Fault::revocation:
+            return revoke(until);
     }
 }
 
@@ -267,6 +273,28 @@ void Faults::lose_for_good() {
     }
 }
 
+// The machine runs on until the end of the round, as a stolen one would.
+void Faults::revoke(base::Instant until) {
+    const HostId id = targets_.calls->any_role(service_name::pool).host;
+    Host& host = world_.host(id);
+    if (!world_.runs(0) || stage_.timeline.is_starting(world_.now()) ||
+        std::ranges::count(stage_.timeline.incidents(), Fault::revocation, &Incident::fault) > 0) {
+        return;
+    }
+    envelope::Revocation revocation{.machine = host.name, .issued_until = 1};
+    revocation.statement = envelope::revocation_statement(revocation);
+    revocation.signature = World::ca_signature;
+    world_.story(host.name + " is revoked");
+    host.is_revoked = true;
+    note({.fault = Fault::revocation, .effect = Effect::kill, .host = id}).end = until;
+    static_cast<void>(world_.host(0).router->revoke(revocation, world_.now()));
+    world_.turn(0);
+    world_.at(until, [this, id] {
+        world_.host(id).is_gone = true;
+        lose_power(id);
+    });
+}
+
 void Faults::restart(HostId host, base::Instant until) {
     if (!world_.runs(host) || world_.host(host).router->is_stopping()) {
         return;
@@ -342,6 +370,18 @@ void Faults::fail_service(Fault fault, base::Instant until) {
                [this, fault, &service] {
                    fault == Fault::slow ? world_.resume_reading(service) : service.attach(world_);
                });
+}
+
+void Faults::break_worker(Fault fault, base::Instant until) {
+    CallLoad::Role& worker = targets_.calls->any_role(service_name::pool);
+    if (!worker.fault_at(world_.now())) {
+        world_.story("a worker at " + stage_.name(worker.host) + " breaks");
+        worker.defect = &note({.fault = fault,
+                               .effect = Effect::worker_broken,
+                               .host = worker.host,
+                               .worker = worker.number,
+                               .end = until});
+    }
 }
 
 void Faults::twin(base::Instant until) {

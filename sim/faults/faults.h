@@ -51,6 +51,8 @@ private:
     void end_router(Fault fault, base::Instant until);
     void lose_power(HostId host);
     void lose_for_good();
+    void revoke(base::Instant until);
+    void break_worker(Fault fault, base::Instant until);
     void restart(HostId host, base::Instant until);
     void pause(base::Instant until);
     void overload(base::Instant until);

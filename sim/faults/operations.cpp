@@ -53,8 +53,10 @@ void Operations::restart_router(HostId id, const Step& then) {
         return then();
     }
     const base::Instant now = world.now();
+    // The other routers take the stop of an ephemeral member for its end.
+    const Effect effect = host.certificate.claims.is_ephemeral ? Effect::kill : Effect::handover;
     Incident& incident =
-        stage_.timeline.add({.fault = Fault::upgrade, .effect = Effect::handover, .host = id}, now);
+        stage_.timeline.add({.fault = Fault::upgrade, .effect = effect, .host = id}, now);
     world.shut_down(id, shutdown_grace);
     const auto has_ended = [&host, life = host.life] { return !host.router || host.life != life; };
     await(has_ended, "the shutdown of " + host.name, now, now + operation_timeout,

@@ -31,40 +31,46 @@ inline constexpr std::array<std::string_view, 10> work_names = {
     "events",   "streamed-calls", "byte-streams", "servers",  "applies"};
 
 enum class Fault : std::uint8_t {
-    cut,          // a link fails, and its connections break
-    half_open,    // a link carries nothing, and its connections stay open
-    one_way,      // the same in one direction
-    reset,        // a connection breaks, perhaps within a frame
-    rebind,       // a NAT forgets its connections, and tells nobody
-    offline,      // all links of a machine or a site carry nothing
-    partition,    // all links between the parts of the mesh fail
-    corrupt,      // bits change on their way
-    crash,        // a router is killed, and sometimes comes back with a clock that went back
-    power_loss,   // a machine ends with its programs, closes no connection, and comes back
-    gone,         // the same, but the machine never comes back
-    restart,      // a router, or every seed, stops without a hand-over, for any time
-    restore,      // a router starts again with a damaged or an old copy of mesh.yml
-    pause,        // a machine does nothing for a while, and then catches up
-    overload,     // routers wait for a CPU after each turn
-    slow,         // a service doesn't read for a while
-    flap,         // a service detaches and attaches
-    greedy,       // a program asks and attaches without a pause
-    echo,         // two programs answer each other's answers
-    twin,         // a second machine has the same name
-    liar,         // a neighbour announces nonsense
-    forger,       // two neighbours announce false catalogs of other machines
-    upgrade,      // a router gets SIGTERM, and is back within 5 s
-    drain,        // a machine is drained, perhaps restarted, and undrained
-    worker_stop,  // a worker gets SIGTERM, and its successor starts within 3 s after its end
-    direct_off,   // a machine turns direct links off and on
-    slow_path,    // the path of a direct link gets slower than the route
-    mtu_hole,     // a link passes small packets only
+    cut,           // a link fails, and its connections break
+    half_open,     // a link carries nothing, and its connections stay open
+    one_way,       // the same in one direction
+    reset,         // a connection breaks, perhaps within a frame
+    rebind,        // a NAT forgets its connections, and tells nobody
+    offline,       // all links of a machine or a site carry nothing
+    partition,     // all links between the parts of the mesh fail
+    corrupt,       // bits change on their way
+    crash,         // a router is killed, and sometimes comes back with a clock that went back
+    power_loss,    // a machine ends with its programs, closes no connection, and comes back
+    gone,          // the same, but the machine never comes back
+    restart,       // a router, or every seed, stops without a hand-over, for any time
+    restore,       // a router starts again with a damaged or an old copy of mesh.yml
+    pause,         // a machine does nothing for a while, and then catches up
+    overload,      // routers wait for a CPU after each turn
+    slow,          // a service doesn't read for a while
+    flap,          // a service detaches and attaches
+    greedy,        // a program asks and attaches without a pause
+    echo,          // two programs answer each other's answers
+    twin,          // a second machine has the same name
+    liar,          // a neighbour announces nonsense
+    forger,        // two neighbours announce false catalogs of other machines
+    upgrade,       // a router gets SIGTERM, and is back within 5 s
+    drain,         // a machine is drained, perhaps restarted, and undrained
+    worker_stop,   // a worker gets SIGTERM, and its successor starts within 3 s after its end
+    direct_off,    // a machine turns direct links off and on
+    slow_path,     // the path of a direct link gets slower than the route
+    mtu_hole,      // a link passes small packets only
+    worker_crash,  // every job kills a worker of the pool, which is then restarted
+    worker_hang,   // its handlers don't return
+    worker_error,  // it fails every job at once
+    revocation,    // a rented machine is revoked, and never comes back
 };
-inline constexpr std::array<std::string_view, 28> fault_names = {
-    "cut",      "half-open", "one-way",    "reset",       "rebind",     "offline",   "partition",
-    "corrupt",  "crash",     "power-loss", "gone",        "restart",    "restore",   "pause",
-    "overload", "slow",      "flap",       "greedy",      "echo",       "twin",      "liar",
-    "forger",   "upgrade",   "drain",      "worker-stop", "direct-off", "slow-path", "mtu-hole"};
+inline constexpr std::array<std::string_view, 32> fault_names = {
+    "cut",          "half-open",  "one-way",   "reset",      "rebind",       "offline",
+    "partition",    "corrupt",    "crash",     "power-loss", "gone",         "restart",
+    "restore",      "pause",      "overload",  "slow",       "flap",         "greedy",
+    "echo",         "twin",       "liar",      "forger",     "upgrade",      "drain",
+    "worker-stop",  "direct-off", "slow-path", "mtu-hole",   "worker-crash", "worker-hang",
+    "worker-error", "revocation"};
 
 // Each incident has one effect, which says how it may disturb calls.
 enum class Effect : std::uint8_t {
@@ -76,6 +82,7 @@ enum class Effect : std::uint8_t {
     service_fails,  // a client without a session at `host` is unhealthy or disconnected
     handover,       // the router of `host` restarts gracefully
     instance_left,  // `worker`, or else every instance at `host`, takes no new calls
+    worker_broken,  // `worker` does no useful work
 };
 
 struct Incident {

@@ -34,11 +34,37 @@ CallLoad::CallLoad(Stage& stage, StreamLoad& streams, std::uint64_t seed)
          --left) {
         add_roles(service_name::pool, 1, 1 + spare + static_cast<int>(random_.below(2)));
     }
+    add_roles(service_name::pool, stage.plan.is_farm ? 2 : 0, 1);
     add_roles(service_name::plain, 1 + random_.below(3), unlimited_slots);
     add_roles({}, 1 + random_.below(2), 0);
     add_roles(service_name::collector, 1, unlimited_slots);
     add_roles(service_name::events, stage.plan.has(Work::events) ? 2 + random_.below(3) : 0,
               unlimited_slots);
+    if (stage.plan.is_farm) {
+        watch();
+    }
+}
+
+void CallLoad::watch() {
+    std::map<HostId, WasteWatch::Workers> workers;
+    for (const Role& role : roles_) {
+        if (role.service == service_name::pool) {
+            workers[role.host].slots += static_cast<std::size_t>(role.slots);
+            workers[role.host].jobs += role.program->jobs();
+        }
+    }
+    waste_.look(workers, ledger_.waiting_jobs());
+    stage_.world.at(stage_.world.now() + WasteWatch::interval, [this] { watch(); });
+}
+
+// The largest job or answer needs more than a minute on a thin line.
+std::size_t CallLoad::draw_size() {
+    if (!stage_.plan.has_thin_lines || random_.below(2) == 0) {
+        return 0;
+    }
+    const std::size_t bytes = random_.below(random_.below(16) == 0 ? 2'000'000 : 500'000);
+    waste_.expect_bytes(bytes);
+    return bytes;
 }
 
 // A rogue machine may have callers. The rules let it offer nothing. Seeds have few programs, and most
@@ -46,6 +72,14 @@ CallLoad::CallLoad(Stage& stage, StreamLoad& streams, std::uint64_t seed)
 HostId CallLoad::any_host_for(const std::string& name) {
     for (;;) {
         const HostId host = stage_.any_host(random_);
+        if (stage_.plan.is_farm) {
+            const bool is_worker = name == service_name::pool || name == service_name::plain ||
+                                   name == service_name::events;
+            if (host != 0 && stage_.plan.is_rented(host) == is_worker) {
+                return host;
+            }
+            continue;
+        }
         const bool is_seed = host < stage_.plan.topology.seeds.size();
         const std::vector<Machine>& machines = stage_.plan.topology.machines;
         const auto is_near_worker = [&](const Role& role) {
@@ -93,6 +127,13 @@ void CallLoad::start(Role& role) {
                      .receiver = role.host,
                      .instances = {{role.host}},
                      .is_job = true});
+            },
+        .reply_to =
+            [this](std::uint64_t number) {
+                const JobLedger::Entry* entry = ledger_.find(number);
+                return entry != nullptr
+                           ? Program::Reply{entry->is_failed_by_handler, entry->answer_bytes}
+                           : Program::Reply{};
             }};
     role.program = programs_
                        .emplace_back(std::make_unique<Program>(
@@ -114,7 +155,47 @@ void CallLoad::on_power_loss(HostId host) {
     }
 }
 
-base::Duration CallLoad::on_job(const Role& role, const Program::Job& job) {
+// Returns how long the handler takes.
+base::Duration CallLoad::run(Role& role, JobLedger::Entry& entry) {
+    World& world = stage_.world;
+    const std::optional<Fault> fault = role.fault_at(world.now());
+    if (fault == Fault::worker_crash) {
+        world.at(world.now() + milliseconds(100), [program = role.program] { program->kill(); });
+        world.at(world.now() + milliseconds(600), [this, &role, program = role.program] {
+            if (role.program == program) {
+                start(role);
+            }
+        });
+        return usual_job_max;
+    }
+    entry.is_failed_by_handler |= fault == Fault::worker_error;
+    return !fault                        ? entry.length
+           : fault == Fault::worker_hang ? role.defect->end - world.now()
+                                         : base::Duration{};
+}
+
+void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) const {
+    const Failure& call = entry.call;
+    const std::vector<const Incident*> incidents =
+        stage_.timeline.during(call.sent, stage_.world.now());
+    const auto is_elsewhere = [&role](const Instance& one) { return one.host != role.host; };
+    const auto is_own_defect = [&role](const Incident* one) {
+        return one->effect == Effect::worker_broken && one->host == role.host;
+    };
+    if (call.is_job && entry.runs > 0 && call.ran_at == role.host && !incidents.empty() &&
+        !stage_.timeline.is_starting(call.sent) && std::ranges::all_of(incidents, is_own_defect) &&
+        std::ranges::any_of(call.instances, is_elsewhere)) {
+        stage_.judge.fail_unless(
+            Exemption::rerun_in_place,
+            call.what + " runs again at " + stage_.name(role.host) + ", where it was lost");
+    }
+    if (incidents.size() == 1 && incidents[0]->fault == Fault::revocation &&
+        incidents[0]->host == role.host && call.sent > incidents[0]->begin + seconds(5)) {
+        stage_.judge.fail(call.what + " runs at a revoked machine");
+    }
+}
+
+base::Duration CallLoad::on_job(Role& role, const Program::Job& job) {
     if (job.is_answer) {
         ledger_.on_outcome(job.number, job.error, job.is_duplicate);
         return {};
@@ -128,6 +209,7 @@ base::Duration CallLoad::on_job(const Role& role, const Program::Job& job) {
             entry->call.sent,
             "a worker at " + stage_.name(role.host) + " has more jobs than slots");
     }
+    check_placement(role, *entry);
     ledger_.on_run(*entry, job, role.host,
                    entry->destination.ends_with("@*") ? role.host : role.number << 32U | role.host);
     if (!job.ticket.empty()) {
@@ -135,7 +217,7 @@ base::Duration CallLoad::on_job(const Role& role, const Program::Job& job) {
             streams_.answer_call(role.host, job.ticket, role.service, call);
         });
     }
-    return entry->length;
+    return run(role, *entry);
 }
 
 CallLoad::Role& CallLoad::any_role(const std::string& name) {
@@ -184,6 +266,8 @@ void CallLoad::send_request(Work work, const std::string& to, Role& caller, base
     JobLedger::Entry entry = entry_for(work, to, caller, length);
     entry.has_outcome = true;
     entry.call.is_job = to == service_name::pool;
+    request.padding = draw_size();
+    entry.answer_bytes = draw_size();
     request.number = ledger_.add(std::move(entry));
     caller.program->request(request, [this, number = request.number](const base::Error& error) {
         ledger_.on_outcome(number, error, false);
@@ -198,6 +282,7 @@ void CallLoad::send_hairpin(const std::string& to, Role& caller, base::Duration 
     entry.call.is_job = to == service_name::pool;
     entry.call.is_in_heavy_load = padding > 0;
     entry.call.receiver = collector;
+    entry.answer_bytes = draw_size();
     const std::string reply_to =
         service_name::collector + (random_.below(2) == 0 ? "@" + stage_.name(collector) : "");
     caller.program->send({.destination = to,
@@ -237,13 +322,14 @@ void CallLoad::send(Work work, base::Duration length) {
         return;
     }
     const bool may_use_pool = stage_.plan.has(Work::pool_jobs) && work != Work::requests;
-    const std::string& to = work == Work::pool_jobs || (may_use_pool && random_.below(2) == 0)
+    const std::string& to = work == Work::pool_jobs || stage_.plan.has_thin_lines ||
+                                    (may_use_pool && random_.below(2) == 0)
                                 ? service_name::pool
                                 : service_name::plain;
     if (work == Work::events) {
         send_event(caller);
     } else if (work == Work::hairpins) {
-        send_hairpin(to, caller, length, 0);
+        send_hairpin(to, caller, length, draw_size());
     } else if (work == Work::requests && random_.below(3) == 0) {
         caller.program->send(
             {.destination = to, .number = ledger_.add(entry_for(work, to, caller, length))});
@@ -259,9 +345,10 @@ void CallLoad::begin(const Period& period) {
     }
     // A few long jobs leave the links idle, so that nobody notices a fault.
     const bool is_sparse = plan.has_lone_faults && random_.below(2) == 0;
-    const std::uint64_t count = period.is_calm ? 2 * works_.size()
-                                : is_sparse    ? works_.size() * (2 + random_.below(3))
-                                               : 10 + random_.below(60);
+    const std::uint64_t count = plan.has_thin_lines ? 4 + random_.below(12)
+                                : period.is_calm    ? 2 * works_.size()
+                                : is_sparse         ? works_.size() * (2 + random_.below(3))
+                                                    : 10 + random_.below(60);
     const std::uint64_t long_one_in = is_sparse ? 1 : plan.has_lone_faults ? 2 : 4;
     for (std::uint64_t i = 0; i < count; ++i) {
         const base::Duration most =
@@ -278,7 +365,8 @@ void CallLoad::begin(const Period& period) {
     });
     const bool is_large = plan.options.terminal.queue >= (1U << 20U);
     if (!period.is_calm && plan.has(Work::hairpins) && plan.has(Work::pool_jobs) &&
-        (has_fast_links || !is_large) && random_.below(is_large ? 16 : 2) == 0) {
+        !plan.has_thin_lines && (has_fast_links || !is_large) &&
+        random_.below(is_large ? 16 : 2) == 0) {
         stage_.world.at(stage_.any_time(random_, period.until), [this] { send_backlog(); });
     }
 }
@@ -289,7 +377,7 @@ bool CallLoad::is_connected() const {
 }
 
 bool CallLoad::is_busy() const {
-    return ledger_.has_running(usual_job_max);
+    return ledger_.has_running(usual_job_max) || waste_.has_progress();
 }
 
 bool CallLoad::has_jobs(std::optional<HostId> host) const {
@@ -304,6 +392,7 @@ std::size_t CallLoad::unfinished() const {
 
 void CallLoad::review() {
     ledger_.review(usual_job_max);
+    waste_.review();
 }
 
 void CallLoad::finish() {

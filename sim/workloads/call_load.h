@@ -8,6 +8,7 @@
 #include <deque>
 
 #include "sim/checks/job_ledger.h"
+#include "sim/checks/waste.h"
 #include "sim/workloads/stream_load.h"
 
 namespace jetway::sim {
@@ -21,6 +22,12 @@ public:
         int slots = 0;
         HostId host = 0;
         Program* program = nullptr;
+        const Incident* defect = nullptr;  // the last one
+
+        std::optional<Fault> fault_at(base::Instant now) const {
+            return defect != nullptr && now < defect->end ? std::optional(defect->fault)
+                                                          : std::nullopt;
+        }
     };
 
     // Both references must outlive this object.
@@ -34,6 +41,7 @@ public:
     void finish() override;
 
     Role& any_worker();
+    Role& any_role(const std::string& name);
     // Starts the role's next program. The one before it must have ended.
     void start(Role& role);
     void on_power_loss(HostId host);
@@ -44,8 +52,12 @@ public:
 private:
     void add_roles(const std::string& name, std::uint64_t count, int slots);
     HostId any_host_for(const std::string& name);
-    Role& any_role(const std::string& name);
-    base::Duration on_job(const Role& role, const Program::Job& job);
+
+    base::Duration on_job(Role& role, const Program::Job& job);
+    base::Duration run(Role& role, JobLedger::Entry& entry);
+    void check_placement(const Role& role, const JobLedger::Entry& entry) const;
+    std::size_t draw_size();
+    void watch();
     JobLedger::Entry entry_for(Work work, const std::string& destination, const Role& caller,
                                base::Duration length) const;
     void send(Work work, base::Duration length);
@@ -59,6 +71,7 @@ private:
     StreamLoad& streams_;
     base::Random random_;
     JobLedger ledger_;
+    WasteWatch waste_{stage_};
     std::vector<Work> works_;
     std::deque<Role> roles_;
     std::vector<std::unique_ptr<Program>> programs_;

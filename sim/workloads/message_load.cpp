@@ -125,15 +125,24 @@ std::vector<Instance> MessageLoad::instances_for(const Ledger::Entry& entry) con
 }
 
 void MessageLoad::review() {
+    for (const Sent& one : sent_) {
+        const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
+        const std::string name(envelope::split_address(entry.destination).service);
+        if (with_breaker_.contains(name)) {
+            breaker_reasons_[name].add(entry, stage_.plan.options.request_timeout);
+        }
+    }
     for (const Sent& one : std::exchange(sent_, {})) {
         const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
         const std::string_view name = envelope::split_address(entry.destination).service;
-        stage_.review_envelope(Work::messages, one.number, stage_.plan.answers,
-                               {.what = {},
-                                .instances = instances_for(entry),
-                                .has_breaker = with_breaker_.contains(name),
-                                .is_in_heavy_load = one.is_in_heavy_load,
-                                .is_job = pools_.contains(name) && !entry.everywhere});
+        stage_.review_envelope(
+            Work::messages, one.number, stage_.plan.answers,
+            {.what = {},
+             .instances = instances_for(entry),
+             .has_open_breaker = with_breaker_.contains(name) &&
+                                 breaker_reasons_[std::string(name)].explains(entry),
+             .is_in_heavy_load = one.is_in_heavy_load,
+             .is_job = pools_.contains(name) && !entry.everywhere});
     }
 }
 

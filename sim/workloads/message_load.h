@@ -5,6 +5,7 @@
 
 #include <set>
 
+#include "sim/checks/breaker_reasons.h"
 #include "sim/workloads/workload.h"
 
 namespace jetway::sim {
@@ -33,7 +34,8 @@ private:
     Stage& stage_;
     base::Random random_;
     std::vector<Service*> services_;  // by host
-    std::vector<Sent> sent_;          // since the last review
+    std::map<std::string, BreakerReasons> breaker_reasons_;
+    std::vector<Sent> sent_;  // since the last review
     std::set<std::string, std::less<>> with_breaker_;
     std::set<std::string, std::less<>> pools_;
 };

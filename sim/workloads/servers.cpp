@@ -11,6 +11,7 @@ using std::chrono::seconds;
 
 constexpr std::string_view served = "db";
 constexpr base::Duration renewal = seconds(1);
+constexpr base::Duration convalescence_max = seconds(10);  // until its checks have passed again
 // After this time without faults, every router must know which servers are well.
 constexpr base::Duration servers_rest = seconds(20);
 
@@ -42,8 +43,9 @@ void Servers::begin(const Period& period) {
         if (random_.below(2) == 0) {
             const base::Instant ill = stage_.any_time(random_, period.until);
             world_.at(ill, [this, i] { all_[i].ill = true; });
-            world_.at(std::min(period.until, ill + milliseconds(random_.below(8'000))),
-                      [this, i] { all_[i].ill = false; });
+            all_[i].illnesses.emplace_back(
+                ill, std::min(period.until, ill + milliseconds(random_.below(8'000))));
+            world_.at(all_[i].illnesses.back().second, [this, i] { all_[i].ill = false; });
         }
     }
     for (std::uint64_t i = random_.below(period.is_calm ? 20 : 300); i > 0; --i) {
@@ -102,10 +104,23 @@ void Servers::connect(HostId host) {
         return;
     }
     Program& program = callers_.emplace_back(*this, host);
+    program.call = {.what = "a connection to " + std::string(served),
+                    .client = Failure::Client::stream,
+                    .sent = world_.now(),
+                    .ended = base::never,
+                    .caller = host,
+                    .receiver = host};
+    for (const Server& server : all_) {
+        if (stage_.plan.access.promises(served, stage_.name(host), stage_.name(server.host))) {
+            program.call->instances.push_back({.host = server.host});
+        }
+    }
     router::StreamEnds& ends = world_.host(host).router->stream_ends(world_.now());
     if (const auto end = ends.connect(served, {.owner = caller}, program)) {
         program.end = *end;
         check_choice(host, program.end->use(), false);
+    } else {
+        program.on_broken(end.error());
     }
     world_.turn(host);
 }
@@ -121,7 +136,56 @@ void Servers::serve(HostId host, router::StreamEnd& end) {
 
 void Servers::Program::on_opened() {
     ++of.connections_;
+    if (call) {
+        call->ended = of.world_.now();
+    }
     end->reset({"ECONNRESET", "the caller has hung up"}, of.world_.now());
+}
+
+void Servers::Program::on_broken(const base::Error& why) {
+    if (call && call->ended == base::never) {
+        call->error = why;
+        call->ended = of.world_.now();
+    }
+}
+
+std::size_t Servers::unfinished() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        callers_, [](const Program& one) { return one.call && one.call->ended == base::never; }));
+}
+
+// Retries have a budget, so one ill server can refuse a caller. Other errors need all servers.
+bool Servers::is_explained_by_illness(const Failure& call) const {
+    const auto was_ill = [&call](const Server& server) {
+        return std::ranges::any_of(server.illnesses, [&call](const auto& one) {
+            return one.first <= call.ended && call.sent <= one.second + convalescence_max;
+        });
+    };
+    const std::vector<const Incident*> incidents = stage_.timeline.during(call.sent, call.ended);
+    const auto was_away = [&](const Server& server) {  // its lease is short
+        return was_ill(server) || std::ranges::any_of(incidents, [&](const Incident* one) {
+                   return (one->host == server.host || one->fault == Fault::overload) &&
+                          call.sent - convalescence_max <= one->end;
+               });
+    };
+    return call.error.code == "ECONNREFUSED"
+               ? std::ranges::any_of(all_, was_ill)
+               : !call.error.code.empty() && std::ranges::all_of(all_, was_away);
+}
+
+void Servers::review() {
+    for (Program& program : callers_) {
+        std::optional<Failure> call = std::exchange(program.call, {});
+        if (!call) {
+            continue;
+        }
+        if (call->error.code.empty() && call->ended != base::never) {
+            stage_.judge.on_success(*call);
+        } else if (!is_explained_by_illness(*call) || !stage_.judge.grants(Exemption::server_ill)) {
+            call->ended = std::min(call->ended, world_.now());
+            stage_.judge.on_failure(*call);
+        }
+    }
 }
 
 std::set<std::string> Servers::known_at(HostId host) const {

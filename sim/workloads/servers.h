@@ -2,6 +2,7 @@
 // that connect to them. So checks, leases, retries and breakers run under the faults of the mesh.
 //
 // Checked:
+// - a connection by name reaches a server;
 // - nobody is sent to a server that their router knows to be ill;
 // - retries keep their budget;
 // - after the faults, every router knows exactly the servers that are well, and each version has its
@@ -27,6 +28,8 @@ public:
 
     // Callers connect, and servers fall ill.
     void begin(const Period& period) override;
+    std::size_t unfinished() const override;
+    void review() override;
     void finish() override;
 
     std::uint64_t connections() const { return connections_; }  // that a server took
@@ -37,6 +40,7 @@ private:
         std::string address;
         std::string version;
         bool ill = false;
+        std::vector<std::pair<base::Instant, base::Instant>> illnesses{};
     };
     // The connections that one router has made for a service, as long as it knows the service.
     struct Budget {
@@ -55,14 +59,16 @@ private:
             of.check_choice(host, end->use(), end->record.attempts->tried.size() > 1);
         }
         void on_finished() override {}
-        void on_broken(const base::Error&) override {}
+        void on_broken(const base::Error& why) override;
 
         Servers& of;
         HostId host;
         std::shared_ptr<router::StreamEnd> end;
+        std::optional<Failure> call;  // until it is reviewed
     };
 
     services::ProbeOutcome check_server(HostId host, const std::string& address) const;
+    bool is_explained_by_illness(const Failure& call) const;
     void renew(std::size_t server);
     void connect(HostId host);
     void serve(HostId host, router::StreamEnd& end);

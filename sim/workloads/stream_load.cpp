@@ -217,17 +217,17 @@ void StreamLoad::review() {
         if (const std::string wrong = programs_.wrong_with_bytes(reviewed_); !wrong.empty()) {
             stage_.judge.fail_unless_corrupted(std::string(what).append(": ").append(wrong));
         }
-        if (const std::optional<base::Error> why = programs_.unexplained_break(reviewed_)) {
-            stage_.judge.on_failure({.what = what,
-                                     .error = *why,
-                                     .client = Failure::Client::stream,
-                                     .sent = pair.sent,
-                                     .ended = ended,
-                                     .caller = pair.from,
-                                     .receiver = pair.to,
-                                     .instances = {{.host = pair.to}},
-                                     .began = pair.began});
-        }
+        const std::optional<base::Error> why = programs_.unexplained_break(reviewed_);
+        const Failure call{.what = what,
+                           .error = why.value_or(base::Error{}),
+                           .client = Failure::Client::stream,
+                           .sent = pair.sent,
+                           .ended = ended,
+                           .caller = pair.from,
+                           .receiver = pair.to,
+                           .instances = {{.host = pair.to}},
+                           .began = pair.began};
+        why ? stage_.judge.on_failure(call) : stage_.judge.on_success(call);
     }
 }
 

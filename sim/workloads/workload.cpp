@@ -57,16 +57,17 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
         note_served(service, entry.from, provider);
     }
     const bool is_refused = entry.refused + entry.answers_refused > 0;
-    if (!is_refused && (wants_answer ? entry.answered : entry.delivered) > 0) {
-        return;
-    }
-    failure.what = "envelope " + std::to_string(number) + " to " + entry.destination;
+    const bool has_succeeded = !is_refused && (wants_answer ? entry.answered : entry.delivered) > 0;
     failure.error = entry.refusal;
     failure.sent = entry.at;
-    failure.ended = is_refused ? entry.last_news : world.now();
+    failure.ended = is_refused || has_succeeded ? entry.last_news : world.now();
     failure.caller = failure.receiver = entry.from;
     failure.needs_every_instance = entry.everywhere;
     failure.began = entry.delivered > 0 ? entry.at : base::never;
+    if (has_succeeded) {
+        return judge.on_success(std::move(failure));
+    }
+    failure.what = "envelope " + std::to_string(number) + " to " + entry.destination;
     judge.on_failure(failure);
 }
 

@@ -18,6 +18,9 @@ void World::transmit(ConnectionId id, std::uint8_t to, base::Bytes bytes) {
     if (connection.broken || bytes.empty()) {
         return;
     }
+    if (connection.link && bytes.size() >= packet_bytes) {
+        host(connection.ends[to].host).bulk_bytes_in += bytes.size();
+    }
     const std::size_t bandwidth =
         connection.link ? topology_.links[*connection.link].bandwidth : std::size_t{0};
     if (bandwidth == 0) {
@@ -64,7 +67,10 @@ void World::send_segment(ConnectionId id, std::uint8_t to, base::Bytes bytes) {
                 base::Duration(random_.below(static_cast<std::uint64_t>(link.jitter.count())));
         }
         if (link.bandwidth > 0) {
-            base::Instant& free_at = bottlenecks_[{*connection.link, connection.ends[to].host}];
+            const HostId receiver = connection.ends[to].host;
+            base::Instant& free_at = !link.line_of
+                                         ? bottlenecks_[{*connection.link, receiver}]
+                                         : lines_[{*link.line_of, link.line_of == receiver}];
             free_at = std::max(free_at, now_) +
                       base::Duration(bytes.size() * 1'000'000'000 / link.bandwidth);
             way.free_at = free_at;
@@ -99,6 +105,16 @@ base::TcpStatistics World::tcp_statistics(HostId id, TerminalId terminal) const 
         tcp.silence = now_ - host(id).router->connections().find(terminal)->terminal.last_heard();
     }
     return tcp;
+}
+
+bool World::carries(HostId id, TerminalId terminal) const {
+    const std::optional<HostId> other = connected_to(id, terminal);
+    if (!other || !is_responsive(id) || !is_responsive(*other)) {
+        return false;
+    }
+    const Connection& connection = *connections_[host(id).connections.at(terminal)];
+    return !connection.broken && !connection.forgotten && !stalled(connection, 0) &&
+           !stalled(connection, 1) && !(connection.link && states_[*connection.link].has_mtu_hole);
 }
 
 }  // namespace jetway::sim

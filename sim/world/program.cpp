@@ -16,6 +16,10 @@ detail::Time time_of(base::Instant instant) {
 // The simulator's checks must not depend on a caller that gives up.
 constexpr Duration call_timeout = std::chrono::hours(3);
 
+Headers padding_of(std::size_t bytes) {
+    return bytes > 0 ? Headers{{"padding", std::string(bytes, 'x')}} : Headers{};
+}
+
 detail::Call call_of(detail::Call::Kind kind, const Program::Request& request) {
     detail::Call call;
     call.kind = kind;
@@ -33,11 +37,7 @@ detail::Call call_of(detail::Call::Kind kind, const Program::Request& request) {
         detail::Packer(call.rest).text("stream").text(request.ticket);
         ++call.fields;
     }
-    Headers headers;
-    if (request.padding > 0) {
-        headers["padding"] = std::string(request.padding, 'x');
-    }
-    detail::pack_fields(call, headers, nullptr, request.number);
+    detail::pack_fields(call, padding_of(request.padding), nullptr, request.number);
     return call;
 }
 
@@ -241,7 +241,13 @@ void Program::begin_jobs() {
             }
             detail::Call call;
             const JetwayError cancelled("cancelled", "nobody has asked for that");
-            detail::pack_fields(call, {}, cancelled_.erase(id) > 0 ? &cancelled : nullptr,
+            const JetwayError failed("failed", "the worker is broken");
+            const Reply reply =
+                events_.reply_to && !job.is_answer ? events_.reply_to(job.number) : Reply{};
+            detail::pack_fields(call, padding_of(reply.padding),
+                                cancelled_.erase(id) > 0 ? &cancelled
+                                : reply.fails            ? &failed
+                                                         : nullptr,
                                 job.number);
             core_->services.answer(id, std::move(call), time_of(world_.now()));
             turn();

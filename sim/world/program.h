@@ -32,6 +32,10 @@ public:
         std::string ticket{};
         std::size_t padding = 0;  // bytes
     };
+    struct Reply {
+        bool fails = false;  // with the code `failed`
+        std::size_t padding = 0;
+    };
     struct Events {
         std::function<base::Duration(const Job&)> on_job{};  // returns how long the job takes
         std::function<void(std::uint64_t number)> on_finished{};
@@ -42,6 +46,7 @@ public:
             on_refused{};
         // The library hides a second outcome of a request to the pool.
         std::function<void()> on_second_outcome{};
+        std::function<Reply(std::uint64_t number)> reply_to{};
     };
 
     // It connects at once. `world` must outlive it, and it must outlive the world's run.

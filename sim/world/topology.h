@@ -30,6 +30,7 @@ struct Machine {
     std::optional<envelope::AccessRules> access{};  // if it has other rules than the rest
     Nat nat = Nat::drops;                           // of its site
     bool relays = true;
+    bool is_ephemeral = false;
 };
 
 // A network link between two machines. Each side can have its own cost for it.
@@ -47,6 +48,8 @@ struct Link {
     // With a bandwidth: how much of the link's time a sender may fill ahead, as TCP fills a buffer.
     base::Duration queue = std::chrono::milliseconds(2);
     std::uint32_t loss_per_mille = 0;  // TCP retransmits a lost segment, and all behind it waits
+    // All links with the same machine here share the bandwidth, which is that of its line.
+    std::optional<MachineId> line_of{};
 
     MachineId other(MachineId machine) const { return machine == a ? b : a; }
 };

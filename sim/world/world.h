@@ -87,6 +87,7 @@ struct Host {
     std::uint32_t life = 0;                  // counts the starts
     bool is_off = false;                     // it has no power, so it doesn't even refuse a dial
     bool is_gone = false;                    // it never comes back
+    bool is_revoked = false;
     base::Instant paused_until{};            // the machine does nothing until then
     base::Duration cpu_wait_max{};           // after a turn, it waits up to so long for a CPU
     bool yields_cpu = false;                 // that wait is about to begin
@@ -103,6 +104,7 @@ struct Host {
     std::optional<services::Decisions> decisions;
     std::vector<envelope::Revocation> revocations;
     router::OwnAddresses offered;  // for direct links
+    std::uint64_t bulk_bytes_in = 0;  // over links, in writes that are too long for control frames
 
     // How a connection with this machine looks at the other end.
     router::Arrival arrival(router::Entry by) const {
@@ -253,6 +255,13 @@ public:
     std::optional<HostId> connected_to(HostId host, TerminalId terminal) const;
     // True if the router runs and isn't paused.
     bool runs(HostId id) const { return host(id).router && host(id).paused_until <= now_; }
+    // The same, and it neither stops nor waits for a CPU.
+    bool is_responsive(HostId id) const {
+        return runs(id) && host(id).cpu_wait_max == base::Duration{} &&
+               !host(id).router->is_stopping();
+    }
+    // True if no fault affects this connection, or the routers at its ends.
+    bool carries(HostId host, TerminalId terminal) const;
 
     std::uint64_t events() const { return events_; }
     // A hash of all events so far: the same for the same history.
@@ -335,6 +344,8 @@ private:
     std::vector<LinkState> states_;
     // For a link and the host that receives: when all that is in its queue has left.
     std::map<std::pair<std::size_t, HostId>, base::Instant> bottlenecks_;
+    std::map<std::pair<HostId, bool>, base::Instant>
+        lines_;  // the same by Link::line_of; true is inwards
     std::vector<std::unique_ptr<Connection>> connections_;  // null if both ends have closed
     std::vector<std::vector<ConnectionId>> by_link_;        // open connections over each link
     std::priority_queue<Event> queue_;

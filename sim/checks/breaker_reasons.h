@@ -1,0 +1,44 @@
+// BreakerReasons: says from the other calls to a service whether its breaker had a reason to refuse one.
+#pragma once
+
+#include <algorithm>
+#include <vector>
+
+#include "sim/world/service.h"
+
+namespace jetway::sim {
+
+class BreakerReasons {
+public:
+    // A request counts until its answer. It is a failure if that takes `timeout`, or is an error.
+    void add(const Ledger::Entry& call, base::Duration timeout) {
+        const bool is_refused = call.refused > 0;
+        if (is_refused && call.last_news - call.at <= 4 * local_latency) {
+            return;  // it has not left its router
+        }
+        const base::Instant end = is_refused ? call.last_news : call.answered_at;
+        if (is_refused || end - call.at >= timeout) {
+            first_failure_ = std::min(first_failure_, call.at);
+        }
+        insert(begins_, call.at);
+        insert(ends_, end);
+    }
+
+    // The simulator's policies allow three requests at a time.
+    bool explains(const Ledger::Entry& call) const {
+        const auto begun = std::ranges::upper_bound(begins_, call.last_news) - begins_.begin();
+        const auto ended = std::ranges::lower_bound(ends_, call.at) - ends_.begin();
+        return first_failure_ < call.at || begun - ended >= 3;
+    }
+
+private:
+    static void insert(std::vector<base::Instant>& sorted, base::Instant time) {
+        sorted.insert(std::ranges::upper_bound(sorted, time), time);
+    }
+
+    std::vector<base::Instant> begins_;
+    std::vector<base::Instant> ends_;
+    base::Instant first_failure_ = base::never;
+};
+
+}  // namespace jetway::sim

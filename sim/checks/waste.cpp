@@ -1,0 +1,131 @@
+#include "sim/checks/waste.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "envelope/json.h"
+
+namespace jetway::sim {
+
+namespace {
+
+constexpr base::Duration waste_time_max = std::chrono::seconds(10);
+constexpr std::uint64_t control_bytes_max = 50'000;
+constexpr std::uint64_t crossings_max = 20;
+
+struct ShownPool {
+    std::size_t waiting = 0;
+    std::size_t busy = 0;
+};
+
+ShownPool ask_for_pool(World& world, HostId host) {
+    router::Arrival itself;
+    itself.in_process = true;
+    const base::Result<base::Bytes> answer = world.host(host).router->ask(
+        {.name = "pools", .texts = {{"service", service_name::pool}}, .flags = {}, .numbers = {}},
+        itself, world.now());
+    world.turn(host);
+    const envelope::Json pools = envelope::to_json(*answer)->at("pools");
+    return pools.empty() ? ShownPool{} : ShownPool{pools[0].at("waiting"), pools[0].at("busy")};
+}
+
+}  // namespace
+
+bool WasteWatch::is_calm_since(base::Instant since) const {
+    return !stage_.timeline.is_starting(stage_.world.now()) &&
+           stage_.timeline.during(since, stage_.world.now()).empty();
+}
+
+// The hub only relays.
+std::uint64_t WasteWatch::arrived_bytes() const {
+    std::uint64_t bytes = 0;
+    for (HostId host = 1; host < stage_.world.hosts(); ++host) {
+        bytes += stage_.world.host(host).bulk_bytes_in;
+    }
+    return bytes - earlier_bytes_;
+}
+
+std::size_t WasteWatch::jobs_on_their_way(HostId worker) const {
+    const auto& arrived = stage_.world.host(worker).router->calls().jobs().attempts().all();
+    std::size_t count = 0;
+    for (HostId host = 0; host < stage_.world.hosts(); ++host) {
+        if (!stage_.world.runs(host)) {
+            continue;
+        }
+        for (const auto& [id, sent] :
+             stage_.world.host(host).router->calls().jobs().owned().attempts()) {
+            const auto there = arrived.find(id);
+            const bool has_begun =
+                there != arrived.end() && there->second.state != router::JobNote::Verb::queued;
+            count += sent.machine == stage_.name(worker) &&
+                             sent.request.service == service_name::pool && !has_begun
+                         ? 1U
+                         : 0U;
+        }
+    }
+    return count;
+}
+
+void WasteWatch::note(bool is_wrong, Exemption known_fault, const std::string& what) {
+    const base::Instant now = stage_.world.now();
+    if (!is_wrong) {
+        wrong_since_.erase(what);
+    } else if (now - wrong_since_.try_emplace(what, now).first->second >= waste_time_max) {
+        stage_.judge.fail_unless(known_fault, "at " + seconds_text(now) + ", " + what);
+    }
+}
+
+void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t waiting) {
+    World& world = stage_.world;
+    moved_at_ =
+        std::exchange(seen_bytes_, arrived_bytes()) != arrived_bytes() ? world.now() : moved_at_;
+    const bool has_jobs = waiting > 0 || std::ranges::any_of(workers, [](const auto& one) {
+                              return one.second.jobs > 0;
+                          });
+    if (!has_jobs || !is_calm_since(reviewed_at_)) {
+        return wrong_since_.clear();
+    }
+    std::map<HostId, ShownPool> shown;
+    std::size_t queued = 0;
+    for (HostId host = 0; host < world.hosts(); ++host) {
+        shown[host] = world.runs(host) ? ask_for_pool(world, host) : ShownPool{};
+        queued += shown[host].waiting;
+    }
+    std::size_t sent = 0;
+    for (const auto& [host, here] : workers) {
+        const std::string& name = stage_.name(host);
+        const std::size_t coming = jobs_on_their_way(host);
+        const bool has_room = world.host(host).router->calls().jobs().answers().has_room_for(
+            stage_.name(static_cast<HostId>(world.hosts() - 1)));
+        sent += coming;
+        note(here.jobs + coming > here.slots, Exemption::slot_booked_twice,
+             name + " is given more jobs than it has slots");
+        note(here.jobs + coming < here.slots && queued > 0 && has_room,
+             Exemption::slot_booked_twice, "a slot of " + name + " is idle while jobs wait");
+        note(shown[host].busy != here.jobs, Exemption::wrong_figures,
+             "`pools` miscounts the jobs of " + name);
+    }
+    note(queued + sent != waiting, Exemption::wrong_figures, "`pools` miscounts the waiting jobs");
+}
+
+bool WasteWatch::has_progress() const {
+    return stage_.world.now() - moved_at_ <= 2 * interval &&
+           seen_bytes_ < crossings_max * expected_bytes_;
+}
+
+void WasteWatch::review() {
+    const std::uint64_t bytes = arrived_bytes();
+    if (stage_.plan.has_thin_lines && !stage_.plan.has(Work::streamed_calls) &&
+        is_calm_since(reviewed_at_) &&
+        bytes > expected_bytes_ + expected_bytes_ / 10 + control_bytes_max) {
+        stage_.judge.fail_unless(Exemption::sent_twice, "the lines have carried " +
+                                                            std::to_string(bytes) +
+                                                            " bytes for jobs and answers of " +
+                                                            std::to_string(expected_bytes_));
+    }
+    earlier_bytes_ += bytes;
+    expected_bytes_ = seen_bytes_ = 0;
+    reviewed_at_ = stage_.world.now();
+}
+
+}  // namespace jetway::sim
