@@ -13,7 +13,10 @@ namespace jetway::base {
 
 namespace cause {
 inline constexpr const char* access_rule = "access-rule";
+inline constexpr const char* given_up = "given-up";
 inline constexpr const char* hang_up = "hang-up";
+
+inline constexpr const char* no_hello = "no-hello";
 inline constexpr const char* own_certificate_refused = "own-certificate-refused";
 inline constexpr const char* revoked = "revoked";
 inline constexpr const char* storage = "storage";

@@ -145,7 +145,7 @@ int fail_to_connect(const transport::Target& router, const RouterOptions& option
         return code;
     }
     if (router.endpoint.kind == io::Endpoint::Kind::unix_socket &&
-        (error.code == "timeout" || error.detail.find("sends no HELLO") != std::string::npos)) {
+        (error.code == "timeout" || error.cause.code == base::cause::no_hello)) {
         complain("no router at " + router.text() +
                  " answers, although the socket is open: its router is paused, overloaded, or "
                  "can't start. With the package, `systemctl status jetway` shows its state");

@@ -287,6 +287,9 @@ ErrorFields read_error(base::ByteView raw) {
         if (!cursor.read_text(key)) {
             break;
         }
+        if (key == "begun" && cursor.read_boolean(error.has_begun)) {
+            continue;
+        }
         if (!cursor.read_text(value)) {
             if (!cursor.skip()) {
                 break;
@@ -301,6 +304,8 @@ ErrorFields read_error(base::ByteView raw) {
             error.at = value;
         } else if (key == "destination") {
             error.destination = value;
+        } else if (key == base::Cause::code_key) {
+            error.cause = value;
         }
     }
     return error;

@@ -59,6 +59,9 @@ struct ErrorFields {
     std::string message;
     std::string at;           // the machine that refused
     std::string destination;  // where the lost envelope was going
+    // Only clients set these two.
+    bool has_begun = false;  // the handler had begun
+    std::string cause{};     // see base/cause.h
 };
 
 // The fields of a new envelope. Empty ones are left out. Each ByteView is one raw msgpack value.

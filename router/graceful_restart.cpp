@@ -138,7 +138,7 @@ void GracefulRestart::report_unread(std::vector<base::Report>& reports) const {
 }
 
 std::vector<std::string> GracefulRestart::expected_names(base::Instant now) const {
-    Returning expected = returning_;
+    Returning expected = of_.returning;
     for (const auto& [name, instances] : of_.services.attachments().instances()) {
         expected.note(name, now);
         if (of_.services.drains().of(name) == nullptr) {
@@ -190,7 +190,7 @@ Handover GracefulRestart::take_handover(base::Instant now) {
 
 void GracefulRestart::expect(const std::vector<std::string>& names, base::Instant now) {
     for (const std::string& name : names) {
-        returning_.note(name, now);
+        of_.returning.note(name, now);
     }
 }
 
@@ -199,19 +199,20 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
         return;
     }
     const base::Duration shift = now - age - handover.made_at;
-    if (age < Returning::patience) {  // or else the workers report their jobs
+    if (age < Availability::restart_timeout) {  // or else the workers report their jobs
         of_.calls.pools().running().restore(handover.jobs, shift, now);
     }
     if (age < JobPeers::absence_max) {
         of_.calls.jobs().restore(std::move(handover.kept_jobs), shift, now);
     }
     const base::Duration job_watch_time =
-        std::max(Returning::patience, of_.options.terminal.dead_after);
+        std::max(Availability::restart_timeout, of_.options.terminal.dead_after);
     if (age < job_watch_time) {
         of_.gossip.set_continues(handover.incarnation, now);
     }
     for (const LeftEnvelope& envelope : handover.envelopes) {
-        const base::Duration watch_time = envelope.job != 0 ? job_watch_time : Returning::patience;
+        const base::Duration watch_time =
+            envelope.job != 0 ? job_watch_time : Availability::restart_timeout;
         if (age < (envelope.is_watched ? watch_time : std::chrono::hours(1))) {
             of_.forwarder.restore(envelope, now);
         }
@@ -221,22 +222,24 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     }
     sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
     of_.forwarder.protected_calls().restore(handover.protected_calls);
-    if (age >= Returning::patience) {  // clients and older routers have given up their calls
+    if (age >=
+        Availability::restart_timeout) {  // clients and older routers have given up their calls
         return;
     }
     for (const ClientSession& client : handover.clients) {
-        returning_.note(std::string(envelope::client_prefix) + std::to_string(client.number), now);
+        of_.returning.note(std::string(envelope::client_prefix) + std::to_string(client.number),
+                           now);
         for (const std::string& service : client.attached) {
-            returning_.note_instance(service, client.number, now);
+            of_.returning.note_instance(service, client.number, now);
         }
     }
     for (const PoolJob& job : handover.jobs) {
         if (!job.far_end.empty()) {
-            returning_.note("@" + job.far_end, now);
+            of_.returning.note("@" + job.far_end, now);
         }
     }
     for (const std::string& pool : handover.awaited_pools) {
-        of_.services.await_worker(pool, Returning::worker_timeout, now);
+        of_.services.await_worker(pool, Availability::worker_timeout, now);
     }
 }
 

@@ -3,7 +3,7 @@
 //
 //   it stops             begin_stop() ──► hand_over_clients() ──► take_handover()
 //   it is the next one   expect(), take_over() ──► its clients continue their sessions()
-//   another one stops    returning() says which destinations envelopes wait for
+//   another one stops    Availability says which destinations envelopes wait for
 //
 // Promises: an envelope that is handed over goes either back to its sender or to the next router,
 // and is neither delivered nor refused here. What is too old at the next router is left out.
@@ -34,6 +34,7 @@ public:
         const RouteTable& table;
         Forwarder& forwarder;
         Calls& calls;
+        Returning& returning;
     };
     explicit GracefulRestart(Parts parts) : of_(parts) {}
 
@@ -62,15 +63,14 @@ public:
     void take_over(Handover handover, base::Duration age, base::Instant now);
 
     ClientSessions& sessions() { return sessions_; }
-    Returning& returning() { return returning_; }
-    const Returning& returning() const { return returning_; }
+    const Returning& returning() const { return of_.returning; }
 
 private:
     bool hand_back(base::Instant now);
     void keep_left_behind(base::Instant now);
 
     Parts of_;
-    Returning returning_;
+
     ClientSessions sessions_;
     std::vector<LeftEnvelope> left_behind_;  // for the handover
     base::Instant stopping_since_ = base::never;

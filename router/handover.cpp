@@ -69,8 +69,19 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptAnswer, tag, service, is_pro
                                                 may_have_arrived, has_known_receiver, body, flags,
                                                 hops, is_released)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempts::Unmatched, request, service, id, since)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempts::Stored, attempts, seen, orphans,
-                                                strays)
+
+void to_json(nlohmann::json& to, const JobAttempts::Stored& stored) {
+    to = {{"attempts", stored.attempts},
+          {"seen", stored.seen},
+          {"orphans", stored.unclaimed},
+          {"strays", stored.late_answers}};
+}
+
+void from_json(const nlohmann::json& from, JobAttempts::Stored& stored) {
+    stored = {from.value("attempts", stored.attempts), from.value("seen", stored.seen),
+              from.value("orphans", stored.unclaimed), from.value("strays", stored.late_answers)};
+}
+
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, attempts, answers,
                                                 concluded)
 
@@ -81,7 +92,7 @@ std::string write_handover(const Handover& handover) {
     all["kept_jobs"] = handover.kept_jobs;
     for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
         all["jobs"][i]["attempt"] = handover.jobs[i].attempt;
-        all["jobs"][i]["is_orphan"] = handover.jobs[i].is_orphan;
+        all["jobs"][i]["is_orphan"] = handover.jobs[i].is_unclaimed;
         all["jobs"][i]["job_id"] = handover.jobs[i].job_id;
     }
     for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
@@ -102,7 +113,7 @@ std::optional<Handover> read_handover(const std::string& bytes) {
         handover.kept_jobs = all.value("kept_jobs", KeptJobs());
         for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
             handover.jobs[i].attempt = all.at("jobs").at(i).value("attempt", JobId{0});
-            handover.jobs[i].is_orphan = all.at("jobs").at(i).value("is_orphan", false);
+            handover.jobs[i].is_unclaimed = all.at("jobs").at(i).value("is_orphan", false);
             handover.jobs[i].job_id = all.at("jobs").at(i).value("job_id", JobId{0});
         }
         for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {

@@ -41,7 +41,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
       now_(now),
       connections_(options_.numbering),
       gossip_(options_.gossip, options_.machine, options_.incarnation),
-      restart_({options_, connections_, services_, gossip_, table_, forwarder_, calls_}),
+      restart_({options_, connections_, services_, gossip_, table_, forwarder_, calls_,
+                availability_.returning()}),
       limits_(options_, connections_, feed_.reports(),
               [this](Connection& connection, const std::string& why) {
                   close(connection, "overloaded", why);
@@ -49,18 +50,18 @@ Router::Router(Options options, base::Random random, base::Instant now,
       peering_({options_, connections_, limits_, traffic_, feed_.reports()}, random, *this),
       tunnels_({options_, connections_, limits_, traffic_, feed_.reports()}, peering_.neighbours(),
                std::bind_front(&Router::close, this),
-               std::bind_front(&Router::on_tunnel_down, this), restart_.returning()),
+               std::bind_front(&Router::on_tunnel_down, this), availability_),
       records_({options_, connections_, limits_, traffic_, feed_.reports()}, peering_, gossip_,
                services_),
       table_(options_.machine),
       paths_(peering_.neighbours(), table_, gossip_, &tunnels_),
       forwarder_(options_, connections_, peering_.neighbours(), table_, paths_, calls_,
-                 restart_.returning(), services_.attachments(),
+                 availability_, services_.attachments(),
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
                      has_news_ = true;
                      return requests_.on_envelope(request, transit, now_);
                  }),
-      calls_(options_, connections_, forwarder_.destinations(), restart_.returning(),
+      calls_(options_, connections_, forwarder_.destinations(), availability_,
              forwarder_.counters(), forwarder_, now),
       clients_({options_, now_, connections_, services_, forwarder_, calls_, restart_,
                 std::bind_front(&Router::close, this), [this] { refresh(); },
@@ -69,7 +70,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       stream_transport_(options_, gossip_, paths_, streams_, tunnels_, now_,
                         base::Random(base::Random(random).next())),
       stream_ends_({options_, now_, services_, streams_, forwarder_, calls_, stream_transport_,
-                    limits_, feed_.reports(), restart_.returning().machines()}),
+                    limits_, feed_.reports(), availability_.machines()}),
       direct_paths_({{options_, connections_, limits_, traffic_, feed_.reports()},
                      peering_,
                      gossip_,
@@ -280,7 +281,9 @@ void Router::on_ended(Connection& connection) {
 void Router::on_hello(TerminalId from, envelope::Hello hello) {
     has_news_ = true;
     Connection& connection = *connections_.find(from);
-    if (peering_.stopped()) {
+    const bool is_late_client = is_stopping() && hello.role == envelope::Role::service &&
+                                connection.arrival.by == Entry::network_listener;
+    if (is_late_client || (peering_.stopped() && !peering_.is_resumed_by(connection, hello))) {
         close(connection, "shutdown", "this router is shutting down");
     } else if (records_.refuse_if_revoked(connection, now_)) {
         return;
@@ -363,8 +366,8 @@ void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_
     records_.exchange().on_link_down(neighbour.id);
     record({by_deployment ? Event::reconfigure : Event::link_down, neighbour.machine, code});
     // On slow links, a router ends seconds after it has withdrawn its route.
-    if (code == "shutdown" && restart_.returning().after_restart(neighbour.machine) > now_) {
-        restart_.returning().renew_all(now_);
+    if (code == "shutdown" && availability_.is_restarting(neighbour.machine, now_)) {
+        availability_.returning().renew_all(now_);
         refresh();
         forwarder_.on_table_changed(now_);
     }
@@ -406,7 +409,7 @@ bool Router::is_name_held(const envelope::Hello& hello) const {
                    hello.incarnation &&
                !gossip::is_suspect(known->routes.front().cost);
     }
-    return restart_.returning().after_restart(hello.machine_id) > now_;
+    return availability_.is_restarting(hello.machine_id, now_);
 }
 
 // --- Frames
@@ -548,19 +551,13 @@ void Router::record(const Cause& cause) {
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view =
             gossip_.find(machine, gossip::RouteOrder::selected_first);
-        if (machine != options_.machine) {
-            restart_.returning().machines().on_changed(machine, view, now_);
-        }
-        const MachineEntry* before = table_.machine(machine);
-        const bool stops = (view && view->selected != nullptr && view->catalog != nullptr &&
-                            view->catalog->stopping) ||
-                           (before != nullptr && before->reachable() && before->stopping);
-        if (stops && !peering_.stopped() &&
-            !restart_.returning().machines().is_ephemeral(machine)) {
-            restart_.returning().on_stop_heard(
-                now_,
-                longest_round_trip(neighbours(), records_.keeps_members() ? before : nullptr));
-        }
+        availability_.on_machine_changed(
+            machine, view,
+            [&] {
+                return longest_round_trip(
+                    neighbours(), records_.keeps_members() ? table_.machine(machine) : nullptr);
+            },
+            now_);
         if (options_.history == 0) {
             continue;
         }
@@ -576,9 +573,9 @@ void Router::record(const Cause& cause) {
 
 void Router::forget_machines() {
     refresh();
-    Reachability& machines = restart_.returning().machines();
+    Reachability& machines = availability_.machines();
     const auto loss_timeout = [&](const std::string& service) {
-        return loss_timeout_of(pool_policy(table_, machines, service), options_);
+        return availability_.loss_timeout(pool_policy(table_, machines, service));
     };
     for (const std::string& machine : machines.sweep(loss_timeout, now_)) {
         traffic_.forget(machine);
@@ -599,9 +596,9 @@ void Router::refresh() {
         return;
     }
     has_news_ = true;
-    restart_.returning().note_changes(table_, gossip_, now_);
+    availability_.returning().note_changes(table_, gossip_, now_);
     const std::uint64_t domains = table_.domains_version();
-    table_.update(gossip_, services_, &restart_.returning().machines(), now_);
+    table_.update(gossip_, services_, &availability_, now_);
     stream_ends_.on_table_changed();
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarder_.on_table_changed(now_);
@@ -651,7 +648,7 @@ void Router::on_deadline(base::Instant now) {
     if (forwarder_.waiting() > 0 || !calls_.pools().empty()) {
         refresh();
     }
-    if (restart_.returning().machines().next_sweep() <= now) {
+    if (availability_.machines().next_sweep() <= now) {
         forget_machines();
     }
     if (table_.next_expiry() <= now) {
@@ -692,7 +689,7 @@ base::Instant Router::next_deadline() const {
         {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
          forwarder_.next_deadline(), calls_.next_deadline(), services_.next_drain_check(),
          services_.next_awaited_review(), services_.next_probe(), feed_.next_deadline(),
-         restart_.returning().machines().next_sweep(), forwarder_.refusal_log().next_report(),
+         availability_.machines().next_sweep(), forwarder_.refusal_log().next_report(),
          requests_.next_deadline(), tunnels_.next_deadline(), tunnels_.next_review(),
          stream_ends_.next_deadline(), direct_paths_.next_deadline(), table_.next_expiry(),
          records_.roles().next_deadline(), records_.next_deadline()});
@@ -726,7 +723,7 @@ void Router::end_turn(base::Instant now) {
     apply_roles();
     announce_services();
     for (const std::string& machine : records_.take_revoked()) {
-        restart_.returning().machines().on_revoked(machine, now);
+        availability_.machines().on_revoked(machine, now);
         table_.review_expected();
         stream_transport_.cut_off(machine, {"forbidden", machine + " is revoked"});
     }
@@ -763,7 +760,8 @@ void Router::end_turn(base::Instant now) {
         return peering_.neighbours().find(link)->kept_bytes() > 0;
     });
     if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || may_reroute ||
-        peering_.neighbours().has_tunnels() || restart_.returning().needs_update(gossip_, now) ||
+        peering_.neighbours().has_tunnels() ||
+        availability_.returning().needs_update(gossip_, now) ||
         table_.backlog(services_) > most_changes) {
         refresh();
     }
@@ -874,7 +872,7 @@ void Router::reconfigure(Options options, base::Instant now) {
 void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {
     begin_call(now);
     options_.links = std::move(links);
-    restart_.returning().on_links_chosen();
+    availability_.returning().on_links_chosen();
     peering_.reconfigure(now);
     record({Event::reconfigure, {}, {}});
 }

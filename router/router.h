@@ -218,6 +218,7 @@ public:
     // Shutdown, before the first step: asks clients to hold what they would send, and other machines
     // to go to other instances, or to wait. The services here go on, so that answers can pass.
     void announce_stop(base::Instant now);
+    const Availability& availability() const { return availability_; }
     bool is_stopping() const { return restart_.is_stopping(); }
     // True if no client waits for an answer, or has sent or received an envelope for so long.
     bool is_quiet(base::Duration quiet, base::Instant now) const;
@@ -415,6 +416,7 @@ private:
     ConnectionTable connections_;
     services::LocalServices services_;
     gossip::Gossip gossip_;
+    Availability availability_{options_, table_};
     GracefulRestart restart_;
     Traffic traffic_;
     EventFeed feed_;

@@ -50,14 +50,14 @@ void Router::record_services() {
             client->unhealthy = !services_.attachments().healthy(change.client);
         }
         if (change.cause == services::ServiceChange::Cause::attach && client != nullptr) {
-            restart_.returning().forget_instance(change.service, client->client_number);
+            availability_.returning().forget_instance(change.service, client->client_number);
             calls_.pools().running().on_attached(*client, change.service, now_);
         }
         const bool has_left = (change.cause == services::ServiceChange::Cause::detach ||
                                change.cause == services::ServiceChange::Cause::drain) &&
                               (!change.state || change.state->up == 0);
         if (has_left && is_pool(change.service)) {
-            services_.await_worker(change.service, Returning::worker_timeout, now_);
+            services_.await_worker(change.service, Availability::worker_timeout, now_);
         }
         history_.note_service(options_.machine, change.service, change.state,
                               {event_of(change.cause), client != nullptr ? client->client : "", {}},
@@ -82,7 +82,7 @@ void Router::review_awaited_workers() {
         }
     });
     services_.review_awaited([&busy](const std::string& name) { return busy.contains(name); },
-                             Returning::worker_timeout, now_);
+                             Availability::worker_timeout, now_);
 }
 
 void Router::pool_turn() {
@@ -253,7 +253,7 @@ void Router::restore(const services::Decisions& decisions, base::Instant now) {
 base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
     refresh();
     const auto changed =
-        change_services(services_, request, table_, restart_.returning().machines(), now_);
+        change_services(services_, request, table_, availability_.machines(), now_);
     if (!changed) {
         return changed.error();
     }
@@ -264,7 +264,7 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
         {.machine = options_.machine,
          .services = services_,
          .table = table_,
-         .machines = restart_.returning().machines(),
+         .machines = availability_.machines(),
          .gossip = gossip_,
          .activity = std::bind_front(&LocalClients::activity_of, &clients_),
          .now = now_,
@@ -283,7 +283,7 @@ base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, 
     begin_call(now);
     refresh();
     if (auto done = change_all_services(services_, requests, options_.control, who, table_,
-                                        restart_.returning().machines(), now);
+                                        availability_.machines(), now);
         !done) {
         return done;
     }

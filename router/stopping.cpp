@@ -31,7 +31,7 @@ void Router::begin_shutdown(base::Instant now) {
     begin_call(now);
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
-    restart_.returning() = {};
+    availability_.stop();
     calls_.pools().stop(now);
     forwarder_.on_table_changed(now);
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged

@@ -332,6 +332,7 @@ void Terminal::forgive_silence(base::Instant now) {
 void Terminal::resume(LinkSession& session, std::uint64_t count, base::Instant now) {
     const std::size_t before = output_.size();
     session.resume(count, output_);
+    alone_ = output_.size();  // control frames must find room behind these frames
     counters_.bytes_out += output_.size() - before;
     pieces_until_ = counters_.bytes_out;
     liveness_.on_sent(now);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <random>
+#include <set>
 #include <thread>
 
 #include "base/backoff.h"
@@ -302,8 +303,10 @@ int fail_as_agent(const AgentMember& member, const base::Error& error) {
                  member.folder.path());
         return agent_exit_revoked;
     }
-    const bool has_relative_path = error.detail.find("./") != std::string::npos ||
-                                   error.detail.find(" state") != std::string::npos;
+    // The paths in such errors are relative to the folder.
+    static const std::set<std::string> file_errors{"EACCES", "EDQUOT", "EEXIST",  "EIO",   "EISDIR",
+                                                   "ENOENT", "ENOSPC", "ENOTDIR", "EPERM", "EROFS"};
+    const bool has_relative_path = file_errors.contains(error.code);
     complain((has_relative_path ? "in " + member.folder.path() + ": " : "") + error.detail);
     return error.code.empty() ? exit_negative : exit_code_of(error.code);
 }

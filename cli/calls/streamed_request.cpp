@@ -101,7 +101,7 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
     fields.stream = dialler.ticket();
     const std::uint64_t id = client.ask(fields, deadline, [&](const auto& answer) {
         // With this error, another handler has got a copy of the request, and is joining.
-        if (!answer && !answer.error().detail.ends_with("the caller no longer waits")) {
+        if (!answer && answer.error().code != "cancelled") {
             refusal = answer.error();
         }
         return !refusal;

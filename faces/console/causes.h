@@ -1,6 +1,6 @@
 // Reads the cause of a failure (base/cause.h). Routers before 0.3.0 give only a sentence, and a new
 // router repeats such a sentence when an older peer refuses it. So a failure without a cause gets
-// one from its sentence here. No other code may match these sentences.
+// one from its sentence (base/released_sentences.h).
 #pragma once
 
 #include "base/cause.h"

@@ -128,10 +128,10 @@ void Calls::on_offer_removed(const envelope::EnvelopeView& answer, std::string_v
 void Calls::on_forbidden_notice(const envelope::EnvelopeView& view, base::Instant now) {
     const envelope::ErrorFields error = envelope::read_error(view.error);
     const envelope::Address from = envelope::split_address(view.source);
-    if ((error.code == PoolNotice::want_code || error.code == PoolNotice::urge_code) &&
+    if ((error.code == SlotNotice::want_code || error.code == SlotNotice::urge_code) &&
         from.service == "router" && table().machine(from.machine) != nullptr &&
         PoolKey::parse(error.destination)) {
-        send_notice(PoolNotice{PoolNotice::grant_code, from.machine, error.destination, 0}, now);
+        send_notice(SlotNotice{SlotNotice::grant_code, from.machine, error.destination, 0}, now);
     }
 }
 
@@ -165,12 +165,12 @@ void Calls::on_deadline(base::Instant now) {
             const bool is_protected =
                 options_.access.protects(one.service) ||
                 options_.access.protects(envelope::split_address(one.answer_to).service);
-            send_notice(JobNotice{.code = answered_code,
-                                  .job = {.answer_to = std::move(one.answer_to),
-                                          .id = std::move(one.id),
-                                          .service = one.service,
-                                          .machine = one.sender,
-                                          .is_protected = is_protected}},
+            send_notice(RequestNotice{.code = answered_code,
+                                      .job = {.answer_to = std::move(one.answer_to),
+                                              .id = std::move(one.id),
+                                              .service = one.service,
+                                              .machine = one.sender,
+                                              .is_protected = is_protected}},
                         now);
         }
     }
@@ -228,18 +228,18 @@ bool Calls::take_for_pool(Transit& transit, const Destination& to, const Decisio
     // Its router doesn't know the rule, so its other jobs would come without a tunnel, too.
     if (transit.trust == Trust::link && options_.access.protects(name)) {
         if (has_grant) {
-            pools_.on_notice({PoolNotice::decline_code, sender, key.text(), 0}, now);
-            send_notice(PoolNotice{PoolNotice::grant_code, sender, key.text(), 0}, now);
+            pools_.on_notice({SlotNotice::decline_code, sender, key.text(), 0}, now);
+            send_notice(SlotNotice{SlotNotice::grant_code, sender, key.text(), 0}, now);
         }
         return false;
     }
     if (!has_grant && decision.outcome != Decision::Outcome::delivered &&
-        (is_bound_here ? !to.service->listed_here || returning_.until(to.address) > now
+        (is_bound_here ? !to.service->listed_here || availability_.awaits(to.address, now)
                        : !pools_.can_serve(key, now))) {
         const bool is_empty = to.service == nullptr && to.address.machine.empty();
         if (is_empty) {
             outlet_.refuse_job(transit, Refusal::no_instance,
-                               returning_.machines().explain_address(
+                               availability_.machines().explain_address(
                                    "the pool has no worker; the job has not started", name, now),
                                now);
         }
@@ -256,7 +256,7 @@ void Calls::send_error(envelope::EnvelopeFields fields, envelope::ErrorFields er
     outlet_.originate(fields, flags, now, is_protected);
 }
 
-void Calls::send_notice(const PoolNotice& notice, base::Instant now) {
+void Calls::send_notice(const SlotNotice& notice, base::Instant now) {
     const std::string router = envelope::make_address("router", notice.machine);
     base::Bytes jobs;
     envelope::Packer(jobs).number(notice.jobs);
@@ -266,7 +266,7 @@ void Calls::send_notice(const PoolNotice& notice, base::Instant now) {
     send_error(fields, {std::string(notice.code), {}, {}, std::string(notice.pool)}, false, now);
 }
 
-void Calls::send_notice(const JobNotice& notice, base::Instant now) {
+void Calls::send_notice(const RequestNotice& notice, base::Instant now) {
     const std::string router = envelope::make_address("router", notice.job.machine);
     base::Bytes data;
     envelope::Packer(data)
@@ -283,17 +283,17 @@ void Calls::send_notice(const JobNotice& notice, base::Instant now) {
                notice.is_duplicate ? envelope::flag::possible_duplicate : 0);
 }
 
-void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields& error,
-                            base::Instant now) {
+void Calls::take_request_notice(const Transit& transit, const envelope::ErrorFields& error,
+                                base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
     const std::string machine(envelope::split_address(view.source).machine);
-    JobNotice notice{.code = error.code,
-                     .job = {.id = {view.in_reply_to.begin(), view.in_reply_to.end()},
-                             .service = error.destination,
-                             .machine = machine,
-                             .far_end = machine,
-                             .is_protected = transit.is_protected},
-                     .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0};
+    RequestNotice notice{.code = error.code,
+                         .job = {.id = {view.in_reply_to.begin(), view.in_reply_to.end()},
+                                 .service = error.destination,
+                                 .machine = machine,
+                                 .far_end = machine,
+                                 .is_protected = transit.is_protected},
+                         .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0};
     envelope::Cursor data(view.data);
     std::uint32_t count = 0;
     if (!data.read_array(count) || count < 2 ||
@@ -315,7 +315,7 @@ void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields&
     }
     // Each notice can lead to an error in this router's name, which its clients believe.
     const PoolJob* known = pools_.running().jobs().find(notice.job.key());
-    const bool is_watch = notice.code == JobNotice::watch_code;
+    const bool is_watch = notice.code == RequestNotice::watch_code;
     if (known != nullptr && !is_watch
             ? known->machine != machine || (known->is_protected && !is_trusted)
             : (is_watch && notice.job.answer_to.starts_with(envelope::client_prefix)) ||
@@ -324,10 +324,10 @@ void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields&
     }
     if (is_watch) {
         notice.job.incarnation = notice.number;
-        pools_.running().watch(std::move(notice.job), now);
+        pools_.unowned().watch(std::move(notice.job), now);
     } else {
         send_job_error(notice.job, notice.is_duplicate ? Refusal::link_lost : Refusal::no_instance,
-                       notice.code == JobNotice::return_code
+                       notice.code == RequestNotice::return_code
                            ? "the workers of " + machine + " have ended before they took the job"
                            : "the instance at " + machine + " has left before it got the envelope",
                        now);
@@ -335,21 +335,21 @@ void Calls::take_job_notice(const Transit& transit, const envelope::ErrorFields&
 }
 
 void Calls::give_back(Transit& transit, base::Instant now) {
-    send_notice(
-        JobNotice::returning(JobNotice::envelope_return_code, transit, transit.view.destination),
-        now);
+    send_notice(RequestNotice::returning(RequestNotice::envelope_return_code, transit,
+                                         transit.view.destination),
+                now);
     transit.needs_no_error = true;
     outlet_.refuse_job(transit, Refusal::no_instance, {}, now);
 }
 
 // Returns false unless the notice returns an envelope whose copy is still here.
-bool Calls::take_back(const JobNotice& notice, bool is_from_tunnel, base::Instant now) {
-    if (notice.code == JobNotice::return_code && pools_.on_returned(notice, is_from_tunnel)) {
+bool Calls::take_back(const RequestNotice& notice, bool is_from_tunnel, base::Instant now) {
+    if (notice.code == RequestNotice::return_code && pools_.on_returned(notice, is_from_tunnel)) {
         ++counters_.returned;
         return true;
     }
     std::optional<WaitingQueue::Entry> copy =
-        notice.code == JobNotice::envelope_return_code
+        notice.code == RequestNotice::envelope_return_code
             ? protected_copies_.take({notice.job.machine, notice.job.key(), notice.number,
                                       notice.job.service, is_from_tunnel})
             : std::nullopt;
@@ -482,15 +482,16 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
             view.source.size() <= envelope::max_address) {
             cancel_here(error.destination, {view.source, view.in_reply_to}, transit.trust, now);
         }
-    } else if (error.code == JobNotice::return_code || error.code == JobNotice::watch_code ||
-               error.code == JobNotice::envelope_return_code || error.code == answered_code) {
+    } else if (error.code == RequestNotice::return_code ||
+               error.code == RequestNotice::watch_code ||
+               error.code == RequestNotice::envelope_return_code || error.code == answered_code) {
         if (from.service == "router" && !view.in_reply_to.empty()) {
-            take_job_notice(transit, error, now);
+            take_request_notice(transit, error, now);
         }
     } else if (error.code == JobNote::notice_code && from.service == "router") {
         pools_.keeper().on_notes(transit, now);
     } else if (from.service == "router" && envelope::Cursor(view.data).read_unsigned(jobs)) {
-        pools_.on_notice(PoolNotice{error.code, from.machine, error.destination, jobs}, now);
+        pools_.on_notice(SlotNotice{error.code, from.machine, error.destination, jobs}, now);
     }
     return true;
 }

@@ -35,14 +35,15 @@ public:
 
     // All of these must outlive this object.
     Calls(const Options& options, ConnectionTable& connections, const Destinations& destinations,
-          const Returning& returning, Counters& counters, Outlet& outlet, base::Instant now = {})
+          const Availability& availability, Counters& counters, Outlet& outlet,
+          base::Instant now = {})
         : options_(options),
           connections_(connections),
           destinations_(destinations),
-          returning_(returning),
+          availability_(availability),
           counters_(counters),
           outlet_(outlet),
-          pools_(options, connections, destinations, returning, outlet, *this, counters, now) {}
+          pools_(options, connections, destinations, availability, outlet, *this, counters, now) {}
 
     // Returns false if the envelope is no job for a pool of this router.
     bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
@@ -135,11 +136,11 @@ private:
                      base::Instant now);
     void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
                     base::Instant now, std::uint8_t flags = 0);
-    void send_notice(const PoolNotice& notice, base::Instant now) override;
-    void send_notice(const JobNotice& notice, base::Instant now) override;
-    void take_job_notice(const Transit& transit, const envelope::ErrorFields& error,
-                         base::Instant now);
-    bool take_back(const JobNotice& notice, bool is_from_tunnel, base::Instant now);
+    void send_notice(const SlotNotice& notice, base::Instant now) override;
+    void send_notice(const RequestNotice& notice, base::Instant now) override;
+    void take_request_notice(const Transit& transit, const envelope::ErrorFields& error,
+                             base::Instant now);
+    bool take_back(const RequestNotice& notice, bool is_from_tunnel, base::Instant now);
     void send_job_error(const PoolJob& job, Refusal refusal, std::string_view why,
                         base::Instant now);
     void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
@@ -150,7 +151,7 @@ private:
     const Options& options_;
     ConnectionTable& connections_;
     const Destinations& destinations_;
-    const Returning& returning_;
+    const Availability& availability_;
     Counters& counters_;
     Outlet& outlet_;
     InFlight in_flight_;

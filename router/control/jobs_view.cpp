@@ -114,7 +114,7 @@ void list_jobs_without_ticket(const RouterState& router, JobList& jobs) {
     });
 }
 
-// These are the router's own errors, and orphans. Only their receiver is known.
+// These are the router's own errors, and unclaimed answers. Only their receiver is known.
 void list_answers_without_attempt(const JobKeeper& keeper, JobList& jobs) {
     for (const auto& [id, answer] : keeper.answers().all()) {
         if (!keeper.attempts().all().contains(id) && jobs.admits(answer.service)) {

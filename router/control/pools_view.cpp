@@ -49,12 +49,12 @@ std::map<std::string, Pool> find_pools(const RouterState& router) {
     });
     const JobKeeper& keeper = pools.keeper();
     for (const std::string& name :
-         unlisted_pools(router.forwarder.table(), keeper.peers().returning().machines())) {
+         unlisted_pools(router.forwarder.table(), keeper.peers().availability().machines())) {
         all.try_emplace(name);
     }
     for (const auto& [id, answer] : keeper.answers().all()) {
         if (answer.tag.owner.empty() && !all.contains(answer.service)) {
-            continue;  // an orphan's service may be no pool
+            continue;  // an unclaimed answer's service may be no pool
         }
         Pool& pool = all[answer.service];
         ++pool.kept_answers;

@@ -20,24 +20,24 @@ constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
 
 Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
                      NeighbourTable& neighbours, const RouteTable& table, Paths& paths,
-                     Calls& calls, const Returning& returning,
+                     Calls& calls, const Availability& availability,
                      const services::Attachments& attachments, OnRequest on_request)
     : options_(options),
       connections_(connections),
       neighbours_(neighbours),
       paths_(paths),
       calls_(calls),
-      returning_(returning),
+      availability_(availability),
       attachments_(attachments),
       own_services_(options, connections, paths, calls, *this, std::move(on_request)),
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, paths, transmitter_, destinations_,
             counters_),
-      waiting_(options, neighbours, table, returning),
+      waiting_(options, neighbours, availability),
       addresses_(options, table),
       access_(options, connections),
-      refuser_(options, connections, access_, calls, returning.machines(), counters_, *this) {}
+      refuser_(options, connections, access_, calls, availability.machines(), counters_, *this) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.
@@ -153,8 +153,8 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
     }
     if (transit.job_role == JobRole::attempt) {
         calls_.jobs().attempts().on_answer(transit, now);
-    } else if (transit.job_role == JobRole::orphan && calls_.jobs().answers().has_room_for({})) {
-        calls_.jobs().attempts().on_orphan(transit, now);
+    } else if (transit.job_role == JobRole::unclaimed && calls_.jobs().answers().has_room_for({})) {
+        calls_.jobs().attempts().on_unclaimed(transit, now);
     } else {
         bind(transit, now);
     }
@@ -209,7 +209,7 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.origin = Origin::self;
     transit.flags = flags;
     const bool tells_of_hop_limit =
-        fields.error != nullptr && fields.error->code == PoolNotice::too_far_code;
+        fields.error != nullptr && fields.error->code == SlotNotice::too_far_code;
     transit.hops = tells_of_hop_limit ? std::uint8_t{UINT8_MAX} : options_.hop_limit;
     transit.body = *body;
     transit.owner = &body;
@@ -272,6 +272,9 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
     const Decision decision = decider(transit.view, now).on_the_way(machine, {});
     if (decision.outcome == Decision::Outcome::forwarded &&
         (machine->is_sound() || !has_sound_instance(transit, now))) {
+        if (transit.hops <= machine->hops) {
+            refund_detour(transit, *machine);
+        }
         forward(transit, decision.link, now);
     } else if (decision.outcome == Decision::Outcome::waits) {
         wait_for_route(transit, now);
@@ -336,7 +339,7 @@ inline Decision Forwarder::decide_at_first(const Destination& to, std::string_vi
     Decision decision = Decider(table(), connections_, flow_, envelope, now).at_first(to, text);
     if (decision.outcome == Decision::Outcome::refused && to.address.everywhere() &&
         decision.refusal != Refusal::bad_envelope &&
-        !listening_machines(to, table(), returning_, now).empty()) {
+        !listening_machines(to, table(), availability_, now).empty()) {
         decision.outcome = Decision::Outcome::copied;
     }
     return decision;

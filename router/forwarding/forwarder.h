@@ -49,7 +49,7 @@ public:
 
     // All of these must outlive this object. `calls` may be constructed after it.
     Forwarder(const Options& options, ConnectionTable& connections, NeighbourTable& neighbours,
-              const RouteTable& table, Paths& paths, Calls& calls, const Returning& returning,
+              const RouteTable& table, Paths& paths, Calls& calls, const Availability& returning,
               const services::Attachments& attachments, OnRequest on_request);
 
     // Handles an ENVELOPE frame from a terminal that is up.
@@ -240,6 +240,7 @@ private:
     bool drop_for_stalled(const Transit& transit, Connection& to, base::Instant now);
 
     // forwarder_failover.cpp
+    void refund_detour(Transit& transit, const MachineEntry& machine) const;
     bool has_sound_instance(Transit& transit, base::Instant now);
     void send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                     base::Instant now);
@@ -262,7 +263,7 @@ private:
     NeighbourTable& neighbours_;
     Paths& paths_;
     Calls& calls_;
-    const Returning& returning_;
+    const Availability& availability_;
     const services::Attachments& attachments_;
     OwnServices own_services_;
     Counters counters_;

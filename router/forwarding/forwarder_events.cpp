@@ -19,7 +19,8 @@ Decision delivery_to(TerminalId terminal) {
 
 // `service@*`: every machine that has the service gets a copy.
 void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
-    const std::vector<std::string_view> machines = listening_machines(to, table(), returning_, now);
+    const std::vector<std::string_view> machines =
+        listening_machines(to, table(), availability_, now);
     counters_.originated += machines.size() - 1;
     if (!transit.span.empty()) {
         end_span(calls_.tracer(), transit, "broadcast", {}, now);
@@ -47,8 +48,9 @@ void Forwarder::copy_to_instances(Transit& transit, const Destination& to, const
                                   base::Instant now) {
     const bool has_instance =
         decision.outcome == Decision::Outcome::delivered && to.service != nullptr;
-    const auto absent = transit.dry() ? decltype(returning_.instances_of({}, now)){}
-                                      : returning_.instances_of(to.address.service, now);
+    const auto absent = transit.dry()
+                            ? decltype(availability_.returning().instances_of({}, now)){}
+                            : availability_.returning().instances_of(to.address.service, now);
     if (!has_instance && absent.empty()) {
         return carry_out(transit, to, decision, now);
     }

@@ -151,4 +151,19 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
     }
 }
 
+// An envelope that has to turn back at a failed link gets the hops for its new route, if that route
+// is within the limit. It can't circle for ever: each refund needs a link that gives it back, or sets
+// the flag that rules out the next one.
+void Forwarder::refund_detour(Transit& transit, const MachineEntry& machine) const {
+    const bool is_taken_back = transit.from == 0;
+    const bool is_first = (transit.flags & envelope::flag::possible_duplicate) == 0;
+    const Connection* from = connections_.find(transit.from);
+    const bool turns_back = from != nullptr && from->neighbour == machine.next;
+    if ((is_taken_back || (turns_back && is_first)) && !transit.is_protected &&
+        machine.hops < options_.hop_limit && transit.hops + machine.hops >= options_.hop_limit) {
+        transit.hops = options_.hop_limit;
+        transit.flags |= envelope::flag::possible_duplicate;
+    }
+}
+
 }  // namespace jetway::router

@@ -5,8 +5,10 @@
 namespace jetway::router {
 
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
-                                                 const Returning& returning, base::Instant now) {
-    std::vector<std::string_view> others = returning.machines_of(to.address.service, now);
+                                                 const Availability& availability,
+                                                 base::Instant now) {
+    std::vector<std::string_view> others =
+        availability.returning().machines_of(to.address.service, now);
     std::vector<std::string_view> machines;
     if (to.service != nullptr) {
         for (const std::uint32_t index : to.service->reachable) {

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -12,6 +12,7 @@ namespace jetway::router {
 // PINGs, or that a restart has cut off, gets its copy later, or the sender gets an error.
 // The names are valid until the table or `returning` changes.
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
-                                                 const Returning& returning, base::Instant now);
+                                                 const Availability& availability,
+                                                 base::Instant now);
 
 }  // namespace jetway::router

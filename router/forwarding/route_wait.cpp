@@ -24,7 +24,8 @@ base::Duration RouteWait::route_timeout() const {
 RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
     if (transit.expires == base::never) {
         transit.expires =
-            std::max(now + route_timeout(), returning_.machines().expected_until(transit.pin));
+            availability_.of({{}, transit.pin}, {Waiter::Kind::route, now, route_timeout()}, now)
+                .until;
     }
     if (transit.expires <= now) {
         return Added::too_late;
@@ -38,7 +39,7 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.hops = options_.hop_limit;
     transit.body = base::as_bytes(envelope.body);
     transit.arrived = now;
-    transit.expires = now + Returning::patience;
+    transit.expires = now + Availability::restart_timeout;
     transit.is_protected = envelope.is_protected;
     transit.job_role = envelope.job != 0 ? JobRole::owned : JobRole::none;
     transit.job = envelope.job;
@@ -49,15 +50,13 @@ bool RouteWait::expects_destination(Transit& transit, Refusal refusal, base::Ins
     const envelope::Address to = envelope::split_address(transit.view.destination);
     // A notice about a job is the only envelope to a router that has `inReplyTo`.
     const bool is_about_job = to.service == "router" && !transit.view.in_reply_to.empty();
-    base::Instant until = std::min(is_about_job ? returning_.machines().expected_until(to.machine)
-                                                : returning_.until(to, transit.pin),
-                                   transit.arrived + 2 * Returning::patience);
-    // When a link comes up, a request can arrive before the route back to its caller.
-    const MachineEntry* machine = table_.machine(to.machine);
-    if (transit.view.is_answer() && transit.origin != Origin::router && !to.machine.empty() &&
-        !to.everywhere() && (machine == nullptr || !machine->reachable())) {
-        until = std::max(until, transit.arrived + route_timeout());
+    Waiter waiter{.since = transit.arrived, .pin = transit.pin};
+    if (transit.view.is_answer() && transit.origin != Origin::router) {
+        waiter.kind = Waiter::Kind::answer;
+        waiter.timeout = route_timeout();
     }
+    const base::Instant until =
+        availability_.of({is_about_job ? "" : to.service, to.machine}, waiter, now).until;
     if (until <= now || transit.dry() ||
         (refusal != Refusal::no_route && refusal != Refusal::no_instance &&
          refusal != Refusal::link_lost)) {

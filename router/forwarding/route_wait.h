@@ -1,21 +1,21 @@
 // RouteWait: the envelopes that wait for a route, or for a destination that will probably return.
-// It decides how long each one may wait.
+// Availability says how long each one may wait.
 #pragma once
 
 #include "router/connections/counters.h"
 #include "router/connections/options.h"
 #include "router/forwarding/transit.h"
 #include "router/links/neighbour.h"
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
 class RouteWait {
 public:
     // All of these must outlive this object.
-    RouteWait(const Options& options, const NeighbourTable& neighbours, const RouteTable& table,
-              const Returning& returning)
-        : options_(options), neighbours_(neighbours), table_(table), returning_(returning) {}
+    RouteWait(const Options& options, const NeighbourTable& neighbours,
+              const Availability& availability)
+        : options_(options), neighbours_(neighbours), availability_(availability) {}
 
     enum class Added : std::uint8_t { waits, too_late, no_room };
     Added add(Transit& transit, base::Instant now);
@@ -41,8 +41,8 @@ private:
 
     const Options& options_;
     const NeighbourTable& neighbours_;
-    const RouteTable& table_;
-    const Returning& returning_;
+
+    const Availability& availability_;
     WaitingQueue queue_;
 };
 

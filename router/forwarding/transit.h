@@ -28,10 +28,10 @@ enum class Trust : std::uint8_t { local, tunnel, link };
 // JobKeeper handles an envelope and its refusal according to this role.
 enum class JobRole : std::uint8_t {
     none,
-    owned,    // a job at its caller's router
-    attempt,  // a job at its worker's router, or the worker's answer
-    orphan,   // the answer to a job that this router hasn't started
-    outcome,  // an answer or an error at its receiver's router
+    owned,      // a job at its caller's router
+    attempt,    // a job at its worker's router, or the worker's answer
+    unclaimed,  // the answer to a job that this router hasn't started
+    outcome,    // an answer or an error at its receiver's router
 };
 
 // The views point into the frame, which its reader owns.

@@ -3,23 +3,24 @@
 #include <algorithm>
 #include <set>
 
+#include "base/released_sentences.h"
+
 namespace jetway::router {
 
 namespace {
 
 constexpr std::size_t unmatched_max = 8'192;
-constexpr base::Duration orphan_timeout = 2 * JobPeers::reunion_timeout;
+constexpr base::Duration claim_timeout = 2 * Availability::reunion_timeout;
 constexpr base::Duration unasked_report_delay = 3 * JobPeers::beat_interval;
 // The owner keeps a job until it hears that the job runs. For a small one, the next beat will do.
 constexpr std::size_t large_job_bytes = 4'096;
 
-// Released libraries mark a job that they give up at shutdown only by these words.
 bool is_given_up(const envelope::ErrorFields& error, bool is_attached) {
-    return error.code == "failed"
-               ? error.message == "the service has ended" ||
-                     error.message == "the service ended before it had an answer" ||
-                     error.message.ends_with(" ended before this was done")
-               : error.code == "no-instance" && !is_attached;
+    if (error.has_begun) {
+        return error.cause == base::cause::given_up;
+    }
+    return error.code == "failed" ? base::is_old_given_up(error.message)
+                                  : error.code == "no-instance" && !is_attached;
 }
 
 bool is_in_progress(const JobAttempt& attempt) {
@@ -78,17 +79,17 @@ void JobAttempts::set_state(JobAttempt& attempt, JobNote::Verb state, std::strin
 KeptAnswer JobAttempts::outcome_of(const JobAttempt& attempt) const {
     using enum KeptAnswer::Release;
     const JobTicket& ticket = attempt.ticket;
-    return {
-        .tag = {ticket.job, ticket.attempt, std::string(attempt.request.owner())},
-        .service = attempt.request.service,
-        .is_protected = attempt.request.is_protected,
-        .loss_timeout = ticket.loss_timeout(),
-        .release = attempt.is_disowned            ? not_needed
-                   : ticket.has_several_receivers ? needed
-                                                  : if_several,
-        .release_timeout = ticket.has_reruns ? ticket.loss_timeout() : JobPeers::reunion_timeout,
-        .machine = ticket.receiver,
-        .has_known_receiver = ticket.has_known_receiver};
+    return {.tag = {ticket.job, ticket.attempt, std::string(attempt.request.owner())},
+            .service = attempt.request.service,
+            .is_protected = attempt.request.is_protected,
+            .loss_timeout = ticket.loss_timeout(),
+            .release = attempt.is_disowned            ? not_needed
+                       : ticket.has_several_receivers ? needed
+                                                      : if_several,
+            .release_timeout =
+                ticket.has_reruns ? ticket.loss_timeout() : Availability::reunion_timeout,
+            .machine = ticket.receiver,
+            .has_known_receiver = ticket.has_known_receiver};
 }
 
 // --- The way of an attempt
@@ -194,7 +195,7 @@ bool JobAttempts::on_lost(const PoolJob& job, const envelope::ErrorFields& error
                           base::Instant now) {
     JobAttempt* attempt = find(job.attempt);
     if (job.attempt != 0) {
-        add_to(strays_, {job.key().hash(), job.service, job.attempt, now});
+        add_to(late_answers_, {job.key().hash(), job.service, job.attempt, now});
     }
     if (attempt != nullptr && attempt->state == JobNote::Verb::running) {
         KeptAnswer kept = outcome_of(*attempt);
@@ -202,13 +203,13 @@ bool JobAttempts::on_lost(const PoolJob& job, const envelope::ErrorFields& error
         report(*attempt, now);  // so the owner knows the worker's name
         set_state(*attempt, JobNote::Verb::lost, error.message, now);
         answers_.keep_error(std::move(kept), job.answer_to, attempt->request.id, error, now);
-    } else if (job.attempt == 0 && job.is_orphan &&
-               take_from(strays_, job.key(), job.service, now) == 0) {
-        KeptAnswer kept = orphan_of(job.key(), job.service, now);
+    } else if (job.attempt == 0 && job.is_unclaimed &&
+               take_from(late_answers_, job.key(), job.service, now) == 0) {
+        KeptAnswer kept = unclaimed_answer(job.key(), job.service, now);
         kept.is_protected = job.is_protected;
         answers_.keep_error(std::move(kept), job.answer_to, job.id, error, now);
     }
-    return job.attempt != 0 || job.is_orphan;
+    return job.attempt != 0 || job.is_unclaimed;
 }
 
 void JobAttempts::on_ended(JobId id, std::string_view failure, base::Instant now) {
@@ -219,31 +220,31 @@ void JobAttempts::on_ended(JobId id, std::string_view failure, base::Instant now
         attempt->text.clear();
     } else if (attempt != nullptr && attempt->state == finished) {
         set_state(*attempt, undeliverable, failure, now);
-    } else if (!failure.empty()) {  // a search must not take a refused orphan for a delivered one
-        std::erase_if(orphans_, [id](const Unmatched& one) { return one.id == id; });
+    } else if (!failure.empty()) {  // a search must not take a refused answer for a delivered one
+        std::erase_if(unclaimed_, [id](const Unmatched& one) { return one.id == id; });
     }
 }
 
 // --- After a router was killed
 
-KeptAnswer JobAttempts::orphan_of(const envelope::RequestKey& request, std::string_view service,
-                                  base::Instant now) {
+KeptAnswer JobAttempts::unclaimed_answer(const envelope::RequestKey& request,
+                                         std::string_view service, base::Instant now) {
     const JobId id = peers_.new_id();
-    add_to(orphans_, {request.hash(), std::string(service), id, now});
+    add_to(unclaimed_, {request.hash(), std::string(service), id, now});
     return {.tag = {id, id, {}},
             .service = std::string(service),
             .loss_timeout = std::max(JobPeers::absence_max / 10, peers_.loss_timeout(nullptr)),
             .release = KeptAnswer::Release::never,
-            .release_timeout = orphan_timeout};
+            .release_timeout = claim_timeout};
 }
 
-void JobAttempts::on_orphan(Transit& answer, base::Instant now) {
+void JobAttempts::on_unclaimed(Transit& answer, base::Instant now) {
     const envelope::RequestKey request(answer.view.destination, answer.view.in_reply_to);
     const std::string_view service = envelope::split_address(answer.view.source).service;
-    if (take_from(strays_, request, service, now) != 0) {
+    if (take_from(late_answers_, request, service, now) != 0) {
         return drop(answer, now);
     }
-    answers_.keep(orphan_of(request, service, now), answer, now);
+    answers_.keep(unclaimed_answer(request, service, now), answer, now);
 }
 
 // Returns true if a worker has the attempt's job, or has answered it.
@@ -259,16 +260,16 @@ bool JobAttempts::adopts(JobAttempt& attempt, base::Instant now) {
             attempt.text = std::string(envelope::client_prefix) + std::to_string(job->client);
             return true;
         }
-        const JobId orphan = take_from(orphans_, key, request.service, now);
-        if (orphan == 0) {
+        const JobId unclaimed = take_from(unclaimed_, key, request.service, now);
+        if (unclaimed == 0) {
             continue;
         }
-        const KeptAnswer* known = answers_.find(orphan);
+        const KeptAnswer* known = answers_.find(unclaimed);
         if (known == nullptr || known->is_released) {
             attempt.state = JobNote::Verb::delivered;
             return true;
         }
-        KeptAnswer answer = *answers_.take(orphan);
+        KeptAnswer answer = *answers_.take(unclaimed);
         KeptAnswer adopted = outcome_of(attempt);
         envelope::EnvelopeView view;
         envelope::read_envelope(*answer.body, view);
@@ -285,11 +286,11 @@ bool JobAttempts::adopts(JobAttempt& attempt, base::Instant now) {
     return false;
 }
 
-void JobAttempts::expect_stray(const JobAttempt& attempt, base::Instant now) {
+void JobAttempts::expect_late_answer(const JobAttempt& attempt, base::Instant now) {
     const JobRequest& request = attempt.request;
     for (const base::Bytes& id : {alias_of(attempt.ticket.attempt), request.id}) {
-        add_to(strays_, {envelope::RequestKey(request.answer_to, id).hash(), request.service,
-                         attempt.ticket.attempt, now});
+        add_to(late_answers_, {envelope::RequestKey(request.answer_to, id).hash(), request.service,
+                               attempt.ticket.attempt, now});
     }
 }
 
@@ -354,7 +355,7 @@ void JobAttempts::on_note(const JobPeer& from, const JobNote& note, base::Instan
         answers_.release(note.id, {}, now);
     } else if (note.verb == Verb::forget || note.verb == Verb::disown) {
         if (attempt->state == Verb::absent && !adopts(*attempt, now)) {
-            expect_stray(*attempt, now);
+            expect_late_answer(*attempt, now);
         }
         JobAttempt forgotten = std::move(attempts_.extract(note.id).mapped());
         cancel(forgotten, now);
@@ -371,17 +372,20 @@ void JobAttempts::review(bool is_beat, base::Instant now) {
     using Verb = JobNote::Verb;
     for (auto& [id, attempt] : attempts_) {
         const JobRequest& request = attempt.request;
-        const base::Duration timeout = attempt.ticket.loss_timeout() + JobPeers::reunion_timeout;
+        const Waiter waiter{
+            .kind = Waiter::Kind::running_job,
+            .since = attempt.asked_at,
+            .timeout = attempt.ticket.loss_timeout() + Availability::reunion_timeout,
+            .offline_at = peers_.paused_at()};
         if (attempt.state == Verb::absent && !adopts(attempt, now) &&
-            now >= started_at_ + Returning::patience) {
-            expect_stray(attempt, now);
+            now >= started_at_ + Availability::restart_timeout) {
+            expect_late_answer(attempt, now);
             set_state(attempt, Verb::lost, "its worker has lost it in a restart of its router",
                       now);
         } else if (!request.is_hairpin() &&
                    ((is_in_progress(attempt) && !request.is_streamed) ||
                     answers_.find(id) != nullptr) &&
-                   now >= std::max(spared_until_,
-                                   peers_.lost_at(request.owner(), attempt.asked_at, timeout))) {
+                   peers_.availability().of({{}, request.owner()}, waiter, now).is_gone()) {
             cancel(attempt, now);
             answers_.drop(id, now);
             set_state(attempt, Verb::lost, "its worker has not reached the caller for too long",
@@ -404,9 +408,9 @@ void JobAttempts::review(bool is_beat, base::Instant now) {
 
 void JobAttempts::restore(Stored stored, base::Duration shift, base::Instant now) {
     attempts_ = std::move(stored.attempts);
-    orphans_ = std::move(stored.orphans);
-    strays_ = std::move(stored.strays);
-    for (std::deque<Unmatched>* list : {&orphans_, &strays_}) {
+    unclaimed_ = std::move(stored.unclaimed);
+    late_answers_ = std::move(stored.late_answers);
+    for (std::deque<Unmatched>* list : {&unclaimed_, &late_answers_}) {
         for (Unmatched& one : *list) {
             one.since += shift;
         }

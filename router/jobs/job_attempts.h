@@ -4,7 +4,7 @@
 // Promises: no attempt starts twice, or after this router has said that it never arrived.
 //
 // A worker outlives a router that is killed, and the next router knows no tickets. The answers of
-// such a worker are *orphans*. They wait a moment for an owner to describe their job in a `search`.
+// such a worker are *unclaimed*. They wait a moment for an owner to describe their job in a `search`.
 #pragma once
 
 #include <deque>
@@ -44,8 +44,8 @@ public:
     struct Stored {
         std::map<JobId, JobAttempt> attempts;
         std::vector<JobId> seen;
-        std::deque<Unmatched> orphans;
-        std::deque<Unmatched> strays;
+        std::deque<Unmatched> unclaimed;
+        std::deque<Unmatched> late_answers;
     };
 
     // All of these must outlive this object.
@@ -66,7 +66,7 @@ public:
     // This router refuses the job. Returns how to keep the error, if an owner waits for it.
     std::optional<KeptAnswer> on_refused(JobId attempt);
     void on_answer(Transit& answer, base::Instant now);
-    void on_orphan(Transit& answer, base::Instant now);
+    void on_unclaimed(Transit& answer, base::Instant now);
     // Returns false if the job has no owner. `error` goes to the receiver if the owner is gone.
     bool on_lost(const PoolJob& job, const envelope::ErrorFields& error, base::Instant now);
     // The attempt's answer has been delivered or given up, or its time is long over.
@@ -74,9 +74,8 @@ public:
 
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     void review(bool is_beat, base::Instant now);
-    void spare_all(base::Instant until) { spared_until_ = until; }
 
-    Stored store() const { return {attempts_, seen_.all(), orphans_, strays_}; }
+    Stored store() const { return {attempts_, seen_.all(), unclaimed_, late_answers_}; }
     void restore(Stored stored, base::Duration shift, base::Instant now);
     const std::map<JobId, JobAttempt>& all() const { return attempts_; }
 
@@ -87,15 +86,15 @@ private:
 
     JobAttempt* find(JobId attempt);
     KeptAnswer outcome_of(const JobAttempt& attempt) const;
-    KeptAnswer orphan_of(const envelope::RequestKey& request, std::string_view service,
-                         base::Instant now);
+    KeptAnswer unclaimed_answer(const envelope::RequestKey& request, std::string_view service,
+                                base::Instant now);
     void set_state(JobAttempt& attempt, JobNote::Verb state, std::string_view text,
                    base::Instant now);
     void report(const JobAttempt& attempt, base::Instant now);
     void cancel(JobAttempt& attempt, base::Instant now);
     void on_search(const JobPeer& from, const JobNote& note, base::Instant now);
     bool adopts(JobAttempt& attempt, base::Instant now);
-    void expect_stray(const JobAttempt& attempt, base::Instant now);
+    void expect_late_answer(const JobAttempt& attempt, base::Instant now);
     void drop(Transit& answer, base::Instant now);
 
     JobPeers& peers_;
@@ -103,11 +102,11 @@ private:
     PoolJobs& running_;
     Cancel cancel_;
     base::Instant started_at_;
-    base::Instant spared_until_{};
+
     std::map<JobId, JobAttempt> attempts_;
     RecentIds seen_;
-    std::deque<Unmatched> orphans_;
-    std::deque<Unmatched> strays_;
+    std::deque<Unmatched> unclaimed_;
+    std::deque<Unmatched> late_answers_;
 };
 
 }  // namespace jetway::router

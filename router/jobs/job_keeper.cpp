@@ -185,8 +185,7 @@ bool JobKeeper::take_error(const Transit& transit, std::string_view to,
 void JobKeeper::review(base::Instant now) {
     const bool is_beat = now >= beat_at_;
     if (is_beat && now - beat_at_ > 2 * JobPeers::beat_interval) {  // this process was paused
-        owned_.spare_all(now + JobPeers::reunion_timeout);
-        attempts_.spare_all(now + JobPeers::reunion_timeout);
+        peers_.on_paused(now);
     }
     beat_at_ = is_beat ? base::never : beat_at_;
     has_changed_ = false;

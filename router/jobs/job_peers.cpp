@@ -12,11 +12,7 @@ namespace {
 constexpr std::size_t note_batch_bytes = 3'000;
 constexpr base::Duration confirmation_delay = std::chrono::milliseconds(10);
 constexpr std::size_t predecessors_max = 16;
-// With the default `lost_after`, a silent machine must be reported within 20 s.
-constexpr base::Duration relink_time_max = std::chrono::milliseconds(4'700);
-constexpr base::Duration relink_time_min = std::chrono::milliseconds(1'500);
-// On a sound route, notes can still wait behind the backlog of a slow link.
-constexpr base::Duration congestion_timeout = std::chrono::minutes(1);
+
 constexpr std::size_t slow_link_bytes_per_ms = 64;
 
 // No job waits for these notes.
@@ -59,11 +55,11 @@ bool JobPeers::is_sound(std::string_view machine) const {
 bool JobPeers::has_heard_of(std::string_view address) const {
     const auto [service, machine] = envelope::split_address(address);
     if (envelope::reserved_name(service)) {
-        return returning_.machines().state_of(machine) != Reachability::State::unknown;
+        return availability_.machines().state_of(machine) != Reachability::State::unknown;
     }
     return table_.service(service) != nullptr || table_.has_forgotten(service) ||
            table_.declared_policy(service) != nullptr ||
-           returning_.machines().departed().contains(service);
+           availability_.machines().departed().contains(service);
 }
 
 bool JobPeers::is_cut_off_from(std::string_view address) const {
@@ -72,31 +68,7 @@ bool JobPeers::is_cut_off_from(std::string_view address) const {
     if (service != nullptr && std::ranges::any_of(service->offers, &Offer::up)) {
         return !service->has_sound;
     }
-    return returning_.machines().unreachable_since(to.service, to.machine).has_value();
-}
-
-base::Duration loss_timeout_of(const services::Policy* policy, const Options& options) {
-    const base::Duration outage = policy != nullptr && policy->lost_after > base::Duration{}
-                                      ? policy->lost_after
-                                      : options.terminal.dead_after;
-    return outage + std::clamp(outage / 3, relink_time_min, relink_time_max);
-}
-
-base::Instant JobPeers::lost_at(std::string_view machine, base::Instant heard_at,
-                                base::Duration loss_timeout) const {
-    const Reachability& machines = returning_.machines();
-    if (machine == options_.machine) {
-        return base::never;
-    }
-    if (machines.state_of(machine) == Reachability::State::revoked) {
-        return heard_at;
-    }
-    if (const base::Instant ended = machines.ended_at(machine); ended != base::never) {
-        return ended + beat_interval;  // its last answers may still be on another path
-    }
-    return is_sound(machine)
-               ? heard_at + loss_timeout + congestion_timeout
-               : std::max(heard_at + loss_timeout, returning_.after_restart(std::string(machine)));
+    return availability_.machines().unreachable_since(to.service, to.machine).has_value();
 }
 
 base::Duration JobPeers::transfer_timeout(std::size_t bytes, std::uint32_t earlier_tries) {

@@ -1,5 +1,5 @@
 // JobPeers: the other routers, as the owner of a job or the keeper of an answer sees them. It sends
-// notes to them in batches, and says when a silent one counts as lost.
+// notes to them in batches.
 //
 // A note can get lost, so every exchange is repeated until it has a reply. Notes to this machine
 // wait for take_own(), so a local job follows the same steps as any other.
@@ -12,7 +12,7 @@
 #include "router/connections/counters.h"
 #include "router/forwarding/transit.h"
 #include "router/jobs/job_wire.h"
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -38,9 +38,6 @@ public:
     virtual void deliver_answer(Transit& answer, TerminalId terminal, base::Instant now) = 0;
 };
 
-// The pool's `lost_after`, and the time that links and routes need after such an outage.
-base::Duration loss_timeout_of(const services::Policy* policy, const Options& options);
-
 struct JobPeer {
     std::string machine;
     bool is_protected = false;  // the notes take a tunnel
@@ -54,19 +51,18 @@ struct JobPeer {
 class JobPeers {
 public:
     static constexpr base::Duration beat_interval = std::chrono::seconds(1);
-    // After an outage, the routes to different machines return within this time of each other.
-    static constexpr base::Duration reunion_timeout = std::chrono::seconds(5);
+
     // The longest time for which a router remembers a job for an absent machine, by default.
     static constexpr base::Duration absence_max = std::chrono::hours(1);
 
     // All of these must outlive this object.
-    JobPeers(const Options& options, const RouteTable& table, const Returning& returning,
+    JobPeers(const Options& options, const RouteTable& table, const Availability& availability,
              JobOutlet& outlet)
-        : options_(options), table_(table), returning_(returning), outlet_(outlet) {}
+        : options_(options), table_(table), availability_(availability), outlet_(outlet) {}
 
     const Options& options() const { return options_; }
     const RouteTable& table() const { return table_; }
-    const Returning& returning() const { return returning_; }
+    const Availability& availability() const { return availability_; }
     JobOutlet& outlet() { return outlet_; }
 
     void set_secret(std::string secret) { secret_ = std::move(secret); }
@@ -84,10 +80,11 @@ public:
     // True if an outage hides all machines that could take an envelope to this address.
     bool is_cut_off_from(std::string_view address) const;
     base::Duration loss_timeout(const services::Policy* policy) const {
-        return loss_timeout_of(policy, options_);
+        return availability_.loss_timeout(policy);
     }
-    base::Instant lost_at(std::string_view machine, base::Instant heard_at,
-                          base::Duration loss_timeout) const;
+    // This process has just resumed, so the silence of other routers says nothing.
+    void on_paused(base::Instant now) { paused_at_ = now; }
+    base::Instant paused_at() const { return paused_at_; }
     // Returns the time that a slow but working path may need for so many bytes.
     static base::Duration transfer_timeout(std::size_t bytes, std::uint32_t earlier_tries);
 
@@ -105,7 +102,7 @@ private:
 
     const Options& options_;
     const RouteTable& table_;
-    const Returning& returning_;
+    const Availability& availability_;
     JobOutlet& outlet_;
     std::string secret_;
     std::uint64_t ids_made_ = 0;
@@ -113,6 +110,7 @@ private:
     std::map<JobPeer, std::vector<Batch>> batches_;
     std::vector<JobNote> own_;
     base::Instant flush_at_ = base::never;
+    base::Instant paused_at_ = base::Instant::min();
 };
 
 }  // namespace jetway::router

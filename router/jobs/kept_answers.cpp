@@ -178,7 +178,7 @@ bool KeptAnswers::is_released(KeptAnswer& answer, const Transit& transit, base::
         answer.release_timeout = answer.loss_timeout;  // only the owner knows the caller's id
     } else if (answer.tag.owner.empty() && service != nullptr &&
                service->policy->kind != services::Policy::Kind::pool) {
-        answer.is_released = true;  // no owner will ask for this orphan
+        answer.is_released = true;  // no owner will ask for this answer
     }
     if (answer.release == not_needed || answer.release == if_several || answer.is_released) {
         return true;
@@ -260,7 +260,7 @@ void KeptAnswers::on_note(const JobPeer& from, const JobNote& note, base::Instan
         forget_receiver(answer);
         answer.refused_since = std::min(answer.refused_since, now);
         answer.send_at =
-            now + std::min((now - answer.refused_since) / 4, JobPeers::reunion_timeout);
+            now + std::min((now - answer.refused_since) / 4, Availability::reunion_timeout);
     }
 }
 

@@ -27,7 +27,7 @@ struct KeptAnswer {
     bool is_protected = false;
     base::Duration loss_timeout{};
     Release release = Release::not_needed;
-    base::Duration release_timeout = JobPeers::reunion_timeout;
+    base::Duration release_timeout = Availability::reunion_timeout;
     std::string machine{};  // of the receiver, once it is chosen
     bool may_have_arrived = false;
     bool has_known_receiver = false;

@@ -26,7 +26,7 @@ bool OutcomeGate::on_refused(const Transit& outcome, Refusal refusal, std::strin
     const std::string_view receiver = envelope::split_address(outcome.view.destination).service;
     const bool is_absent = refusal == Refusal::no_route || refusal == Refusal::no_instance;
     if (is_absent && receiver.starts_with(envelope::client_prefix) &&
-        peers_.returning().until(receiver) <= now) {
+        !peers_.availability().awaits({receiver, {}}, now)) {
         return false;  // the caller has ended, which concludes its job
     }
     const bool is_temporary = is_absent || refusal == Refusal::overloaded;

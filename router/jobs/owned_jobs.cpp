@@ -17,7 +17,7 @@ std::size_t body_size_of(const OwnedJob& job) {
 }
 
 bool is_forgotten(const std::string& machine, const JobPeers& peers) {
-    return peers.returning().machines().state_of(machine) == Reachability::State::unknown &&
+    return peers.availability().machines().state_of(machine) == Reachability::State::unknown &&
            enrollment::is_ephemeral_name(machine);
 }
 
@@ -116,7 +116,7 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     if (!from.speaks_for(attempt.machine, attempt.request.is_protected)) {
         return on_bounced(note.id, now);  // a relay has dropped it
     }
-    if (!attempt.is_abandoned || revives(attempt, note)) {
+    if (!attempt.is_presumed_lost || revives(attempt, note)) {
         attempt.heard_at = now;
         on_report(attempt, jobs_.at(attempt.ticket.job), note, now);
     } else if (note.verb != absent) {
@@ -137,7 +137,7 @@ bool OwnedJobs::revives(SentAttempt& attempt, const JobNote& note) {
         return false;
     }
     OwnedJob& job = found->second;
-    attempt.is_abandoned = false;
+    attempt.is_presumed_lost = false;
     job.attempt = attempt.ticket.attempt;
     job.lost_workers.pop_back();
     bytes_ += body_size_of(job);
@@ -196,7 +196,7 @@ void OwnedJobs::end_attempt(OwnedJob& job, bool is_silent, base::Instant now) {
     const auto attempt = attempts_.find(std::exchange(job.attempt, 0));
     bytes_ -= body_size_of(job);
     if (is_silent && attempts_.size() < size_max / 2) {
-        attempt->second.is_abandoned = true;
+        attempt->second.is_presumed_lost = true;
         attempt->second.heard_at = now;
     } else {
         post(attempt->second, JobNote::Verb::forget, now);
@@ -307,14 +307,14 @@ bool OwnedJobs::has_caller(const OwnedJob& job, base::Instant now) const {
     }
     const Connection* client = connections_.find_client(caller.service);
     return client != nullptr ? client->terminal.up()
-                             : peers_.returning().until(caller.service) > now;
+                             : peers_.availability().awaits({caller.service, {}}, now);
 }
 
 base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     using enum JobNote::Verb;
     std::erase_if(attempts_, [&](const auto& one) {
         const SentAttempt& attempt = one.second;
-        return attempt.is_abandoned &&
+        return attempt.is_presumed_lost &&
                (now - attempt.heard_at >= JobPeers::absence_max ||
                 (!jobs_.contains(attempt.ticket.job) && is_forgotten(attempt.machine, peers_)));
     });
@@ -322,7 +322,7 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     std::vector<JobId> silent;
     std::vector<JobId> excluded;
     for (auto& [id, attempt] : attempts_) {
-        if (attempt.is_abandoned) {
+        if (attempt.is_presumed_lost) {
             if (is_beat && peers_.is_reachable(attempt.machine)) {
                 post(attempt, search, now);
             }
@@ -340,11 +340,17 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
         // If this machine is the one that is offline, a hairpin goes on without it.
         if (job.request.is_hairpin() && now - attempt.heard_at < JobPeers::absence_max &&
             peers_.is_cut_off_from(job.request.answer_to)) {
-            attempt.spared_until = now + JobPeers::reunion_timeout;
+            attempt.offline_at = now;
         }
         const base::Instant lost_at =
-            std::max(attempt.spared_until,
-                     peers_.lost_at(attempt.machine, attempt.heard_at, job.loss_timeout));
+            peers_.availability()
+                .of({{}, attempt.machine},
+                    {.kind = Waiter::Kind::running_job,
+                     .since = attempt.heard_at,
+                     .timeout = job.loss_timeout,
+                     .offline_at = std::max(attempt.offline_at, peers_.paused_at())},
+                    now)
+                .until;
         if (now >= lost_at) {
             silent.push_back(attempt.ticket.job);
         } else if (is_beat && is_excluded(peers_, attempt)) {
@@ -359,15 +365,9 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     for (const JobId id : silent) {
         const std::string& machine = attempts_.at(jobs_.at(id).attempt).machine;
         const std::string why = "its worker's machine, " + machine + ", is gone";
-        lose(id, peers_.returning().machines().explain(why, machine, now), true, now);
+        lose(id, peers_.availability().machines().explain(why, machine, now), true, now);
     }
     return next;
-}
-
-void OwnedJobs::spare_all(base::Instant until) {
-    for (auto& [id, attempt] : attempts_) {
-        attempt.spared_until = std::max(attempt.spared_until, until);
-    }
 }
 
 OwnedJobs::Changes OwnedJobs::take_changes(base::Instant now) {
@@ -398,7 +398,7 @@ std::vector<base::Report> OwnedJobs::take_reports() {
     std::vector<base::Report> reports;
     for (const auto& [loss, count] : std::exchange(losses_, {})) {
         const bool is_routine =
-            loss.event == "job rerun" && peers_.returning().machines().is_ephemeral(
+            loss.event == "job rerun" && peers_.availability().machines().is_ephemeral(
                                              loss.worker.substr(loss.worker.find('@') + 1));
         reports.push_back({is_routine ? base::Report::Level::info : base::Report::Level::warning,
                            loss.event,
@@ -419,7 +419,7 @@ void OwnedJobs::restore(Stored stored, base::Duration shift, base::Instant now) 
     });
     for (auto& [id, attempt] : attempts_) {
         const auto job = jobs_.find(attempt.ticket.job);
-        attempt.is_abandoned = job == jobs_.end() || job->second.attempt != id;
+        attempt.is_presumed_lost = job == jobs_.end() || job->second.attempt != id;
         attempt.heard_at = attempt.due_at = now;
     }
     for (auto& [id, job] : jobs_) {

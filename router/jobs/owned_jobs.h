@@ -6,7 +6,7 @@
 //   lost, or silent       runs again if its pool has `reruns` left, and else fails with `link-lost`
 //   delivered             is over, and so are its other attempts
 //
-// A silent attempt is *abandoned*, not forgotten. If its machine returns before the job runs again,
+// A silent attempt is *presumed lost*, not forgotten. If its machine returns before the job runs again,
 // the attempt goes on. Otherwise that machine learns that nobody wants the answer.
 #pragma once
 
@@ -43,10 +43,10 @@ struct SentAttempt {
     JobRequest request{};
     std::string machine{};
     std::string worker{};  // its connection there, once it is known
-    bool is_abandoned = false;
+    bool is_presumed_lost = false;
     base::Instant heard_at{};
     base::Instant due_at{};        // until then, the job may be on its way
-    base::Instant spared_until{};  // no silence counts before then
+    base::Instant offline_at = base::Instant::min();  // when this machine last seemed to be cut off
 };
 
 class OwnedJobs {
@@ -90,7 +90,7 @@ public:
 
     // Returns when the next attempt will be lost. With `is_beat`, it asks the workers' routers.
     base::Instant review(bool is_beat, base::Instant now);
-    void spare_all(base::Instant until);
+
     bool has_changes() const { return !requeued_.empty() || !withdrawn_.empty(); }
     Changes take_changes(base::Instant now);
     std::vector<base::Report> take_reports();

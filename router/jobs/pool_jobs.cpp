@@ -53,13 +53,13 @@ const PoolJob* PoolJobs::adopt(const envelope::RequestKey& request, std::string_
     const auto [first, last] = jobs_.equal_range(request.hash());
     const auto found = std::find_if(first, last, [&](const auto& one) {
         const PoolJob& job = one.second;
-        return job.is_orphan && job.key() == request && job.source == source &&
+        return job.is_unclaimed && job.key() == request && job.source == source &&
                job.service == service;
     });
     if (found == last) {
         return nullptr;
     }
-    found->second.is_orphan = false;
+    found->second.is_unclaimed = false;
     found->second.attempt = attempt;
     return &found->second;
 }

@@ -34,7 +34,7 @@ struct PoolJob {
     bool has_session = false;   // the same
     bool is_watched = false;    // only until the restarting router at `far_end` is back
     std::uint64_t attempt = 0;  // its JobId, if a router owns it
-    bool is_orphan = false;     // its worker has reported it, and no owner has spoken up
+    bool is_unclaimed = false;  // its worker has reported it, and no owner has spoken up
     std::uint64_t job_id = 0;   // of one that is watched, if its router owns it
 
     bool is_worker_absent() const { return client != 0 && worker == 0; }
@@ -44,12 +44,16 @@ struct PoolJob {
 class PoolJobs {
 public:
     static constexpr std::size_t size_max = 65'536;
+    // Jobs that a client or another router only speaks of leave room for those that start here.
+    static constexpr std::size_t reported_max = size_max / 2;
+    static constexpr base::Duration lifetime =
+        std::chrono::hours(24);  // of a job without a timeout
 
     void add(PoolJob job);
     // Removes a job that this answer is for. `worker` has sent it, or is 0 if it comes from afar.
     std::optional<PoolJob> end(const envelope::RequestKey& request, terminal::TerminalId worker);
     const PoolJob* find(const envelope::RequestKey& request) const;
-    // Gives an orphan to an attempt. Returns nullptr if there is no such orphan.
+    // Gives an unclaimed job to an attempt. Returns nullptr if there is no such job.
     const PoolJob* adopt(const envelope::RequestKey& request, std::string_view source,
                          std::string_view service, std::uint64_t attempt);
     std::vector<PoolJob> take_if(const std::function<bool(const PoolJob&)>& is_wanted);

@@ -50,6 +50,7 @@ std::optional<std::size_t> DialSchedule::to(std::string_view peer) const {
 
 void DialSchedule::set_up(const std::string& peer, bool resumed, base::Instant second) {
     if (const std::optional<std::size_t> link = to(peer)) {
+        states_[*link].is_resuming = false;
         states_[*link].dial_at = second;
         states_[*link].dialled = 0;
         states_[*link].failure = {};
@@ -63,6 +64,7 @@ void DialSchedule::set_up(const std::string& peer, bool resumed, base::Instant s
 void DialSchedule::set_down(const std::string& peer, base::Instant since, base::Instant now,
                             base::Random& random) {
     if (const std::optional<std::size_t> link = to(peer)) {
+        states_[*link].is_resuming = false;
         if (now >= since + stable) {
             states_[*link].backoff.reset();
         }
@@ -90,14 +92,15 @@ void DialSchedule::hurry(const std::string& peer, base::Instant now) {
 void DialSchedule::resume_at(const std::string& peer, base::Instant when) {
     if (const std::optional<std::size_t> link = to(peer)) {
         states_[*link].dial_at = when;
+        states_[*link].is_resuming = true;
         states_[*link].backoff.reset();
     }
 }
 
 std::vector<std::size_t> DialSchedule::take_due(base::Instant now) {
     std::vector<std::size_t> due;
-    for (std::size_t i = 0; i < states_.size() && !stopped_; ++i) {
-        if (states_[i].dial_at <= now) {
+    for (std::size_t i = 0; i < states_.size(); ++i) {
+        if (may_dial(states_[i]) && states_[i].dial_at <= now) {
             states_[i].dial_at = base::never;
             due.push_back(i);
         }
@@ -138,7 +141,7 @@ void DialSchedule::note_failure(std::string_view peer, base::Error why, base::In
 base::Instant DialSchedule::next_dial() const {
     base::Instant next = base::never;
     for (const LinkState& state : states_) {
-        next = stopped_ ? next : std::min(next, state.dial_at);
+        next = may_dial(state) ? std::min(next, state.dial_at) : next;
     }
     return next;
 }

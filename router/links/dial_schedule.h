@@ -114,9 +114,11 @@ private:
         base::Duration revoked_pause{};
         Failure failure;
         base::Instant expected_until{};  // its router has stopped, and may be back until then
+        bool is_resuming = false;
 
         base::Duration next_pause(base::Instant now, base::Random& random);
     };
+    bool may_dial(const LinkState& state) const { return !stopped_ || state.is_resuming; }
     void index_peers();
 
     std::vector<ConfiguredLink> configured_;

@@ -4,9 +4,10 @@
 
 #include <algorithm>
 
+#include "base/released_sentences.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -23,8 +24,6 @@ constexpr base::Duration other_end_delay = std::chrono::milliseconds(50);
 constexpr base::Duration resume_timeout_min = std::chrono::milliseconds(500);
 constexpr base::Duration resume_dial_interval_max = std::chrono::milliseconds(250);
 
-// Released routers recognise a routine GOODBYE by the first text. Users see the second one.
-constexpr std::string_view deployment_changed = "the deployment has changed";
 constexpr std::string_view link_dropped = "discovery or a reload has dropped the link";
 
 // True if the link can stay. A change of what the neighbour may announce needs no new connection.
@@ -100,7 +99,8 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     const bool for_streams = neighbour != nullptr && !neighbour->suspended();
     // If the link broke while its second connection was dialled, two dials may succeed now.
     const bool resuming = neighbour != nullptr && dials_.dialled(link) != 0;
-    if (stopped() || resuming || (for_streams && !lacks_streams(*neighbour))) {
+    if ((stopped() && (neighbour == nullptr || for_streams)) || resuming ||
+        (for_streams && !lacks_streams(*neighbour))) {
         return 0;
     }
     Connection* connection =
@@ -456,7 +456,8 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
         const bool broken = terminal.closing_code().empty() ||
                             terminal.closing_code() == "hello-timeout" ||
                             (terminal.closing_code() == "duplicate" && neighbour->resumed > 0);
-        if (broken && neighbour->session.numbered() && !stopped()) {
+        if (broken && neighbour->session.numbered() &&
+            (!stopped() || neighbour->kept_bytes() > 0)) {
             suspend(*neighbour, terminal, now);
         } else {
             end_link(*neighbour, terminal.closing_code(), terminal.closing_message(), now);
@@ -498,10 +499,10 @@ void Peering::suspend(Neighbour& neighbour, const terminal::Terminal& broken, ba
 void Peering::end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
                        base::Instant now) {
     if (code == "shutdown") {
-        dials_.expect_restart(neighbour.machine, now + Returning::patience);
+        dials_.expect_restart(neighbour.machine, now + Availability::restart_timeout);
     }
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
-    const bool is_dropped = code == "shutdown" && why == deployment_changed;
+    const bool is_dropped = code == "shutdown" && base::is_old_link_drop(why);
     const std::string reason = is_dropped ? std::string(link_dropped) : why;
     dials_.note_failure(neighbour.machine, {code, reason}, now);
     // Discovery replaces links as machines come and go.
@@ -654,7 +655,7 @@ void Peering::reconfigure(base::Instant now) {
         }
         dialled_.erase(connection.terminal.id());
         if (!connection.terminal.up()) {
-            listener_.close(connection, "shutdown", deployment_changed);
+            listener_.close(connection, "shutdown", base::deployment_changed);
         }
     });
     for (const ConfiguredLink& old : before) {
@@ -680,9 +681,9 @@ void Peering::redial(const std::string& machine, base::Instant now) {
 
 void Peering::end_by_deployment(Neighbour& neighbour, base::Instant now) {
     if (Connection* connection = of_.connections.find(neighbour.terminal)) {
-        listener_.close(*connection, "shutdown", deployment_changed);
+        listener_.close(*connection, "shutdown", base::deployment_changed);
     } else {
-        end_link(neighbour, "shutdown", std::string(deployment_changed), now);
+        end_link(neighbour, "shutdown", std::string(base::deployment_changed), now);
     }
 }
 

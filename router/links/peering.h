@@ -164,6 +164,12 @@ public:
     void leave_mesh(base::Instant now);
     // For shutdown: from now on no link is dialled or suspended.
     void stop() { dials_.stop(); }
+    // True if that HELLO continues a link. A router that stops takes no other.
+    bool is_resumed_by(const Connection& connection, const envelope::Hello& hello) {
+        const Neighbour* link = neighbours_.to(hello.machine_id);
+        return link != nullptr && hello.role == envelope::Role::router && !hello.for_streams &&
+               resumes(*link, connection, hello);
+    }
     bool stopped() const { return dials_.stopped(); }
 
     // Configured links to dial now, by index.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/released_sentences.h"
 #include "base/spelling.h"
 #include "envelope/digest.h"
 #include "envelope/revocation_expiry.h"
@@ -34,7 +35,7 @@ std::string revoked_text(const envelope::Revocation& revocation) {
 // Routers before 0.3.0 send no cause.
 bool is_refused_as_revoked(const base::Error& why, const std::string& machine) {
     return (why.cause.code == base::cause::revoked && why.cause.machine == machine) ||
-           why.detail.ends_with("the certificate of " + machine + " is revoked");
+           base::is_old_revocation(why.detail, machine);
 }
 
 bool Revocations::is_news(const envelope::Revocation& revocation) const {

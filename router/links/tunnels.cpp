@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -123,7 +123,7 @@ void Tunnels::note_failure(const std::string& machine, const base::Error& why, b
                  "no tunnel to " + machine + ": " + why.detail},
                 now + tunnel_retry_delay});
     if (failures_.at(machine).why.code == "no-route" &&
-        returning_.machines().is_ephemeral(machine)) {
+        availability_.machines().is_ephemeral(machine)) {
         of_.reports.push_back({base::Report::Level::debug,
                                base::event::tunnel_failed,
                                {{"peer", machine}, {"code", why.code}, {"why", why.detail}}});
@@ -144,7 +144,7 @@ void Tunnels::on_open_failed(LinkId id, const base::Error& why, base::Instant no
     // A new router doesn't know the handshake that the one before it had begun, so try once more.
     std::erase_if(reopened_at_,
                   [now](const auto& one) { return now - one.second >= tunnel_retry_delay; });
-    if (returning_.after_restart(tunnel->machine) > now &&
+    if (availability_.is_restarting(tunnel->machine, now) &&
         reopened_at_.emplace(tunnel->machine, now).second) {
         return remove(*tunnel, nullptr);
     }
@@ -277,7 +277,8 @@ void Tunnels::review(const RouteTable& table, const std::function<void(Neighbour
         }
         const MachineEntry* machine = table.machine(tunnel->machine);
         const bool is_reachable = machine != nullptr && machine->reachable();
-        if (const base::Instant expected = returning_.after_restart(tunnel->machine);
+        if (const base::Instant expected =
+                availability_.of({{}, tunnel->machine}, {Waiter::Kind::tunnel}, now).until;
             !is_reachable && expected > now) {
             next_review_ = std::min(next_review_, expected);
         } else if (machine == nullptr || (!is_reachable && !machine->awaited)) {

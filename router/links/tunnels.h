@@ -21,7 +21,7 @@
 
 namespace jetway::router {
 
-class Returning;
+class Availability;
 class RouteTable;
 
 class Tunnels {
@@ -34,12 +34,12 @@ public:
     // there will be no other tunnel to its machine soon.
     using OnDown = std::function<void(Neighbour tunnel, const base::Error* failure)>;
     Tunnels(Peering::Shared shared, NeighbourTable& neighbours, Close close, OnDown on_down,
-            const Returning& returning)
+            const Availability& availability)
         : of_(shared),
           neighbours_(neighbours),
           close_(std::move(close)),
           on_down_(std::move(on_down)),
-          returning_(returning) {}
+          availability_(availability) {}
 
     // The tunnel to send into, which may still be opening. It fails if the last one has just failed.
     base::Result<Neighbour*> to(std::string_view machine, base::Instant now);
@@ -93,7 +93,7 @@ private:
     NeighbourTable& neighbours_;
     Close close_;
     OnDown on_down_;
-    const Returning& returning_;
+    const Availability& availability_;
     std::map<std::string, base::Instant> reopened_at_;
     std::vector<Open> opens_;
     std::map<std::string, Failure, std::less<>> failures_;

@@ -10,12 +10,10 @@ namespace jetway::router {
 
 namespace {
 
-constexpr base::Duration job_lifetime = std::chrono::hours(24);  // of one that names no timeout
 // A worker that has not answered so long after the deadline gets the slot back.
 constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
 constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
-// Jobs that a client or another router only speaks of leave room for those that start here.
-constexpr std::size_t reported_jobs_max = PoolJobs::size_max / 2;
+
 constexpr base::Duration process_check_interval = std::chrono::seconds(1);
 
 constexpr std::string_view worker_ended =
@@ -23,7 +21,7 @@ constexpr std::string_view worker_ended =
 
 base::Instant expiry_of(std::optional<std::uint64_t> timeout_ms, base::Instant now) {
     return timeout_ms ? now + std::chrono::milliseconds(*timeout_ms) + late_answer_timeout
-                      : now + job_lifetime;
+                      : now + PoolJobs::lifetime;
 }
 
 // A router that doesn't know an answer's receiver yet may not know the service's policy either.
@@ -86,14 +84,14 @@ bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
 
 // A library answers only what it has got. If this router has given it nothing but jobs, an answer to
 // none of them belongs to an earlier connection.
-bool RunningJobs::may_be_orphan(const Transit& answer) const {
+bool RunningJobs::may_be_unclaimed(const Transit& answer) const {
     const Connection* worker = connections_.find(answer.from);
     return answer.origin == Origin::service && worker != nullptr && !worker->session.empty() &&
            worker->forwarding.envelopes_out <= worker->forwarding.pool_jobs;
 }
 
 bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
-    if (jobs_.size() == 0 && !may_be_orphan(answer)) {
+    if (jobs_.size() == 0 && !may_be_unclaimed(answer)) {
         return false;
     }
     const envelope::EnvelopeView& view = answer.view;
@@ -107,25 +105,15 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
     if (job && job->attempt != 0) {
         answer.job_role = JobRole::attempt;
         answer.job = job->attempt;
-    } else if (job ? job->is_orphan : may_be_orphan(answer)) {
+    } else if (job ? job->is_unclaimed : may_be_unclaimed(answer)) {
         const std::string_view name = envelope::split_address(view.source).service;
         const bool has_handover = restore_deadline_ != base::never || has_settled_callers_;
-        if (pool_policy(table_, returning_.machines(), name) != nullptr ||
+        if (pool_policy(table_, availability_.machines(), name) != nullptr ||
             (!has_handover && may_lack_policy(table_, name, view.destination))) {
-            answer.job_role = JobRole::orphan;
+            answer.job_role = JobRole::unclaimed;
         }
     }
     return job.has_value();
-}
-
-void RunningJobs::watch(PoolJob job, base::Instant now) {
-    if (jobs_.size() < reported_jobs_max) {
-        job.is_watched = true;
-        job.began = now;
-        job.expires = now + job_lifetime;
-        jobs_.add(std::move(job));
-        has_new_table_ = true;
-    }
 }
 
 void RunningJobs::on_client_ended(const Connection& client) {
@@ -169,7 +157,7 @@ void RunningJobs::on_report(const Connection& worker,
         // Right after a start, this router may not have heard of the service's policy yet.
         const bool may_be_pool = service == nullptr || service->policy_revision == 0 ||
                                  service->policy->kind == services::Policy::Kind::pool;
-        if (!job && may_be_pool && jobs_.size() < reported_jobs_max &&
+        if (!job && may_be_pool && jobs_.size() < PoolJobs::reported_max &&
             one.id.size() <= InFlight::longest_id) {
             job = {.source = one.source,
                    .answer_to = answer_to,
@@ -179,7 +167,7 @@ void RunningJobs::on_report(const Connection& worker,
                    .is_protected = options_.access.protects(one.service),
                    .expires = expiry_of(one.timeout_ms, now),
                    .began = now - std::chrono::milliseconds(one.age_ms),
-                   .is_orphan = true};
+                   .is_unclaimed = true};
         }
         if (job) {
             set_worker(*job, worker);
@@ -207,8 +195,7 @@ void RunningJobs::restore(std::vector<PoolJob> jobs, base::Duration shift, base:
         job.expires += shift;
         jobs_.add(std::move(job));
     }
-    restore_deadline_ = now + Returning::patience;
-    has_new_table_ = true;
+    restore_deadline_ = now + Availability::restart_timeout;
 }
 
 void RunningJobs::settle_ended_clients(base::Instant now) {
@@ -225,56 +212,6 @@ void RunningJobs::settle_ended_clients(base::Instant now) {
         actions_.cancel_job(job, now);
         if (job.client != 0) {
             jobs_.add(std::move(job));  // it has its slot until it answers
-        }
-    }
-}
-
-// A machine that a restart has cut off is waited for.
-RunningJobs::FarEnd RunningJobs::far_end_of(const PoolJob& job, base::Instant now) {
-    if (job.far_end.empty() || is_stopped_) {
-        return FarEnd::there;
-    }
-    const MachineEntry* machine = table_.machine(job.far_end);
-    if (machine != nullptr && (machine->reachable() || machine->awaited)) {
-        if (machine->catalog == nullptr || job.incarnation == 0 ||
-            machine->incarnation() == job.incarnation) {
-            return FarEnd::there;
-        }
-        return machine->catalog->continues == job.incarnation ? FarEnd::restarted : FarEnd::lost;
-    }
-    base::Instant expected = returning_.machines().expected_until(job.far_end);
-    if (job.job_id != 0) {  // an outage may hide the next router
-        expected = std::max(
-            expected,
-            job.began +
-                loss_timeout_of(pool_policy(table_, returning_.machines(), job.service), options_));
-    }
-    if (expected <= now) {
-        return FarEnd::lost;
-    }
-    return_deadline_ = std::min(return_deadline_, expected);
-    return FarEnd::there;
-}
-
-void RunningJobs::settle_far_ends(base::Instant now) {
-    return_deadline_ = base::never;
-    for (PoolJob& job :
-         jobs_.take_if([&](const PoolJob& one) { return far_end_of(one, now) != FarEnd::there; })) {
-        if (far_end_of(job, now) == FarEnd::restarted) {
-            job.incarnation = table_.machine(job.far_end)->incarnation();
-            if (!job.is_watched) {
-                jobs_.add(std::move(job));
-            }
-        } else if (job.client == 0) {
-            const std::string why = job.is_watched
-                                        ? "the router of " + job.machine +
-                                              " has stopped with the job, and was not back in time"
-                                        : "its worker's machine, " + job.machine + ", is gone";
-            actions_.fail_job(job, returning_.machines().explain(why, job.machine, now), now);
-        } else {
-            actions_.cancel_job(job, now);
-            job.far_end.clear();
-            jobs_.add(std::move(job));
         }
     }
 }
@@ -310,9 +247,7 @@ void RunningJobs::settle(base::Instant now) {
     if (!ended_addresses_.empty()) {
         settle_ended_clients(now);
     }
-    if (std::exchange(has_new_table_, false) || now >= return_deadline_) {
-        settle_far_ends(now);
-    }
+
     if (now >= sweep_at_) {
         sweep_at_ = now + job_sweep_interval;
         for (const PoolJob& job :
@@ -326,10 +261,8 @@ base::Instant RunningJobs::next_deadline() const {
     if (jobs_.size() == 0) {
         return breakers_.next_deadline();
     }
-    return has_new_table_ || !ended_.empty()
-               ? base::Instant{}
-               : std::min(
-                     {sweep_at_, return_deadline_, restore_deadline_, breakers_.next_deadline()});
+    return !ended_.empty() ? base::Instant{}
+                           : std::min({sweep_at_, restore_deadline_, breakers_.next_deadline()});
 }
 
 }  // namespace jetway::router

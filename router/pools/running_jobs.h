@@ -1,8 +1,7 @@
 // RunningJobs: the jobs that this machine's workers have, from their start to their answer. After a
 // graceful restart, it waits for each job's worker to connect again.
 //
-// JobKeeper watches the router at a job's other end. If that router is too old to own jobs, this class
-// watches its route instead, and its catalog's `continues`.
+// Left to JobKeeper and UnownedJobs: watching the router at a job's other end.
 #pragma once
 
 #include <set>
@@ -13,7 +12,7 @@
 #include "router/forwarding/transit.h"
 #include "router/jobs/pool_jobs.h"
 #include "router/pools/worker_breakers.h"
-#include "router/table/returning.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -32,11 +31,11 @@ public:
 
     // All of these must outlive this object.
     RunningJobs(const Options& options, const ConnectionTable& connections, const RouteTable& table,
-                const Returning& returning, Actions& actions)
+                const Availability& availability, Actions& actions)
         : options_(options),
           connections_(connections),
           table_(table),
-          returning_(returning),
+          availability_(availability),
           actions_(actions),
           breakers_(table) {}
 
@@ -50,19 +49,15 @@ public:
     }
     // Returns true if the answer has ended a job. It sets the role of a worker's answer.
     bool on_answer(Transit& answer, base::Instant now);
-    // Fails a hairpin job if the router of its worker, which stops, doesn't come back.
-    void watch(PoolJob job, base::Instant now);
 
     void on_client_ended(const Connection& client);
-    void on_table_changed() { has_new_table_ = !empty(); }
+
     // Gives a client without a session the jobs that its process had before the restart.
     void on_attached(const Connection& worker, const std::string& service, base::Instant now);
     // Takes the jobs that a client has when it connects again.
     void on_report(const Connection& worker, const std::vector<envelope::WorkReport::Job>& reported,
                    base::Instant now);
 
-    // From now on, the routes say nothing about the jobs, since this router gives them up.
-    void stop() { is_stopped_ = true; }
     // These two carry the jobs over a restart. The times of the jobs are moved by `shift`.
     std::vector<PoolJob> take_all();
     void restore(std::vector<PoolJob> jobs, base::Duration shift, base::Instant now);
@@ -72,7 +67,7 @@ public:
         process_exists_ = std::move(exists);
     }
 
-    // Ends the jobs whose worker, machine or caller is gone. The route table must be up to date.
+    // Ends the jobs whose worker or caller is gone. The route table must be up to date.
     void settle(base::Instant now);
     base::Instant next_deadline() const;
     bool empty() const { return jobs_.size() == 0 && breakers_.empty(); }
@@ -82,18 +77,15 @@ public:
     WorkerBreakers& breakers() { return breakers_; }
 
 private:
-    enum class FarEnd : std::uint8_t { there, restarted, lost };
-
-    bool may_be_orphan(const Transit& answer) const;
+    bool may_be_unclaimed(const Transit& answer) const;
     void settle_ended_clients(base::Instant now);
-    void settle_far_ends(base::Instant now);
+
     void settle_restored(base::Instant now);
-    FarEnd far_end_of(const PoolJob& job, base::Instant now);
 
     const Options& options_;
     const ConnectionTable& connections_;
     const RouteTable& table_;
-    const Returning& returning_;
+    const Availability& availability_;
     Actions& actions_;
     std::function<bool(std::int64_t pid)> process_exists_;
     PoolJobs jobs_;
@@ -101,11 +93,9 @@ private:
     std::set<TerminalId> ended_;             // clients, since the last settle()
     std::set<std::string> ended_addresses_;  // of the same
     base::Instant sweep_at_{};
-    base::Instant return_deadline_ = base::never;   // of the first far end that may come back
+
     base::Instant restore_deadline_ = base::never;  // for the clients of the router before
     bool has_settled_callers_ = false;
-    bool has_new_table_ = false;
-    bool is_stopped_ = false;
 };
 
 }  // namespace jetway::router

@@ -10,7 +10,7 @@ namespace jetway::router {
 namespace {
 
 constexpr base::Duration job_wait_max = std::chrono::hours(1);  // for jobs that name no timeout
-constexpr base::Duration wait_review_interval = std::chrono::milliseconds(500);
+
 // Direct links and the hop limit can change without the route table.
 constexpr base::Duration workers_review_interval = std::chrono::seconds(1);
 constexpr std::size_t queues_of_all_pools = 8;  // in limits.queue
@@ -33,8 +33,8 @@ bool hold_would_stop_answer(const Transit& job, const ServiceEntry* service) {
 
 }  // namespace
 
-JobNotice JobNotice::returning(std::string_view code, const Transit& transit,
-                               std::string_view service) {
+RequestNotice RequestNotice::returning(std::string_view code, const Transit& transit,
+                                       std::string_view service) {
     const envelope::EnvelopeView& view = transit.view;
     return {.code = code,
             .job = {.answer_to = std::string(view.answer_to()),
@@ -57,22 +57,22 @@ WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key) {
     return found->second;
 }
 
-// Returns the time at which jobs stop waiting for workers whose machines are unreachable.
-base::Instant WorkerPools::outage_ends(const PoolKey& key) const {
-    const std::optional<base::Instant> since =
-        returning_.machines().unreachable_since(key.name, key.machine);
-    return since ? *since + keeper_.peers().loss_timeout(policy_of(key.name))
-                 : base::Instant::min();
+Waiter WorkerPools::waiter_for(const PoolKey& key, Waiter::Kind kind, base::Instant since) const {
+    const services::Policy* policy = policy_of(key.name);
+    return {.kind = kind,
+            .since = since,
+            .timeout = availability_.loss_timeout(policy),
+            .pool_wait = policy != nullptr ? policy->wait : base::Duration{}};
 }
 
 bool WorkerPools::can_serve(const PoolKey& key, base::Instant now) const {
-    const services::Policy* policy = policy_of(key.name);
     const PoolWorkers workers = workers_of(key);
     return !workers.offers().empty() || workers.is_one_expected() || workers.has_one_too_far() ||
-           (workers.has_old_router()
-                ? key.machine.empty()
-                : (policy != nullptr && policy->wait > base::Duration{}) ||
-                      now < std::max(outage_ends(key), returning_.until({key.name, key.machine})));
+           (workers.has_old_router() ? key.machine.empty()
+                                     : !availability_
+                                            .of({key.name, key.machine},
+                                                waiter_for(key, Waiter::Kind::new_job, now), now)
+                                            .is_gone());
 }
 
 std::size_t WorkerPools::waiting_bytes() const {
@@ -144,9 +144,9 @@ void WorkerPools::queue_again(WaitingQueue::Entry job) {
     pool_of(PoolKey::of(to, view.source)).unbound.put_back(std::move(job));
 }
 
-bool WorkerPools::on_returned(const JobNotice& notice, bool is_from_tunnel) {
-    std::optional<WaitingQueue::Entry> job =
-        sent_.take({notice.job.machine, notice.job.key(), notice.number, {}, is_from_tunnel});
+bool WorkerPools::on_returned(const RequestNotice& notice, bool is_from_tunnel) {
+    std::optional<WaitingQueue::Entry> job = unowned_.copies().take(
+        {notice.job.machine, notice.job.key(), notice.number, {}, is_from_tunnel});
     if (!job || is_stopped_) {
         return false;
     }
@@ -234,8 +234,8 @@ void WorkerPools::send_next(WaitingQueue& queue, const PoolWorkers& workers,
     }
     outlet_.send_job(job, machine, 0, now);
     entry.transit.is_protected = job.is_protected;
-    sent_.add(SentCopies::State::of(entry.transit), machine.name, {}, *entry.body,
-              options_.terminal.queue, now);
+    unowned_.copies().add(SentCopies::State::of(entry.transit), machine.name, {}, *entry.body,
+                          options_.terminal.queue, now);
 }
 
 void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& worker,
@@ -244,7 +244,7 @@ void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& 
     std::shared_ptr<base::Bytes> body;
     if (job.job_role == JobRole::attempt
             ? !keeper_.attempts().start(job, body, service.name, taker, now)
-            : job.origin == Origin::router && !started_.begin(job, now)) {
+            : job.origin == Origin::router && !unowned_.begin(job, now)) {
         job.needs_no_error = has_news_ = true;
         return outlet_.refuse_job(job, Refusal::link_lost, "the job has begun before", now);
     }
@@ -279,9 +279,10 @@ void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instan
                              !sender->self && sender->knows_jobs() && !job.reroutable() &&
                              now < job.arrived + SentCopies::lifetime / 2;
         if (job.needs_no_error) {
-            actions_.send_notice(JobNotice::returning(JobNotice::return_code, job,
-                                                      service != nullptr ? service->name : name),
-                                 now);
+            actions_.send_notice(
+                RequestNotice::returning(RequestNotice::return_code, job,
+                                         service != nullptr ? service->name : name),
+                now);
         }
         outlet_.refuse_job(job, Refusal::no_instance,
                            "the workers of that machine have ended; the job has not started", now);
@@ -333,42 +334,44 @@ bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
     return drop_waiting(request, now);
 }
 
-// Jobs outlast an outage, or a restart of the only worker. Only with `wait` do they outlast its end.
-void WorkerPools::refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     if (pool.bound.size() > 0 && std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
         return_all(pool.bound.take_all(), pool.key.name, now);
     }
     if (pool.unbound.size() == 0 || !workers.machines().empty()) {
-        pool.orphaned_at = base::never;
+        pool.empty_since = base::never;
         return;
     }
-    pool.orphaned_at = std::min(pool.orphaned_at, now);
-    const base::Instant deadline = std::max({pool.orphaned_at + Returning::worker_timeout,
-                                             returning_.until({pool.key.name, pool.key.machine}),
-                                             outage_ends(pool.key), pool.refuse_at});
+    pool.empty_since = std::min(pool.empty_since, now);
+    Waiter waiter = waiter_for(pool.key, Waiter::Kind::queued_job, pool.empty_since);
+    const auto deadline_of = [&](const WaitingQueue::Entry& job) {
+        waiter.queued_at = job.since;
+        return availability_.of({pool.key.name, pool.key.machine}, waiter, now).until;
+    };
+    const base::Instant deadline = deadline_of(pool.unbound.entries().front());
     if (workers.has_old_router()) {
         refuse_all(pool.unbound.take_all(), Refusal::unsupported,
                    "the routers of its workers are too old for this policy", now);
     } else if (workers.has_one_too_far() && !workers.is_one_expected() &&
-               returning_.until(pool.key.name) <= now) {
+               !availability_.awaits({pool.key.name, {}}, now)) {
         refuse_all(pool.unbound.take_all(), Refusal::hop_limit,
                    "its workers are beyond the hop limit; the job has not started", now);
     } else if (now < deadline) {
         wake_at(deadline);
     } else if (!workers.is_one_expected()) {
-        const services::Policy* policy = policy_of(pool.key.name);
-        const base::Duration wait = policy != nullptr ? policy->wait : base::Duration{};
-        const auto has_waited = [&](const WaitingQueue::Entry& job) {
-            return now >= std::max(pool.orphaned_at, job.since) + wait;
-        };
+        const base::Duration wait = waiter.pool_wait;
+        Entries jobs;
+        while (pool.unbound.size() > 0 && deadline_of(pool.unbound.entries().front()) <= now) {
+            jobs.push_back(std::move(pool.unbound.take_some(1).front()));
+        }
         const std::string why =
             wait > base::Duration{}
                 ? "no worker has come within the pool's `wait` of " + base::format_duration(wait)
                 : "its workers have ended or are drained";
-        wake_at(pool.refuse_at = now + wait_review_interval);
-        refuse_all(pool.unbound.take_if(has_waited), Refusal::no_instance,
-                   returning_.machines().explain_address(why + "; the job has not started",
-                                                         pool.key.name, now),
+        has_news_ = true;
+        refuse_all(std::move(jobs), Refusal::no_instance,
+                   availability_.machines().explain_address(why + "; the job has not started",
+                                                            pool.key.name, now),
                    now);
     }
 }
@@ -397,6 +400,10 @@ void WorkerPools::follow_keeper(base::Instant now) {
 void WorkerPools::turn(base::Instant now) {
     has_news_ = has_news_ || now >= running_.next_deadline();
     running_.settle(now);
+    if (now >= unowned_.next_review()) {
+        unowned_.settle(now);
+        has_news_ = true;
+    }
     follow_keeper(now);
     if (has_news_ || now >= next_turn_) {
         dispatch(now);
@@ -441,7 +448,7 @@ void WorkerPools::dispatch(base::Instant now) {
         const PoolWorkers& workers = *pool->workers;
         if (!is_stopping_) {
             use_grants(*pool, workers, now);
-            refuse_orphans(*pool, workers, now);
+            refuse_without_worker(*pool, workers, now);
             fill_slots(*pool, workers, now);
         }
         ask(*pool, workers, now);
@@ -468,7 +475,8 @@ bool WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
         return one != nullptr && !one->self && one->reachable() && one->knows_jobs();
     });
     if (watcher != machines.end()) {
-        JobNotice notice{.code = JobNotice::watch_code, .job = job, .number = options_.incarnation};
+        RequestNotice notice{
+            .code = RequestNotice::watch_code, .job = job, .number = options_.incarnation};
         notice.job.machine = (*watcher)->name;
         actions_.send_notice(notice, now);
     }
@@ -504,7 +512,7 @@ void WorkerPools::begin_stop(base::Instant now) {
 
 void WorkerPools::stop(base::Instant now) {
     is_stopping_ = is_stopped_ = true;
-    running_.stop();
+    unowned_.stop();
     for (WaitingQueue::Entry& job : take_if(is_any)) {
         if (keeper_.owned().jobs().contains(job.transit.job)) {
             ++counters_.handed_over;
@@ -535,7 +543,7 @@ std::string WorkerPools::service_of(const PoolKey& key) const {
     if (const ServiceEntry* service = table().service(key.name)) {
         return service->name;
     }
-    const auto& departed = returning_.machines().departed();
+    const auto& departed = availability_.machines().departed();
     const auto found = departed.find(key.name);
     return found != departed.end() ? found->second.service : key.name;
 }

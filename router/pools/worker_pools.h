@@ -28,12 +28,12 @@
 #include "router/pools/pool_workers.h"
 #include "router/pools/running_jobs.h"
 #include "router/pools/sent_wants.h"
-#include "router/pools/started_jobs.h"
+#include "router/pools/unowned_jobs.h"
 #include "router/pools/want_queue.h"
 
 namespace jetway::router {
 
-struct PoolNotice {
+struct SlotNotice {
     static constexpr std::string_view want_code = "pool-want";
     static constexpr std::string_view urge_code = "pool-urge";
     static constexpr std::string_view grant_code = "pool-grant";
@@ -47,14 +47,14 @@ struct PoolNotice {
 };
 
 // A notice about one job or protected envelope, from the router that it was sent to.
-struct JobNotice {
+struct RequestNotice {
     static constexpr std::string_view return_code = "pool-return";
     static constexpr std::string_view watch_code = "pool-watch";
     static constexpr std::string_view envelope_return_code = "return";
 
     // Gives an envelope back to the router of its `source`.
-    static JobNotice returning(std::string_view code, const Transit& transit,
-                               std::string_view service);
+    static RequestNotice returning(std::string_view code, const Transit& transit,
+                                   std::string_view service);
 
     std::string_view code;
     PoolJob job;               // `machine` is the other router
@@ -71,37 +71,38 @@ public:
     };
     class Actions : public RunningJobs::Actions {
     public:
-        virtual void send_notice(const PoolNotice& notice, base::Instant now) = 0;
-        virtual void send_notice(const JobNotice& notice, base::Instant now) = 0;
+        virtual void send_notice(const SlotNotice& notice, base::Instant now) = 0;
+        virtual void send_notice(const RequestNotice& notice, base::Instant now) = 0;
     };
 
     // All of these must outlive this object.
     WorkerPools(const Options& options, const ConnectionTable& connections,
-                const Destinations& destinations, const Returning& returning, Jobs& outlet,
+                const Destinations& destinations, const Availability& availability, Jobs& outlet,
                 Actions& actions, Counters& counters, base::Instant now)
         : options_(options),
           connections_(connections),
           destinations_(destinations),
-          returning_(returning),
+          availability_(availability),
           outlet_(outlet),
           actions_(actions),
           counters_(counters),
-          running_(options, connections, destinations.table(), returning, actions),
-          keeper_({options, destinations.table(), returning, outlet}, connections, running_.jobs(),
-                  counters, std::bind_front(&Actions::cancel_job, &actions), now) {}
+          running_(options, connections, destinations.table(), availability, actions),
+          keeper_({options, destinations.table(), availability, outlet}, connections,
+                  running_.jobs(), counters, std::bind_front(&Actions::cancel_job, &actions), now) {
+    }
 
     // True if a job with this key has a worker to wait for.
     bool can_serve(const PoolKey& key, base::Instant now) const;
     const services::Policy* policy_of(std::string_view name) const {
-        return pool_policy(table(), returning_.machines(), name);
+        return pool_policy(table(), availability_.machines(), name);
     }
     bool has_granted(std::string_view machine, std::string_view name) const;
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
     void add(Transit& job, const PoolKey& key, bool is_bound_here, base::Instant now);
-    void on_notice(const PoolNotice& notice, base::Instant now);
+    void on_notice(const SlotNotice& notice, base::Instant now);
     // Queues a returned job again. Returns false if its copy is gone. A protected job comes back only
     // if the notice `is_from_tunnel`.
-    bool on_returned(const JobNotice& notice, bool is_from_tunnel);
+    bool on_returned(const RequestNotice& notice, bool is_from_tunnel);
     void note_answer(Transit& answer, base::Instant now) {
         has_news_ = running_.on_answer(answer, now) || has_news_;
     }
@@ -109,7 +110,7 @@ public:
     void on_table_changed() {
         has_news_ = has_news_ || !empty();
         review_workers_at_ = {};
-        running_.on_table_changed();
+        unowned_.on_table_changed();
         keeper_.on_change();
     }
 
@@ -119,7 +120,7 @@ public:
 
     // Sends what is due. The route table must be up to date.
     void turn(base::Instant now);
-    void expire_copies(base::Instant now) { sent_.expire(now); }
+    void expire_copies(base::Instant now) { unowned_.copies().expire(now); }
 
     // For a router that stops. begin_stop() starts no more jobs, take_if() gets those that go back to
     // their callers or on to the next router, and stop() refuses the rest.
@@ -132,7 +133,7 @@ public:
     base::Instant next_deadline() const {
         const base::Instant turn = empty() ? base::never : has_news_ ? base::Instant{} : next_turn_;
         return std::min(
-            {turn, running_.next_deadline(), sent_.next_deadline(), keeper_.next_deadline()});
+            {turn, running_.next_deadline(), unowned_.next_deadline(), keeper_.next_deadline()});
     }
     bool empty() const { return pools_.empty() && running_.empty() && !keeper_.is_busy(); }
     bool needs_turn(base::Instant now) const { return !empty() || keeper_.next_deadline() <= now; }
@@ -153,6 +154,7 @@ public:
 
     JobKeeper& keeper() { return keeper_; }
     const JobKeeper& keeper() const { return keeper_; }
+    UnownedJobs& unowned() { return unowned_; }
     RunningJobs& running() { return running_; }
     const RunningJobs& running() const { return running_; }
 
@@ -175,8 +177,8 @@ private:
         std::vector<std::string> granted{};               // machines that hold a slot for us
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
         std::set<std::string, std::less<>> too_far{};     // their way back exceeds their hop limit
-        base::Instant orphaned_at = base::never;          // since when it has no worker
-        base::Instant refuse_at{};  // no job has waited long enough for a worker before then
+        base::Instant empty_since = base::never;          // since when it has no worker
+
         // As the workers' router.
         WaitingQueue arrived{};    // with a grant, in this turn
         WaitingQueue bound{};      // without one
@@ -199,7 +201,7 @@ private:
     void follow_keeper(base::Instant now);
     void dispatch(base::Instant now);
     std::string service_of(const PoolKey& key) const;
-    base::Instant outage_ends(const PoolKey& key) const;
+    Waiter waiter_for(const PoolKey& key, Waiter::Kind kind, base::Instant since) const;
     std::optional<JobTicket> own(WaitingQueue::Entry& job, const PoolWorkers& workers,
                                  const MachineEntry& machine, base::Instant now);
     void start(Transit& job, const ServiceEntry& service, const Offer& worker, base::Instant now);
@@ -212,11 +214,11 @@ private:
                    const Offer* worker, base::Instant now);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
-    void refuse_orphans(Pool& pool, const PoolWorkers& workers, base::Instant now);
+    void refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
-    void on_want(const PoolNotice& notice, const PoolKey& key, base::Instant now);
+    void on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now);
     bool take_grant(std::string_view machine, const PoolKey& key);
     std::vector<const Offer*> free_slots(const PoolWorkers& workers, std::size_t wanted,
                                          base::Instant now) const;
@@ -229,7 +231,7 @@ private:
     const Options& options_;
     const ConnectionTable& connections_;
     const Destinations& destinations_;
-    const Returning& returning_;
+    const Availability& availability_;
     Jobs& outlet_;
     Actions& actions_;
     Counters& counters_;
@@ -237,9 +239,7 @@ private:
     std::deque<Grant> grants_;                        // in the order in which they expire
     RunningJobs running_;
     JobKeeper keeper_;
-    // These two are for jobs to and from routers that are too old to own them.
-    SentCopies sent_;
-    StartedJobs started_;
+    UnownedJobs unowned_{table(), availability_, running_.jobs(), actions_};
     std::set<TerminalId> ended_;  // clients, since the last turn
     std::size_t waiting_ = 0;
     std::uint64_t slots_given_ = 0;

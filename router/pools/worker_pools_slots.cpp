@@ -30,19 +30,19 @@ WantQueue::Place place_among(const PoolWorkers& workers) {
 
 }  // namespace
 
-void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
+void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
     const std::optional<PoolKey> key = PoolKey::parse(notice.pool);
     if (notice.machine == options_.machine || is_stopping_ || !key ||
         (pools_.size() >= pools_max && !pools_.contains(notice.pool))) {
         return;
     }
-    if (notice.code == PoolNotice::want_code || notice.code == PoolNotice::urge_code ||
-        notice.code == PoolNotice::decline_code) {
+    if (notice.code == SlotNotice::want_code || notice.code == SlotNotice::urge_code ||
+        notice.code == SlotNotice::decline_code) {
         return on_want(notice, *key, now);
     }
     const MachineEntry* machine = table().machine(notice.machine);
-    const bool is_too_far = notice.code == PoolNotice::too_far_code;
-    if ((notice.code != PoolNotice::grant_code && !is_too_far) || machine == nullptr) {
+    const bool is_too_far = notice.code == SlotNotice::too_far_code;
+    if ((notice.code != SlotNotice::grant_code && !is_too_far) || machine == nullptr) {
         return;
     }
     Pool& pool = pool_of(*key);
@@ -57,7 +57,7 @@ void WorkerPools::on_notice(const PoolNotice& notice, base::Instant now) {
     }
 }
 
-void WorkerPools::on_want(const PoolNotice& notice, const PoolKey& key, base::Instant now) {
+void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now) {
     const std::string machine(notice.machine);
     const ServiceEntry* service = table().service(key.name);
     const MachineEntry* caller = table().machine(machine);
@@ -69,19 +69,19 @@ void WorkerPools::on_want(const PoolNotice& notice, const PoolKey& key, base::In
     } else if (notice.jobs > 0 && caller->reachable() && caller->hops >= options_.hop_limit &&
                caller->direct == 0) {
         // A grant would be lost on its way, and block its slot until it expires.
-        return actions_.send_notice(PoolNotice{PoolNotice::too_far_code, machine, notice.pool, 0},
+        return actions_.send_notice(SlotNotice{SlotNotice::too_far_code, machine, notice.pool, 0},
                                     now);
     } else if (service != nullptr && !options_.access.may_call(service->name, machine)) {
         // It gets no slot. Its jobs come, and are refused with the reason.
         if (notice.jobs > 0) {
-            actions_.send_notice(PoolNotice{PoolNotice::grant_code, machine, notice.pool, 0}, now);
+            actions_.send_notice(SlotNotice{SlotNotice::grant_code, machine, notice.pool, 0}, now);
         }
         return;
     }
-    if (notice.code == PoolNotice::decline_code) {
+    if (notice.code == SlotNotice::decline_code) {
         take_grant(machine, key);
     }
-    pool_of(key).wants.set(machine, notice.jobs, notice.code == PoolNotice::urge_code, now);
+    pool_of(key).wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now);
 }
 
 bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {
@@ -169,7 +169,7 @@ void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Insta
             send_next(pool.unbound, workers, **machine, nullptr, now);
             pool.asked.on_grant_used(granter, now);
         } else {
-            actions_.send_notice(PoolNotice{PoolNotice::decline_code, granter, pool.key.text(), 0},
+            actions_.send_notice(SlotNotice{SlotNotice::decline_code, granter, pool.key.text(), 0},
                                  now);
             pool.asked.forget(granter);
         }
@@ -249,7 +249,7 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
             grants_.push_back({machine, text, pool.key.name, worker->here, now + grant_lifetime});
             wake_at(grants_.front().expires);
         }
-        actions_.send_notice(PoolNotice{PoolNotice::grant_code, machine, text, 1}, now);
+        actions_.send_notice(SlotNotice{SlotNotice::grant_code, machine, text, 1}, now);
     }
 }
 
@@ -265,8 +265,8 @@ void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now)
     for (const SentWants::Notice& want :
          is_stopping_ ? pool.asked.withdraw() : pool.asked.turn(workers.machines(), jobs, now)) {
         const std::string_view code =
-            want.is_urgent ? PoolNotice::urge_code : PoolNotice::want_code;
-        actions_.send_notice(PoolNotice{code, want.machine, pool.key.text(), want.jobs}, now);
+            want.is_urgent ? SlotNotice::urge_code : SlotNotice::want_code;
+        actions_.send_notice(SlotNotice{code, want.machine, pool.key.text(), want.jobs}, now);
     }
     wake_at(pool.asked.next_deadline());
 }

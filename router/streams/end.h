@@ -78,6 +78,7 @@ public:
     bool expects() const;
     // When to call ask(). `round_trip` is how long a message and its answer take.
     base::Instant ask_at(base::Duration round_trip) const;
+    base::Instant tried_at() const { return tried_at_; }
     // Asks for an answer, and begins again with the first byte that has not arrived.
     void resend(base::Instant now);
     // Only asks. The message says how many bytes were sent, so the other end sees what is missing.

@@ -268,6 +268,7 @@ private:
     void meet_deadlines();
     void on_deadline(Stream& stream);
     base::Duration timeout_for(const Stream& stream) const;
+    base::Instant ask_at(const Stream& stream) const;
     base::Instant give_up_at(const Stream& stream) const;
     void give_up(Peer& peer, base::Duration timeout);
     void keep_waiting(Stream& stream);

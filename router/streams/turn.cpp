@@ -58,7 +58,7 @@ void Streams::on_deadline(Stream& stream) {
         give_up(peer, timeout_for(stream));
         return;
     }
-    if (stream.end.ask_at(peer.budget.round_trip()) <= now_) {
+    if (ask_at(stream) <= now_) {
         expects ? stream.end.ask_again(now_) : stream.end.ask(now_);
     }
     settle(stream);
@@ -73,6 +73,21 @@ base::Duration Streams::timeout_for(const Stream& stream) const {
     const bool is_congested = peer.has_sound_route && !peer.no_way && !options_.is_patience_fixed;
     const int factor = is_nested_ ? nested_timeout_factor : congested_timeout_factor;
     return is_congested ? factor * options_.patience : options_.patience;
+}
+
+// Behind a sound route, a stream asks less often the longer its answer takes. Otherwise the questions
+// of many streams would fill a thin link by themselves.
+base::Instant Streams::ask_at(const Stream& stream) const {
+    const Peer& peer = *stream.peer;
+    const base::Instant usual = stream.end.ask_at(peer.budget.round_trip());
+    if (!stream.end.expects() || !peer.has_sound_route || peer.no_way ||
+        options_.is_patience_fixed) {
+        return usual;
+    }
+    const base::Instant tried = stream.end.tried_at();
+    const base::Duration waited = tried - std::min(tried, stream.unanswered_since);
+    return std::max(usual, tried + std::min(timeout_for(stream) / 4,
+                                            std::max(waited, peer.budget.round_trip())));
 }
 
 // A machine counts as gone when a stream has waited that long for an answer, and no other stream
@@ -293,8 +308,7 @@ void Streams::settle(Stream& stream) {
 
 void Streams::set_deadline(Stream& stream) {
     const End& end = stream.end;
-    const Peer& peer = *stream.peer;
-    base::Instant next = end.ask_at(peer.budget.round_trip());
+    base::Instant next = ask_at(stream);
     if (!end.owes(now_)) {
         next = std::min(next, end.answer_at());
     }

@@ -17,7 +17,7 @@ constexpr base::Duration absent_sweep_interval = std::chrono::seconds(3);
 // Errors and lost jobs name the state of a machine for this long.
 constexpr base::Duration stopped_ephemeral_ttl = std::chrono::seconds(15);
 constexpr base::Duration vanished_ephemeral_ttl = std::chrono::minutes(5);
-constexpr std::size_t orphaned_pools_max = 256;
+constexpr std::size_t unlisted_pools_max = 256;
 
 }  // namespace
 
@@ -27,7 +27,11 @@ void Reachability::prune(base::Instant now) {
         return;
     }
     prune_at_ = now + absent_prune_interval;
-    prune_orphans(now);
+    std::erase_if(returns_, [&](const auto& one) {
+        return now - one.second.at >= absent_prune_interval &&
+               state_of(one.second.machine) != State::unreachable;
+    });
+    prune_unlisted_pools(now);
     const base::Duration ttl =
         machines_.size() < entries_max / 2 && departure_count_ < departures_max / 2
             ? absent_ttl
@@ -72,37 +76,38 @@ std::vector<std::string> Reachability::sweep(const LossTimeout& loss_timeout, ba
         }
         const bool is_pending = machine.lost_at != base::never;
         if (machine.is_ephemeral && !is_pending && is_forgettable(machine, loss_timeout, now)) {
-            orphan_pools(one->first, machine, now);
+            keep_pools_of(one->first, machine, now);
             forget_departures(one->first, machine);
             machines_.erase(one);
         } else if (machine.is_ephemeral || is_pending) {
             sweep_at_ = now + absent_sweep_interval;
         }
     }
-    prune_orphans(now);
+    prune_unlisted_pools(now);
     return gone;
 }
 
 // A pool outlasts its last worker, so that jobs wait and an autoscaler sees them.
-void Reachability::orphan_pools(const std::string& machine, const Machine& known,
-                                base::Instant now) {
+void Reachability::keep_pools_of(const std::string& machine, const Machine& known,
+                                 base::Instant now) {
     for (const std::string& name : known.departures) {
         const auto found = departed_.find(name);
         if (found != departed_.end() && found->second.pool_machine == machine) {
-            found->second.orphaned_at = now;
-            std::erase(orphans_, name);
-            orphans_.push_back(name);
+            found->second.unlisted_since = now;
+            std::erase(unlisted_pools_, name);
+            unlisted_pools_.push_back(name);
         }
     }
 }
 
-void Reachability::prune_orphans(base::Instant now) {
-    for (; !orphans_.empty(); orphans_.pop_front()) {
-        const auto found = departed_.find(orphans_.front());
-        if (found == departed_.end() || found->second.orphaned_at == base::never) {
+void Reachability::prune_unlisted_pools(base::Instant now) {
+    for (; !unlisted_pools_.empty(); unlisted_pools_.pop_front()) {
+        const auto found = departed_.find(unlisted_pools_.front());
+        if (found == departed_.end() || found->second.unlisted_since == base::never) {
             continue;
         }
-        if (orphans_.size() <= orphaned_pools_max && now - found->second.orphaned_at < absent_ttl) {
+        if (unlisted_pools_.size() <= unlisted_pools_max &&
+            now - found->second.unlisted_since < absent_ttl) {
             return;
         }
         found->second.pool = nullptr;
@@ -124,7 +129,7 @@ void Reachability::note_departure(const std::string& machine, const std::string&
     machines_.at(machine).departures.push_back(name);
     Departed& departed = departed_[name];
     departed.service = entry.service.name;
-    if (std::exchange(departed.orphaned_at, base::never) != base::never) {
+    if (std::exchange(departed.unlisted_since, base::never) != base::never) {
         departed.pool = nullptr;
     }
     if (is_instance && (departed.machines.empty() || departed.machines.back() != machine)) {
@@ -142,6 +147,45 @@ void Reachability::note_departure(const std::string& machine, const std::string&
     }
 }
 
+void Reachability::note_return(const std::string& name, Machine& known,
+                               const envelope::Catalog& catalog, base::Instant now) {
+    const bool has_crashed =
+        known.catalog != nullptr && known.catalog->incarnation != catalog.incarnation;
+    if (!has_crashed && known.state != State::unreachable) {
+        return;
+    }
+    const auto note = [&](const std::string& service) {
+        if (returns_.size() < departures_max) {
+            returns_[service] = {name, now};
+        }
+    };
+    known.returned_at = now;
+    for (const std::string& service : known.departures) {
+        if (const auto found = departed_.find(service);
+            found != departed_.end() && std::ranges::count(found->second.machines, name) > 0) {
+            note(service);
+        }
+    }
+    for (std::size_t i = 0; has_crashed && i < known.catalog->services.size(); ++i) {
+        if (const envelope::CatalogService& entry = known.catalog->services[i];
+            entry.health != envelope::Health::detached) {
+            note(entry.service.name);
+            for (const std::string& capability : entry.service.capabilities) {
+                note("?" + capability);
+            }
+        }
+    }
+}
+
+std::optional<Reachability::Return> Reachability::return_of(std::string_view service) const {
+    const auto found = returns_.find(service);
+    const auto machine =
+        found != returns_.end() ? machines_.find(found->second.machine) : machines_.end();
+    return machine != machines_.end()
+               ? std::optional(Return{machine->first, machine->second.returned_at})
+               : std::nullopt;
+}
+
 void Reachability::forget_departures(const std::string& machine, Machine& known) {
     departure_count_ -= known.departures.size();
     for (const std::string& name : std::exchange(known.departures, {})) {
@@ -151,7 +195,7 @@ void Reachability::forget_departures(const std::string& machine, Machine& known)
         }
         Departed& departed = found->second;
         std::erase(departed.machines, machine);
-        if (departed.pool_machine == machine && departed.orphaned_at == base::never) {
+        if (departed.pool_machine == machine && departed.unlisted_since == base::never) {
             departed.pool = nullptr;
         }
         if (departed.machines.empty() && departed.pool == nullptr) {
@@ -191,6 +235,9 @@ void Reachability::on_changed(const std::string& name,
     }
     State state = machine->state == State::reachable ? State::unreachable : machine->state;
     if (view && view->selected != nullptr) {
+        if (view->catalog != nullptr) {
+            note_return(name, *machine, *view->catalog, now);
+        }
         machine->catalog = view->catalog;
         if (machine->catalog != nullptr) {
             forget_departures(name, *machine);

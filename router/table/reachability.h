@@ -6,8 +6,7 @@
 //       │    └──► revoked
 //       └──────── a sound route is back
 //
-// Envelopes, streams and jobs wait for a machine until expected_until(), and their errors give its
-// state. Left to Returning: deciding which losses are worth a wait.
+// Errors give that state. Left to Availability: how long a call waits for a machine.
 //
 // The stop of an ephemeral machine is final, and sweep() soon forgets an absent one.
 #pragma once
@@ -58,13 +57,20 @@ public:
         std::shared_ptr<const services::Policy>
             pool;  // if `pool_machine` has announced that policy
         std::string pool_machine;
-        base::Instant orphaned_at = base::never;  // when `pool_machine` was forgotten
+        base::Instant unlisted_since = base::never;  // when `pool_machine` was forgotten
     };
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
     // Returns when `machine` became unreachable. Without a machine, it returns the latest such time
     // among the absent machines that offered the service.
     std::optional<base::Instant> unreachable_since(std::string_view service,
                                                    std::string_view machine) const;
+
+    // A machine that offered a service is back after an outage or a crash. Its programs follow later.
+    struct Return {
+        std::string machine;
+        base::Instant at{};
+    };
+    std::optional<Return> return_of(std::string_view service) const;
 
     // Adds the machine's state to an error message, unless the machine is reachable or unknown.
     std::string explain(std::string_view message, std::string_view machine,
@@ -84,24 +90,28 @@ private:
         base::Instant lost_at =
             base::never;  // when it lost its route; never after a sweep has returned it
         bool is_ephemeral = false;
+        base::Instant returned_at{};  // the last time
     };
 
     Machine* find_or_add(const std::string& machine, base::Instant now);
     void note_departure(const std::string& machine, const std::string& name,
                         const envelope::CatalogService& entry);
+    void note_return(const std::string& name, Machine& known, const envelope::Catalog& catalog,
+                     base::Instant now);
     void forget_departures(const std::string& machine, Machine& known);
     void prune(base::Instant now);
     static bool is_forgettable(const Machine& machine, const LossTimeout& loss_timeout,
                                base::Instant now);
-    void orphan_pools(const std::string& machine, const Machine& known, base::Instant now);
-    void prune_orphans(base::Instant now);
+    void keep_pools_of(const std::string& machine, const Machine& known, base::Instant now);
+    void prune_unlisted_pools(base::Instant now);
 
     std::map<std::string, Machine, std::less<>> machines_;
     std::map<std::string, Departed, std::less<>> departed_;
-    std::size_t departure_count_ = 0;  // of all machines
+    std::map<std::string, Return, std::less<>> returns_;  // by service or `?capability`
+    std::size_t departure_count_ = 0;                     // of all machines
     base::Instant prune_at_ = base::Instant::min();
     base::Instant sweep_at_ = base::never;
-    std::deque<std::string> orphans_;  // pools of forgotten machines, the oldest first
+    std::deque<std::string> unlisted_pools_;  // pools of forgotten machines, the oldest first
 };
 
 }  // namespace jetway::router

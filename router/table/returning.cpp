@@ -29,6 +29,12 @@ void Returning::on_stop_heard(base::Instant now, base::Duration round_trip) {
     slow_link_delay_ = std::clamp(30 * (round_trip - fast_round_trip_max), {}, slow_link_delay_max);
 }
 
+// A new route takes a request and an announcement across each link, and perhaps a new link.
+void Returning::on_route_lost(base::Duration round_trip) {
+    slow_route_delay_ = std::clamp(30 * (round_trip - 2 * fast_round_trip_max), {},
+                                   reroute_timeout - relink_timeout);
+}
+
 void Returning::note_changes(const RouteTable& table, const gossip::Gossip& gossip,
                              base::Instant now) {
     seen_version_ = gossip.selected_version();
@@ -63,7 +69,8 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
                 const base::Instant since = machines_.unreachable_since({}, name).value_or(now);
                 note(*before->catalog, now,
                      is_stalled ? std::max(relink_timeout, since + reroute_timeout - now)
-                                : relink_timeout_of(*before, gossip));
+                                : std::max(relink_timeout_of(*before, gossip),
+                                           relink_timeout + slow_route_delay_));
             }
         } else if (after && after->catalog != nullptr && after->catalog->stopping &&
                    !after->catalog->ephemeral) {

@@ -25,8 +25,7 @@ class Returning {
 public:
     // A router has 5 s to come back. Its neighbours need up to 2 s more to find it and link to it.
     static constexpr base::Duration patience = std::chrono::seconds(7);
-    // A pool's only worker has 5 s to come back, and another second to attach.
-    static constexpr base::Duration worker_timeout = std::chrono::seconds(6);
+
     static constexpr base::Duration relink_timeout = std::chrono::seconds(2);
     static constexpr std::size_t most = 10'000;  // names
     static constexpr std::size_t listeners_max = 50'000;
@@ -36,6 +35,8 @@ public:
 
     // Another router has said that it stops. `round_trip` is the longest that matters for it.
     void on_stop_heard(base::Instant now, base::Duration round_trip = {});
+    // The same for a machine that has lost its route without a stop.
+    void on_route_lost(base::Duration round_trip);
     // True for a while after that.
     bool watches(base::Instant now) const { return now < watches_until_; }
     // This router chooses its own links.
@@ -53,14 +54,6 @@ public:
     // Waits anew for all that are still expected, because a router has ended only now.
     void renew_all(base::Instant now, base::Duration timeout = patience);
 
-    // Until when to wait for a destination. If that isn't after now, it isn't expected.
-    // `pin` is the machine that a copy of `service@*` is for.
-    base::Instant until(const envelope::Address& destination, std::string_view pin = {}) const;
-    base::Instant until(std::string_view name) const;
-    // The same for a machine, but only if the reason is a restart, and not a change of links.
-    base::Instant after_restart(const std::string& machine) const {
-        return std::min(machines_.expected_until(machine), restart_ends_);
-    }
     std::vector<std::string> names(base::Instant now) const;
     // The machines where a listener of the service is expected.
     std::vector<std::string_view> machines_of(std::string_view service, base::Instant now) const;
@@ -75,6 +68,16 @@ public:
                                                                       base::Instant now) const;
 
 private:
+    friend class Availability;
+
+    // Until when to wait for a destination. If that isn't after now, it isn't expected.
+    // `pin` is the machine that a copy of `service@*` is for.
+    base::Instant until(const envelope::Address& destination, std::string_view pin = {}) const;
+    base::Instant until(std::string_view name) const;
+    // The same for a machine, but only if the reason is a restart, and not a change of links.
+    base::Instant after_restart(std::string_view machine) const {
+        return std::min(machines_.expected_until(machine), restart_ends_);
+    }
     void note_services(const envelope::Catalog& catalog, base::Instant now, base::Duration timeout);
     void note(const envelope::Catalog& catalog, base::Instant now,
               base::Duration timeout = patience);
@@ -87,6 +90,7 @@ private:
     base::Instant watches_until_ = base::Instant::min();
     base::Instant restart_ends_ = base::Instant::min();
     base::Duration slow_link_delay_{};  // is added to `patience`
+    base::Duration slow_route_delay_{};  // is added to the wait for a new route
     bool links_change_ = false;
     std::uint64_t seen_version_ = 0;
     base::Instant next_sweep_ = base::Instant::min();

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "router/table/availability.h"
 #include "router/table/catalog_changes.h"
-#include "router/table/reachability.h"
 
 namespace jetway::router {
 
@@ -187,14 +187,16 @@ void RouteTable::set_capabilities(ServiceEntry& service) {
 
 std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip,
                                                     services::LocalServices& services,
-                                                    const Reachability* machines,
+                                                    const Availability* availability,
                                                     base::Instant now) {
     gossip_version_ = gossip.table_version();
     services_version_ = services.version();
     for (const std::string& machine : std::exchange(changed_, {})) {
         const auto view = gossip.find(machine, gossip::RouteOrder::selected_first);
         const base::Instant until =
-            view || machines == nullptr ? now : machines->expected_until(machine);
+            view || availability == nullptr
+                ? now
+                : availability->of({{}, machine}, {Waiter::Kind::stream}, now).until;
         if (until <= now || !keep_expected(machine, until)) {
             set_machine(machine, view);
         }

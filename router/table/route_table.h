@@ -35,7 +35,7 @@
 
 namespace jetway::router {
 
-class Reachability;
+class Availability;
 struct ServiceMeter;
 
 // A machine that has been announced.
@@ -222,7 +222,7 @@ public:
     // Takes over these changes. Returns the services that they concern, as finish() does.
     std::vector<const ServiceEntry*> update(const gossip::Gossip& gossip,
                                             services::LocalServices& services,
-                                            const Reachability* machines = nullptr,
+                                            const Availability* availability = nullptr,
                                             base::Instant now = {});
 
     // Both return nullptr if the name is unknown. `?capability` is the service with the nearest

@@ -23,7 +23,8 @@ Duration timeout_of(base::Duration duration) {
 }
 
 base::Error error_from(const JetwayError& error) {
-    return {error.code, error.message + (error.at.empty() ? "" : " (at " + error.at + ")")};
+    return {error.code, error.message + (error.at.empty() ? "" : " (at " + error.at + ")"),
+            base::Cause::of(error.cause)};
 }
 
 base::Result<EnvelopeView> view_of(const detail::Incoming& incoming) {
@@ -383,7 +384,8 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
     if (data) {
         add_field(call, "data", *data);
     } else {
-        const JetwayError error(data.error().code, data.error().detail);
+        const JetwayError error =
+            detail::from_handler(JetwayError(data.error().code, data.error().detail));
         detail::pack_fields(call, {}, &error, {});
     }
     core_->services.answer(job, std::move(call), core_->now());

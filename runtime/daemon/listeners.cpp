@@ -332,9 +332,11 @@ void Listeners::warn(const WantedListener& wanted, const base::Report& report) {
     }
 }
 
-void Listeners::close_all_but(Serves serves) {
-    std::erase_if(open_,
-                  [serves](const auto& entry) { return entry.second.wanted.serves != serves; });
+void Listeners::close_all_but(Serves serves, bool keeps_neighbours) {
+    std::erase_if(open_, [&](const auto& entry) {
+        const Serves own = entry.second.wanted.serves;
+        return own != serves && !(keeps_neighbours && own == Serves::neighbours);
+    });
 }
 
 std::vector<std::pair<std::string, std::string>> Listeners::list() const {

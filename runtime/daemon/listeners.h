@@ -78,7 +78,7 @@ public:
     // The host names that update() would look up. It waits only briefly for them at a reload, so
     // look them up before: io::Lookup keeps a slow answer.
     std::vector<io::Endpoint> new_names(const std::vector<WantedListener>& wanted) const;
-    void close_all_but(Serves serves);
+    void close_all_but(Serves serves, bool keeps_neighbours = false);
 
     // Pairs of who connects and where: "neighbours", "10.0.0.1:9001".
     std::vector<std::pair<std::string, std::string>> list() const;

@@ -572,7 +572,8 @@ void Server::shut_down(std::function<void()> done) {
     on_shut_down_ = std::move(done);
     state_.freeze_decisions();
     // The HTTP listener stays open, so that /readyz says that this router isn't ready.
-    listeners_.close_all_but(Serves::admin);
+    // A neighbour whose connection breaks now must be able to resume its link.
+    listeners_.close_all_but(Serves::admin, router_.neighbours().size() > 0);
     services_timer_.cancel();  // the file keeps the present services
     shutdown_.emplace(
         router_, options_.machine.shutdown_grace, [this] { carriers_.turn(); }, loop_.now());

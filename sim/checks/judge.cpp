@@ -354,8 +354,10 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure, const PathLo
         return Exemption::short_queue;
     }
     // A refusal has another code if the envelope has waited for a route, or is a possible duplicate.
-    const bool is_disturbed =
-        paths.is_disturbed || !incidents.empty() || has_dead_route(failure, timeline_);
+    const base::Instant shortly_before = failure.sent - 2 * router::Availability::restart_timeout;
+    const bool is_disturbed = timeline_.is_starting(shortly_before) ||
+                              !timeline_.during(shortly_before, failure.ended).empty() ||
+                              has_dead_route(failure, timeline_);
     if (failure.has_open_breaker &&
         (code == "no-instance" || code == "overloaded" ||
          (is_disturbed && (code == "no-route" || code == "link-lost")))) {

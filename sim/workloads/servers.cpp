@@ -118,6 +118,7 @@ void Servers::connect(HostId host) {
     router::StreamEnds& ends = world_.host(host).router->stream_ends(world_.now());
     if (const auto end = ends.connect(served, {.owner = caller}, program)) {
         program.end = *end;
+        program.call->began = world_.now();
         check_choice(host, program.end->use(), false);
     } else {
         program.on_broken(end.error());
@@ -168,8 +169,8 @@ bool Servers::is_explained_by_illness(const Failure& call) const {
                           call.sent - convalescence_max <= one->end;
                });
     };
-    return call.error.code == "ECONNREFUSED"
-               ? std::ranges::any_of(all_, was_ill)
+    return call.error.code == "no-instance" && call.began != base::never
+               ? std::ranges::all_of(all_, was_away) || std::ranges::any_of(all_, was_ill)
                : !call.error.code.empty() && std::ranges::all_of(all_, was_away);
 }
 

@@ -210,7 +210,7 @@ TEST_SUITE("router.draining") {
         mesh.wait(milliseconds(100));
         CHECK(back.envelopes().size() == 2);
         back.hang_up();
-        mesh.wait(Returning::patience);
+        mesh.wait(Availability::restart_timeout);
         asker.send("web");
         mesh.wait(milliseconds(100));
         CHECK(asker.error() == "no-route");

@@ -87,7 +87,7 @@ struct Fleet {
             CHECK(at.gossip().known_machines() == 2);
             CHECK(at.traffic().find_link(name) == nullptr);
             const router::Reachability& machines =
-                at.calls().pools().keeper().peers().returning().machines();
+                at.calls().pools().keeper().peers().availability().machines();
             CHECK(machines.state_of(name) == router::Reachability::State::unknown);
             CHECK(machines.next_sweep() == base::never);
         }

@@ -212,7 +212,7 @@ TEST_SUITE("sim.jobs") {
             farm.world.start(gpu, 2'000);
             farm.pass(seconds(6));
             REQUIRE(farm.at(gpu).calls().jobs().answers().all().size() == 2);
-            if (variant % 3 == 0) {  // a graceful restart must keep these orphans, too
+            if (variant % 3 == 0) {  // a graceful restart must keep these answers, too
                 farm.world.shut_down(gpu, seconds(1));
                 REQUIRE(farm.reaches([&] { return !farm.world.host(gpu).router; }, seconds(2)));
                 farm.world.start(gpu, 3'000);

@@ -159,7 +159,7 @@ TEST_SUITE("sim.outages") {
         mesh.world.at(stopped + seconds(5), [&] { mesh.world.start(store, 2'000); });
         mesh.pass(seconds(1));
         CHECK(mesh.answers(app, "api", seconds(20)));
-        CHECK(mesh.world.now() - stopped > router::Returning::patience);
+        CHECK(mesh.world.now() - stopped > router::Availability::restart_timeout);
     }
 
     TEST_CASE("a direct link outlasts the hub, busy or quiet, and closes when it is spare again") {

@@ -154,7 +154,7 @@ TEST_SUITE("sim.regressions.forwarding") {
         const std::uint64_t request = caller.send_to(mesh.world, "quick");
         REQUIRE(mesh.reaches([&] { return !mesh.world.host(0).router; }, seconds(9)));
         mesh.pass(seconds(4));
-        REQUIRE(mesh.world.now() - cut_off_at > router::Returning::patience);
+        REQUIRE(mesh.world.now() - cut_off_at > router::Availability::restart_timeout);
         mesh.world.start(0, 2'000);
         mesh.pass(seconds(5));
         CHECK(mesh.sent(request).answered == 1);

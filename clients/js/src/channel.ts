@@ -1,6 +1,6 @@
 // The connection of one streamed call, at either end (docs/protocol.md, "Streamed calls").
 
-import { describe, JetwayError } from "./error.js";
+import { describe, fromHandler, JetwayError } from "./error.js";
 import { DATA, END, frame, type Frame, FrameReader, GOODBYE, HELLO, VALUE } from "./frames.js";
 import { decode, encode } from "./msgpack.js";
 import type { Listener, Platform, Transport } from "./transport.js";
@@ -176,7 +176,7 @@ export class Channel implements Listener {
         } else if (part.kind === GOODBYE) {
           this.heardError = true;
           this.end();
-          this.close(errorIn(part.body));
+          this.close(fromHandler(errorIn(part.body)));
         } else if (part.kind === DATA || part.kind === VALUE) {
           this.#parts.push(part);
           this.#buffered += part.body.length + PART_OVERHEAD;

@@ -437,14 +437,15 @@ export class BaseClient {
     }
   }
 
-  #errorOf(thrown: unknown, work: Work): { code: string; message: string; at?: string } {
+  #errorOf(thrown: unknown, work: Work): { code: string; message: string; at?: string; begun?: boolean } {
+    const marks = work.job.arrived.ticket === undefined || work.parts !== undefined ? { begun: true } : {};
     const error = work.reason !== undefined && thrown instanceof Error && thrown.name === "AbortError" ? work.reason : thrown;
     if (error instanceof JetwayError) {
       const { code, message, at } = error;
-      return { code: String(code), message: String(message), ...(at && { at: String(at) }) };
+      return { code: String(code), message: String(message), ...(at && { at: String(at) }), ...marks };
     }
     this.#log.error("handler", `a handler of ${work.job.at.service.name} failed`, error);
-    return { code: "failed", message: typeName(error) }; // the rest is nobody else's business
+    return { code: "failed", message: typeName(error), ...marks }; // the rest is nobody else's business
   }
 
   // Calls a function of the program. Its errors are its own.

@@ -7,6 +7,8 @@ export class JetwayError extends Error {
   readonly code: string;
   /** Who refused: a machine, or the address of a service. Empty if it was this client. */
   readonly at: string;
+  /** True if the handler had begun. A retry may then repeat its work, whatever the code. */
+  declare readonly begun?: boolean;
 
   constructor(code: string, message = "", at = "") {
     super(message || code);
@@ -16,6 +18,11 @@ export class JetwayError extends Error {
 }
 
 Object.defineProperty(JetwayError.prototype, "name", { value: "JetwayError", configurable: true, writable: true });
+Object.defineProperty(JetwayError.prototype, "begun", { value: false, configurable: true, writable: true });
+
+export function fromHandler(error: JetwayError): JetwayError {
+  return Object.defineProperty(error, "begun", { value: true, configurable: true, writable: true });
+}
 
 /** The code and the message, for logs. */
 export function describe(error: JetwayError): string {

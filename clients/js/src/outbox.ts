@@ -8,7 +8,7 @@ export interface Fields {
   id?: Packed | undefined;
   inReplyTo?: Packed | number;
   headers?: Packed | undefined;
-  error?: { code: string; message: string; at?: string };
+  error?: { code: string; message: string; at?: string; begun?: boolean; causeCode?: string };
   data?: Packed | undefined;
   /** Several one-way envelopes, in place of all other fields. */
   batch?: Batch;

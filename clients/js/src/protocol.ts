@@ -728,7 +728,8 @@ export class Protocol {
       }
     }
     for (const job of this.#inbox.jobs) {
-      this.#refuse(job.arrived, "failed", `${job.at.service.name} ended before this was done`, now);
+      const message = `${job.at.service.name} ended before this was done`;
+      this.#answer(job.arrived, { error: { code: "failed", message, begun: true, causeCode: "given-up" } }, now);
       cancelJob(job);
     }
     this.#inbox.jobs.clear();
@@ -855,7 +856,7 @@ export class Protocol {
       return;
     }
     const { inReplyTo } = message.fields;
-    const error = { code: "failed", message: `the answer ${text}` };
+    const error = { code: "failed", message: `the answer ${text}`, begun: true };
     this.#messages.delete(message);
     this.#host.warn("answer", `${error.message}: ${message.destination} got an error instead`);
     const headers = packTrace(message.trace); // only once: the context itself may be too large

@@ -88,7 +88,7 @@ export async function* call(dialer: Dialer, caller: Caller, parts: Parts, deadli
 
 /** True if another handler has got a copy of the request, and is joining. */
 export function isTicketUsed(error: unknown): boolean {
-  return error instanceof JetwayError && error.message.endsWith("the caller no longer waits");
+  return error instanceof JetwayError && error.code === "cancelled" && !error.begun;
 }
 
 // Waits for the handler. Resolves with false if the router restarts first.

@@ -157,7 +157,9 @@ class Channel(asyncio.Protocol):
                     self.is_joined = True
                 elif inner_kind == GOODBYE:
                     self.end()
-                    self.close(_error_in(inner_body))
+                    error = _error_in(inner_body)
+                    error.begun = True
+                    self.close(error)
                 elif inner_kind in (DATA, VALUE):
                     self._parts.append((inner_kind, inner_body))
                     self._buffered += len(inner_body) + PART_OVERHEAD

@@ -27,7 +27,10 @@ class JetwayError(Exception):
 
     Raise it in a handler, and whoever asked gets it with the same code and message.
     `at` says who refused: a machine or a service. `destination` is the address that was refused, if it is known.
+    `begun` is true if the handler had begun. A retry may then repeat its work, whatever the code.
     """
+
+    begun = False
 
     def __init__(self, code: str, message: str = "") -> None:
         super().__init__(code, message)
@@ -232,6 +235,8 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
     error = JetwayError(_text(fields.get("code")) or "failed", _text(fields.get("message")))
     error.at = _text(fields.get("at")) or source
     error.destination = _text(fields.get("destination"))
+    if fields.get("begun") is True:
+        error.begun = True
     return error
 
 

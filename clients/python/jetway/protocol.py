@@ -56,6 +56,8 @@ ROUTER_WAITS = 30.0         # seconds that a shutdown without a limit waits for 
 STILL_STOPPING = 30.0       # a shutdown logs so often what it waits for
 BATCH = 256 << 10           # take() returns about so many bytes
 FOREVER = float("inf")
+BEGUN: Dict[str, Any] = {"begun": True}  # further fields of an error
+GIVEN_UP = {**BEGUN, "causeCode": "given-up"}
 
 # The router is there, or soon will be: calls go on waiting. Any other GOODBYE in place of a HELLO is a refusal.
 PASSING = ("shutdown", "overloaded", "silent", "hello-timeout")
@@ -236,7 +238,8 @@ class Core:
             return  # it was given up
         del service.running[job]
         self._working -= 1
-        self._answer(job.envelope, service, now, data, error, job.arrived)
+        has_no_stream = error is not None and hasattr(job.envelope, "_ticket") and not hasattr(job.envelope, "_parts")
+        self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN)
         self._start(service, now)
         if self._draining:
             self._proceed(now)
@@ -584,7 +587,7 @@ class Core:
             if "error" not in call.fields or has_long_error:  # not `too-large`: that would say that nothing was done
                 call.fields.pop("headers", None)
                 call.fields.update({"headers": call.trace} if call.trace else {})
-                self._queue_answer({**call.fields, "error": {"code": "failed", "message": message}}, NIL,
+                self._queue_answer({**call.fields, "error": {"code": "failed", "message": message, **BEGUN}}, NIL,
                                    call.waiter, now, call.trace, call.origin)
             elif call.trace:  # the context itself may be too large
                 del call.fields["headers"]
@@ -963,7 +966,8 @@ class Core:
         self._answer(job.envelope, job.service, now, None, JetwayError(code, message), job.arrived)
 
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,
-                error: Optional[JetwayError], arrived: Optional[float] = None) -> None:
+                error: Optional[JetwayError], arrived: Optional[float] = None,
+                marks: Optional[Dict[str, Any]] = None) -> None:
         """Answers an envelope, if it wants an answer. Only a job has `arrived`: others are refused at once."""
         self._handled += arrived is not None
         if not wants_answer(envelope):
@@ -982,7 +986,7 @@ class Core:
                 self._note("error", "answer", f"the answer of {service.name if service else 'a service'} "
                                               f"can't be packed: {type(problem).__name__}")
         if error is not None:
-            fields["error"] = error_fields(error)
+            fields["error"] = {**error_fields(error), **(marks or {})}
         origin = None if service is None or arrived is None else origin_of(envelope, service, arrived)
         self._queue_answer(fields, packed, service, now, trace_of(envelope), origin)
 
@@ -1056,7 +1060,8 @@ class Core:
                 self._refuse(job, now, "no-instance", "the service is ending")
             service.waiting.clear()
             for job in service.running:
-                self._refuse(job, now, "failed", "the service has ended")
+                ended = JetwayError("failed", "the service has ended")
+                self._answer(job.envelope, service, now, None, ended, job.arrived, GIVEN_UP)
                 self.events.append(GiveUp(job))
             self._working -= len(service.running)
             service.running.clear()

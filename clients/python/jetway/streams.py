@@ -18,7 +18,6 @@ from .restart import REDIAL_PAUSE
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
 STOPPING = ("shutdown", "restarting")  # codes of a GOODBYE in place of the HELLO: the router will be back
-TICKET_USED = "the caller no longer waits"  # another handler has got a copy of the request, and is joining
 
 closing: set[asyncio.Task[Any]] = set()  # the loop itself doesn't keep tasks alive
 
@@ -123,7 +122,8 @@ async def _join(
 
     def on_answer(answer: asyncio.Future[Any]) -> None:
         error = answer.exception()
-        if isinstance(error, JetwayError) and not channel.is_joined and error.message != TICKET_USED:
+        # With `cancelled`, another handler has got a copy of the request, and is joining.
+        if isinstance(error, JetwayError) and not channel.is_joined and (error.code != "cancelled" or error.begun):
             channel.close(error)
 
     if channel.error is not None:

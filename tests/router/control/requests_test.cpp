@@ -53,12 +53,12 @@ struct Desk {
     Registrations registrations;
     Drains drains;
     RouteTable table{"a"};
-    Returning returning;
+    Availability availability{options, table};
     Paths paths{neighbours, table, gossip};
-    Forwarder forwarder{options, connections, neighbours,  table, paths,
-                        calls,   returning,   attachments, {}};
-    Calls calls{options,   connections,          forwarder.destinations(),
-                returning, forwarder.counters(), forwarder};
+    Forwarder forwarder{options, connections,  neighbours,  table, paths,
+                        calls,   availability, attachments, {}};
+    Calls calls{options,      connections,          forwarder.destinations(),
+                availability, forwarder.counters(), forwarder};
     History history{100, first};
     Traffic traffic;
     EventFeed feed;

@@ -19,6 +19,19 @@ public:
     std::string code;
     std::string message;
     std::string at;  // who refused: a machine, or empty for this client and for services
+    bool begun = false;  // the handler had begun, so a retry may repeat its work, whatever the code
+    std::string cause;   // more exact than the code, or empty
 };
+
+namespace detail {
+
+// A handler may pass on the error of its own call, whose cause says nothing about the handler.
+inline JetwayError from_handler(JetwayError error, std::string cause = {}) {
+    error.begun = true;
+    error.cause = std::move(cause);
+    return error;
+}
+
+}  // namespace detail
 
 }  // namespace jetway

@@ -61,11 +61,19 @@ inline void pack_fields(Call& call, const Headers& headers, const JetwayError* e
     }
     if (error != nullptr) {
         packer.text("error")
-            .map(2)
+            .map(!error->begun          ? 2
+                 : error->cause.empty() ? 3
+                                        : 4)
             .text("code")
             .text(error->code)
             .text("message")
             .text(error->message);
+        if (error->begun) {
+            packer.text("begun").value(true);
+            if (!error->cause.empty()) {
+                packer.text("causeCode").text(error->cause);
+            }
+        }
     }
     packer.text("data").value(data);
     call.fields += headers.empty() ? 1U : 2U;

@@ -448,7 +448,7 @@ private:
                 return;
             }
             // The asker must hear of it. `too-large` would say that nothing was done.
-            const JetwayError failure("failed", error.message);
+            const JetwayError failure = from_handler(JetwayError("failed", error.message));
             call.rest.clear();
             call.fields = 0;
             pack_fields(call, {}, std::exchange(call.trace, nullptr), &failure, {});

@@ -76,7 +76,7 @@ public:
                 return Unpacker(frame.body).value();
             }
             if (frame.kind == FrameKind::goodbye) {
-                failure_ = error_in(frame.body);
+                failure_ = from_handler(error_in(frame.body));
             }
         }
         if (failure_) {

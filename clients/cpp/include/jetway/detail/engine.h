@@ -272,7 +272,7 @@ private:
         std::optional<JetwayError> failure;
         call.done = [&](const Outcome& outcome) {
             failure = outcome.error ? outcome.error : outcome.answers.front().envelope.error;
-            if (failure && failure->message == "the caller no longer waits") {
+            if (failure && failure->code == "cancelled" && !failure->begun) {
                 failure.reset();  // another handler has got a copy of the request, and is joining
             } else if (failure) {
                 failed.raise();
@@ -378,7 +378,13 @@ private:
     }
 
     void run_handler(const Job& job, Stream* stream, Answer::GiveWithHeaders give) {
-        const Answer answer(std::in_place, std::move(give));
+        const Answer answer(
+            std::in_place, [give = std::move(give)](const Value& data, const JetwayError* error,
+                                                    const Headers& headers) {
+                const std::optional<JetwayError> own =
+                    error != nullptr ? std::optional(from_handler(*error)) : std::nullopt;
+                give(data, own ? &*own : nullptr, headers);
+            });
         const std::optional<JetwayError> failure =
             guard("a handler", [&] { (*job.handler)(job.incoming.open(), answer, stream); });
         if (failure) {

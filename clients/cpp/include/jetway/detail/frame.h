@@ -203,17 +203,22 @@ private:
 
     void read_error(Unpacker& reader) {
         std::map<std::string, std::string> texts{
-            {"code", ""}, {"message", ""}, {"at", ""}, {"destination", ""}};
+            {"code", ""}, {"message", ""}, {"at", ""}, {"destination", ""}, {"causeCode", ""}};
+        bool has_begun = false;
         for (std::uint64_t left = reader.map(); left > 0; --left) {
-            const auto known = texts.find(text_of(reader));
-            if (known != texts.end()) {
+            const std::string key = text_of(reader);
+            if (const auto known = texts.find(key); known != texts.end()) {
                 known->second = text_of(reader);
             } else {
+                const std::uint8_t* value = reader.at();
                 reader.skip();
+                has_begun = has_begun || (key == "begun" && *value == 0xc3);
             }
         }
         envelope.error.emplace(texts["code"], texts["message"]);
         envelope.error->at = texts["at"];
+        envelope.error->begun = has_begun;
+        envelope.error->cause = texts["causeCode"];
         error_destination = texts["destination"];
     }
 

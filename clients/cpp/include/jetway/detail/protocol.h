@@ -253,9 +253,11 @@ public:
             calls_.give_up_suspended();
         }
         if (state_ == State::greeting && now >= connected_ + options_.greeting_time) {
-            throw JetwayError(
+            JetwayError silent(
                 "no-router",
                 "the peer accepts connections, but sends no HELLO. Is the port right?");
+            silent.cause = "no-hello";
+            throw JetwayError(silent);
         }
         if (state_ == State::up && options_.network) {
             if (now >= heard_ + longest_silence) {

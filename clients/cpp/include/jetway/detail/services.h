@@ -185,7 +185,10 @@ private:
             give_up_job(asked, JetwayError("no-instance", "the service ends"));
         }
         for (const Asked& asked : begun) {
-            give_up_job(asked, JetwayError("failed", "the service ended before it had an answer"));
+            give_up_job(
+                asked,
+                from_handler(JetwayError("failed", "the service ended before it had an answer"),
+                             "given-up"));
         }
         if (count > logged_jobs_max) {
             protocol_.log(warning,

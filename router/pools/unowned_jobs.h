@@ -1,0 +1,51 @@
+// UnownedJobs: the protocol for jobs that no router owns (docs/protocol.md, "Jobs without an owner").
+// These are the jobs to and from routers of 0.2.0, and hairpins whose owner stops.
+//
+// Nobody sends notes about such a job. So this class watches the route to its other end, keeps a copy
+// in case the job is returned, and drops a job that a link has repeated.
+#pragma once
+
+#include "router/calls/sent_copies.h"
+#include "router/pools/running_jobs.h"
+#include "router/pools/started_jobs.h"
+
+namespace jetway::router {
+
+class UnownedJobs {
+public:
+    // All of these must outlive this object.
+    UnownedJobs(const RouteTable& table, const Availability& availability, PoolJobs& jobs,
+                RunningJobs::Actions& actions)
+        : table_(table), availability_(availability), jobs_(jobs), actions_(actions) {}
+
+    // At the caller's router.
+    SentCopies& copies() { return copies_; }
+    // At the worker's router. Returns false if the job has begun before.
+    bool begin(const Transit& job, base::Instant now) { return started_.begin(job, now); }
+    // Fails a hairpin job if the router of its worker, which stops, doesn't come back.
+    void watch(PoolJob job, base::Instant now);
+
+    void on_table_changed() { review_at_ = {}; }
+    // From now on, the routes say nothing about the jobs, since this router gives them up.
+    void stop() { is_stopped_ = true; }
+    // Ends the jobs whose other end is gone. The route table must be up to date.
+    void settle(base::Instant now);
+    base::Instant next_review() const { return jobs_.size() > 0 ? review_at_ : base::never; }
+    base::Instant next_deadline() const { return std::min(next_review(), copies_.next_deadline()); }
+
+private:
+    enum class FarEnd : std::uint8_t { there, restarted, lost };
+
+    FarEnd far_end_of(const PoolJob& job, base::Instant now);
+
+    const RouteTable& table_;
+    const Availability& availability_;
+    PoolJobs& jobs_;
+    RunningJobs::Actions& actions_;
+    SentCopies copies_;
+    StartedJobs started_;
+    base::Instant review_at_{};
+    bool is_stopped_ = false;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,154 @@
+#include "router/table/availability.h"
+
+#include <algorithm>
+
+namespace jetway::router {
+
+namespace {
+
+// With the default `lost_after`, a silent machine must be reported within 20 s.
+constexpr base::Duration relink_time_max = std::chrono::milliseconds(4'700);
+constexpr base::Duration relink_time_min = std::chrono::milliseconds(1'500);
+// On a sound route, notes can still wait behind the backlog of a slow link.
+constexpr base::Duration congestion_timeout = std::chrono::minutes(1);
+// The last answers of a machine that has left may still be on another path.
+constexpr base::Duration last_answer_timeout = std::chrono::seconds(1);
+
+void extend(Availability::Verdict& verdict, base::Instant until, Availability::Reason reason) {
+    if (until > verdict.until) {
+        verdict.until = until;
+        verdict.reason = reason;
+    }
+}
+
+}  // namespace
+
+base::Duration Availability::loss_timeout(const services::Policy* policy) const {
+    const base::Duration outage = policy != nullptr && policy->lost_after > base::Duration{}
+                                      ? policy->lost_after
+                                      : options_.terminal.dead_after;
+    return outage + std::clamp(outage / 3, relink_time_min, relink_time_max);
+}
+
+bool Availability::is_reachable(std::string_view machine) const {
+    const MachineEntry* known = table_.machine(machine);
+    return known != nullptr && known->reachable();
+}
+
+Availability::Verdict Availability::for_envelope(const envelope::Address& to,
+                                                 const Waiter& waiter) const {
+    Verdict verdict;
+    const base::Instant expected = to.service.empty() ? machines().expected_until(to.machine)
+                                                      : returning_.until(to, waiter.pin);
+    extend(verdict, std::min(expected, waiter.since + 2 * restart_timeout), Reason::restart);
+    // When a link comes up, a request can arrive before the route back to its caller.
+    if (waiter.kind == Waiter::Kind::answer && !to.machine.empty() && !to.everywhere() &&
+        !is_reachable(to.machine)) {
+        extend(verdict, waiter.since + waiter.timeout, Reason::route_search);
+    }
+    return verdict;
+}
+
+// Jobs outlast an outage, or a restart of the only worker. Only with `wait` do they outlast its end.
+Availability::Verdict Availability::for_pool(const envelope::Address& pool,
+                                             const Waiter& job) const {
+    Verdict verdict;
+    extend(verdict, returning_.until(pool), Reason::restart);
+    if (const auto since = machines().unreachable_since(pool.service, pool.machine)) {
+        extend(verdict, *since + job.timeout, Reason::outage);
+    }
+    if (const auto back = machines().return_of(pool.service);
+        back && (pool.machine.empty() || pool.machine == back->machine)) {
+        extend(verdict, back->at + worker_timeout, Reason::worker_restart);
+        // The machine may have failed again before its worker has attached.
+        if (const auto since = machines().unreachable_since({}, back->machine);
+            since && *since < back->at + worker_timeout) {
+            extend(verdict, *since + job.timeout, Reason::outage);
+        }
+    }
+    if (job.kind == Waiter::Kind::queued_job) {
+        extend(verdict, job.since + worker_timeout, Reason::worker_restart);
+    }
+    if (job.pool_wait > base::Duration{}) {
+        extend(verdict, std::max(job.since, job.queued_at) + job.pool_wait, Reason::pool_wait);
+    }
+    return verdict;
+}
+
+Availability::Verdict Availability::for_running_job(std::string_view machine,
+                                                    const Waiter& job) const {
+    if (machine == options_.machine) {
+        return {State::usable, base::never};
+    }
+    if (machines().state_of(machine) == Reachability::State::revoked) {
+        return {.until = job.since, .reason = Reason::revoked};
+    }
+    if (const base::Instant ended = machines().ended_at(machine); ended != base::never) {
+        return {.until = ended + last_answer_timeout, .reason = Reason::stopped};
+    }
+    if (is_reachable(machine) && table_.machine(machine)->is_sound()) {
+        return {State::usable, job.since + job.timeout + congestion_timeout, Reason::congestion};
+    }
+    Verdict verdict{.until = job.since + job.timeout, .reason = Reason::outage};
+    extend(verdict, returning_.after_restart(machine), Reason::restart);
+    return verdict;
+}
+
+Availability::Verdict Availability::of(const envelope::Address& destination, const Waiter& waiter,
+                                       base::Instant now) const {
+    using enum Waiter::Kind;
+    Verdict verdict;
+    switch (waiter.kind) {
+        case route:
+        case unowned_job:
+            extend(verdict, waiter.since + waiter.timeout,
+                   waiter.kind == route ? Reason::route_search : Reason::outage);
+            [[fallthrough]];
+        case stream:
+            extend(verdict, machines().expected_until(destination.machine), Reason::restart);
+            break;
+        case tunnel:
+            extend(verdict, returning_.after_restart(destination.machine), Reason::restart);
+            break;
+        case envelope:
+        case answer:
+            verdict = for_envelope(destination, waiter);
+            break;
+        case new_job:
+        case queued_job:
+            verdict = for_pool(destination, waiter);
+            break;
+        case running_job:
+            verdict = for_running_job(destination.machine, waiter);
+            extend(verdict, waiter.offline_at + reunion_timeout, Reason::outage);
+            break;
+    }
+    verdict.state = verdict.until <= now ? State::gone : std::min(verdict.state, State::awaited);
+    return verdict;
+}
+
+void Availability::on_machine_changed(const std::string& machine,
+                                      const std::optional<gossip::Gossip::MachineView>& view,
+                                      const std::function<base::Duration()>& round_trip,
+                                      base::Instant now) {
+    if (machine != options_.machine) {
+        machines().on_changed(machine, view, now);
+    }
+    const MachineEntry* before = table_.machine(machine);
+    const bool had_route = before != nullptr && before->reachable();
+    const bool has_route = view && view->selected != nullptr;
+    const bool stops = (has_route && view->catalog != nullptr && view->catalog->stopping) ||
+                       (had_route && before->stopping);
+    if (stops && !is_stopped_ && !machines().is_ephemeral(machine)) {
+        returning_.on_stop_heard(now, round_trip());
+    } else if (had_route && !has_route) {
+        returning_.on_route_lost(round_trip());
+    }
+}
+
+void Availability::stop() {
+    returning_ = {};
+    is_stopped_ = true;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,113 @@
+// Availability: says whether a destination is usable, awaited until some time, or gone, and why. Every
+// envelope, stream and job that waits for a destination asks here, and nothing else combines these
+// times. The table "How long a call waits" in docs/reliability.md is its test.
+//
+// It draws on Reachability for the state of each machine, and on Returning for the destinations that
+// a restart or a change of links has taken away for a moment.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "router/connections/options.h"
+#include "router/table/returning.h"
+
+namespace jetway::router {
+
+// The call that waits for a destination.
+struct Waiter {
+    enum class Kind : std::uint8_t {
+        route,     // an envelope whose machine has an alternative route that isn't confirmed yet
+        envelope,  // one that would be refused now
+        answer,    // the same, for an answer at its first router
+        stream,    // a new connection
+        tunnel,    // it lasts only through a restart
+        new_job,
+        queued_job,
+        running_job,  // for the router at its other end
+        unowned_job,  // the same, if that router sends no notes
+    };
+
+    Kind kind = Kind::envelope;
+    // When an envelope arrived, a queued job's pool lost its last worker, or the other router last
+    // spoke of a running job.
+    base::Instant since{};
+    // How long an envelope's route may take, or the longest outage that a job survives.
+    base::Duration timeout{};
+    base::Instant offline_at =
+        base::Instant::min();    // when this machine was last paused or cut off
+    base::Instant queued_at{};   // for a queued job
+    base::Duration pool_wait{};  // the `wait` of its pool
+    std::string_view pin{};      // the machine that a copy of `service@*` is for
+};
+
+class Availability {
+public:
+    static constexpr base::Duration restart_timeout = Returning::patience;
+    // A pool's only worker has 5 s to come back, and another second to attach.
+    static constexpr base::Duration worker_timeout = std::chrono::seconds(6);
+    // After an outage, the routes to different machines return within this time of each other.
+    static constexpr base::Duration reunion_timeout = std::chrono::seconds(5);
+
+    enum class State : std::uint8_t { usable, awaited, gone };
+    enum class Reason : std::uint8_t {
+        none,
+        route_search,
+        restart,  // of a router, or a change of links
+        outage,
+        worker_restart,  // also if its machine is back, and its programs are not yet
+        pool_wait,
+        congestion,
+        stopped,
+        revoked,
+    };
+    struct Verdict {
+        State state = State::gone;
+        base::Instant until = base::Instant::min();  // then it is gone, unless there is news
+        Reason reason = Reason::none;
+
+        bool is_gone() const { return state == State::gone; }
+    };
+
+    // Both must outlive this object.
+    Availability(const Options& options, const RouteTable& table)
+        : options_(options), table_(table) {}
+
+    // A new envelope or job asks only when it has found no instance.
+    Verdict of(const envelope::Address& destination, const Waiter& waiter, base::Instant now) const;
+    // The same for an envelope that arrives now.
+    bool awaits(const envelope::Address& destination, base::Instant now) const {
+        return !of(destination, {.since = now}, now).is_gone();
+    }
+    bool is_restarting(std::string_view machine, base::Instant now) const {
+        return of({{}, machine}, {Waiter::Kind::tunnel}, now).until > now;
+    }
+    // The pool's `lost_after`, and the time that links and routes need after such an outage.
+    base::Duration loss_timeout(const services::Policy* policy) const;
+
+    // Call it before the route table has the change. `round_trip` is the longest on the way there.
+    void on_machine_changed(const std::string& machine,
+                            const std::optional<gossip::Gossip::MachineView>& view,
+                            const std::function<base::Duration()>& round_trip, base::Instant now);
+    // This router stops, so nothing waits any more.
+    void stop();
+
+    Reachability& machines() { return returning_.machines(); }
+    const Reachability& machines() const { return returning_.machines(); }
+    Returning& returning() { return returning_; }
+    const Returning& returning() const { return returning_; }
+
+private:
+    Verdict for_envelope(const envelope::Address& to, const Waiter& waiter) const;
+    Verdict for_pool(const envelope::Address& pool, const Waiter& job) const;
+    Verdict for_running_job(std::string_view machine, const Waiter& job) const;
+    bool is_reachable(std::string_view machine) const;
+
+    const Options& options_;
+    const RouteTable& table_;
+    Returning returning_;
+    bool is_stopped_ = false;
+};
+
+}  // namespace jetway::router
