@@ -66,7 +66,7 @@ struct PolicyOption {
     bool needs_pool = false;
 };
 
-constexpr std::array<PolicyOption, 10> policy_options{{
+constexpr std::array<PolicyOption, 12> policy_options{{
     {"split", YamlNode::Kind::map, "a map such as `{v1: 80, v2: 20}`"},
     {"rules", YamlNode::Kind::sequence, "a list such as `[\"x-beta=yes:version=v2\"]`"},
     {"breaker", YamlNode::Kind::map, "a map such as `{errors: 5}`"},
@@ -76,6 +76,8 @@ constexpr std::array<PolicyOption, 10> policy_options{{
     {"wait", YamlNode::Kind::scalar, "a duration such as `10m`", true},
     {"lost_after", YamlNode::Kind::scalar, "a duration such as `2m`", true},
     {"reruns", YamlNode::Kind::scalar, "a number such as `2`", true},
+    {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},
+    {"job_memory", YamlNode::Kind::scalar, "a size such as `4GiB`", true},
     {"domain", YamlNode::Kind::scalar, "a domain such as `web.example`"},
 }};
 

@@ -201,6 +201,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "calls"       ? cursor.read_boolean(catalog.calls)
             : key == "jobs"        ? cursor.read_boolean(catalog.jobs)
             : key == "ownsJobs"    ? cursor.read_boolean(catalog.owns_jobs)
+            : key == "transfers"   ? cursor.read_boolean(catalog.transfers)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
@@ -399,8 +400,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U) +
                (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
-               (catalog.owns_jobs ? 1U : 0U) + (catalog.ephemeral ? 1U : 0U) +
-               (catalog.role_proof.empty() ? 0U : 1U));
+               (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
+               (catalog.ephemeral ? 1U : 0U) + (catalog.role_proof.empty() ? 0U : 1U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -419,6 +420,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.owns_jobs) {
         packer.text("ownsJobs").boolean(true);
+    }
+    if (catalog.transfers) {
+        packer.text("transfers").boolean(true);
     }
     if (catalog.ephemeral) {
         packer.text("ephemeral").boolean(true);

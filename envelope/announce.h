@@ -63,6 +63,7 @@ inline constexpr std::size_t max_addresses = 8;  // of a machine
 inline constexpr std::string_view reason_router_stops = "its router stops";
 inline constexpr std::string_view reason_worker_restarts = "jobs wait for its next worker";
 inline constexpr std::string_view reason_breaker_open = "its breaker is open";
+inline constexpr std::string_view reason_jobs_fail = "its last jobs have failed";
 inline constexpr std::string_view reason_standby = "it is a standby";
 
 // All services of one machine. `raw` is the map as it was received, with its unknown keys. Routers
@@ -86,6 +87,7 @@ struct Catalog {
     base::Bytes raw;
     bool ephemeral = false;    // its own word, so no permission may depend on it
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
+    bool transfers = false;    // its router reports the jobs and answers that it carries
 };
 
 // A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part

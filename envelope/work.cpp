@@ -75,6 +75,7 @@ std::optional<WorkReport> read_work(base::ByteView body) {
     const bool is_read = read_keys(cursor, [&](std::string_view key) {
         return key == "services"   ? read_entries(cursor, report.services)
                : key == "jobs"     ? read_entries(cursor, report.jobs)
+               : key == "unsent"   ? read_entries(cursor, report.unsent)
                : key == "finished" ? cursor.read_unsigned(report.finished)
                : key == "asked"    ? cursor.read_boolean(report.is_asked)
                                    : cursor.skip();

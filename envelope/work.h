@@ -33,6 +33,7 @@ struct WorkReport {
     std::vector<Job> jobs;
     std::uint64_t finished = 0;
     bool is_asked = false;
+    std::vector<Service> unsent{};  // its own calls, by destination
 };
 
 // Returns nothing if the body is malformed. Times above a year count as a year.

@@ -259,7 +259,7 @@ void Router::on_ended(Connection& connection) {
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.flow().forget({.service = terminal.id(), .link = 0});
-    calls_.pools().on_client_ended(connection);
+    calls_.pools().on_client_ended(connection, now_);
     if (connection.kind != LinkKind::ordinary) {
         connection.kind == LinkKind::direct ? direct_paths_.links().on_ended(connection)
                                             : tunnels_.on_ended(connection, now_);

@@ -88,12 +88,16 @@ void Router::review_awaited_workers() {
 void Router::pool_turn() {
     WorkerPools& pools = calls_.pools();
     for (const WorkerBreakers::Change& change : pools.running().breakers().take_changes(now_)) {
-        services_.set_ejected(change.worker, change.service, change.is_ejected);
+        services_.mark_worker(change.worker, change.service, envelope::reason_breaker_open,
+                              change.is_ejected);
         if (const Connection* worker = connections_.find(change.worker);
             worker != nullptr && change.is_ejected) {
             feed_.reports().push_back(
                 breaker_opened(change.service, worker->client, "its jobs fail"));
         }
+    }
+    for (const auto& [worker, is_failing] : pools.running().records().take_changes()) {
+        services_.mark_worker(worker.first, worker.second, envelope::reason_jobs_fail, is_failing);
     }
     refresh();
     pools.turn(now_);

@@ -62,6 +62,7 @@ public:
         }
         find_missing_members(routers_, found_);
         find_mesh_config_faults(routers_, found_);
+        find_pool_troubles(routers_, found_);
         find_single_relays(routers_, found_);
         for (const RouterAnswers& router : routers_) {
             refusals(router);  // last, because they are mostly the results of other findings

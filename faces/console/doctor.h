@@ -30,6 +30,7 @@ struct RouterAnswers {
     // Both are about the whole mesh, and only of the router that `doctor` is connected to.
     envelope::Json policies{};
     VersionsUp versions_up{};
+    envelope::Json pools{};  // only if the mesh has a pool
 };
 
 struct Finding {

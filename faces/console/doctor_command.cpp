@@ -22,7 +22,7 @@ using envelope::Json;
 
 constexpr std::size_t asked_at_once = 128;  // requests without an answer
 
-constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 8> questions = {
+constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 9> questions = {
     {{"status", &RouterAnswers::status},
      {"neighbours", &RouterAnswers::neighbours},
      {"services", &RouterAnswers::services},
@@ -30,7 +30,10 @@ constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 8> questions
      {"refusals", &RouterAnswers::refusals},
      {"events", &RouterAnswers::events},
      {"policy", &RouterAnswers::policies},
-     {"config", &RouterAnswers::config}}};
+     {"config", &RouterAnswers::config},
+     {"pools", &RouterAnswers::pools}}};
+
+constexpr std::size_t pools_question = questions.size() - 1;
 
 std::string severity_name(Finding::Severity severity) {
     constexpr std::array<const char*, 3> names = {"error", "warning", "note"};
@@ -184,7 +187,7 @@ private:
             router.roles = list_at(row, "roles");
             router.member = flag_at(graph, "keepsMembers") ? row : Json();
             const bool is_home = machine == text_at(graph, "machineId");
-            for (std::size_t i = 0; router.reachable && i < questions.size(); ++i) {
+            for (std::size_t i = 0; router.reachable && i < pools_question; ++i) {
                 if (is_home || is_worth_asking(questions[i].second, row)) {
                     waiting_.push_back({routers_.size(), i});
                 }
@@ -239,6 +242,14 @@ private:
         return findings;
     }
 
+    bool may_have_pools(const std::string& home) const {
+        const auto router = std::ranges::find(routers_, home, &RouterAnswers::machine);
+        return router != routers_.end() &&
+               std::ranges::any_of(list_at(router->policies, "services"), [](const Json& row) {
+                   return text_at(row, "policy").starts_with("pool");
+               });
+    }
+
     void ask_more(Host& host) {
         while (asked_.size() < asked_at_once && !waiting_.empty()) {
             const Question next = waiting_.front();
@@ -251,6 +262,14 @@ private:
         }
         if (!asked_.empty()) {
             return;
+        }
+        if (!std::exchange(has_asked_for_pools_, true) && may_have_pools(host.machine())) {
+            for (std::size_t i = 0; i < routers_.size(); ++i) {
+                if (routers_[i].reachable) {
+                    waiting_.push_back({i, pools_question});
+                }
+            }
+            return ask_more(host);
         }
         const std::vector<Finding> findings = examine_staying(host.machine());
         host.print(json_ ? json_line(findings_json(findings, routers_)) + "\n"
@@ -266,6 +285,7 @@ private:
     bool json_;
     bool lists_each_;
     bool ignores_denied_;
+    bool has_asked_for_pools_ = false;
     std::vector<RouterAnswers> routers_;
     std::deque<Question> waiting_;
     std::map<std::uint64_t, Question> asked_;

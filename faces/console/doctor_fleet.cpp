@@ -8,6 +8,7 @@
 #include "faces/console/causes.h"
 #include "faces/console/doctor_mesh.h"
 #include "faces/console/fields.h"
+#include "faces/console/pool_troubles.h"
 #include "faces/console/text.h"
 #include "protocols/enrollment/ephemeral.h"
 
@@ -105,6 +106,19 @@ std::string fleet_text(const std::vector<RouterAnswers>& routers) {
         text += printable(label + ": " + some_names(names_by_pattern(machines))) + "\n";
     }
     return text;
+}
+
+void find_pool_troubles(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
+    PoolTroubles troubles;
+    for (const RouterAnswers& router : routers) {
+        troubles.add(router.pools);
+    }
+    for (const RouterAnswers& router : routers) {
+        for (const PoolTroubles::Trouble& one : troubles.of(router.machine, router.pools)) {
+            found.push_back({one.is_serious ? Finding::Severity::warning : Finding::Severity::note,
+                             router.machine, one.what, "jetway pools"});
+        }
+    }
 }
 
 }  // namespace jetway::console

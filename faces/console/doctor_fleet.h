@@ -17,6 +17,9 @@ bool is_refusal_of_departure(const envelope::Json& refusal);
 // One note for each pool whose jobs have failed, because their ephemeral workers have left.
 void find_jobs_of_departed(const RouterAnswers& router, std::vector<Finding>& found);
 
+// Names broken workers, and says what the jobs of a pool wait for.
+void find_pool_troubles(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found);
+
 // Replaces the ephemeral names that share a pattern by one entry, such as `gpu-* (500)`.
 std::vector<std::string> names_by_pattern(const std::vector<std::string>& machines);
 // One line for each role, with its machines, and one for the ephemeral members.

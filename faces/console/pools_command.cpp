@@ -6,6 +6,7 @@
 
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
+#include "faces/console/pool_troubles.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
 
@@ -106,6 +107,9 @@ public:
         } else if (answer) {
             add(asked.mapped(), *answer);
             jobs_.add(asked.mapped(), *answer);
+            troubles_.add(*answer);
+            answers_[asked.mapped()] = {{"pools", list_at(*answer, "pools")},
+                                        {"workers", list_at(*answer, "workers")}};
         } else {
             unanswered_.push_back(asked.mapped());
         }
@@ -127,7 +131,7 @@ private:
             Json& sum = pools_[text_at(row, "name")];
             sum["name"] = text_at(row, "name");
             for (const char* key : {"waiting", "waitingBytes", "slots", "busy", "reruns",
-                                    "lostJobs", "keptAnswers", "keptBytes"}) {
+                                    "lostJobs", "keptAnswers", "keptBytes", "inTransit"}) {
                 const std::uint64_t total = number_at(sum, key) + number_at(row, key);
                 sum[key] = total;
             }
@@ -146,6 +150,16 @@ private:
         }
     }
 
+    std::vector<std::string> troubles() const {
+        std::vector<std::string> sentences;
+        for (const auto& [machine, answer] : answers_) {
+            for (PoolTroubles::Trouble& trouble : troubles_.of(machine, answer)) {
+                sentences.push_back(std::move(trouble.what));
+            }
+        }
+        return sentences;
+    }
+
     void finish(Host& host) {
         std::ranges::sort(unanswered_);
         if (!service_.empty() && pools_.empty()) {
@@ -161,7 +175,9 @@ private:
         }
         for (const auto& [place, worker] : workers_) {
             all["workers"].push_back(worker);
+            all["workers"].back()["broken"] = troubles_.is_broken(worker);
         }
+        all["troubles"] = troubles();
         if (!unanswered_.empty()) {
             host.print_progress(printable("warning: the jobs and workers of " +
                                           joined_at(all, "unanswered") +
@@ -186,21 +202,22 @@ private:
             return number_at(row, count) > 0 ? format_age(number_at(row, key)) : "-";
         };
         const auto count = [](const Json& row, std::string_view key) {
-            return format_count(number_at(row, key));
+            return row.contains(key) ? format_count(number_at(row, key)) : "-";
         };
         Table pools({"POOL", "WAITING", "OLDEST", "BUSY", "SLOTS"});
         for (const auto& [name, row] : pools_) {
             pools.add({name, count(row, "waiting"), age(row, "waiting", "oldestWaitingMs"),
                        count(row, "busy"), count(row, "slots")});
         }
-        Table workers(
-            {"POOL", "MACHINE", "WORKER", "VERSION", "STATE", "BUSY", "SLOTS", "OLDEST JOB"});
+        Table workers({"POOL", "MACHINE", "WORKER", "VERSION", "STATE", "BUSY", "SLOTS",
+                       "OLDEST JOB", "FINISHED", "FAILED"});
         for (const auto& [place, row] : workers_) {
             const std::string state = text_at(row, "state");
             workers.add({place.first, place.second, text_at(row, "terminal"),
                          text_at(row, "version"),
                          Cell(state, state == "up" ? Tone::good : Tone::bad), count(row, "busy"),
-                         count(row, "slots"), age(row, "busy", "oldestJobMs")});
+                         count(row, "slots"), age(row, "busy", "oldestJobMs"),
+                         count(row, "finished"), count(row, "failed")});
         }
         std::string text =
             pools.text(colour) + (workers_.empty() ? "" : "\n" + workers.text(colour));
@@ -208,6 +225,15 @@ private:
             if (flag_at(row, "full")) {
                 text += "\n" + printable(name) + " is full (limits.queue), so its senders wait\n";
             }
+            if (const std::uint64_t jobs = number_at(row, "inTransit"); jobs > 0) {
+                text +=
+                    "\n" + printable(name) + " has " + format_plural(jobs, "job") + " in transit\n";
+            }
+        }
+        const std::vector<std::string> sentences = troubles();
+        text += sentences.empty() ? "" : "\n";
+        for (const std::string& sentence : sentences) {
+            text += printable(sentence) + "\n";
         }
         return lists_jobs_ ? text + "\n" + jobs_.as_text(colour) : text;
     }
@@ -216,6 +242,8 @@ private:
     bool json_;
     bool lists_jobs_;
     MeshJobs jobs_;
+    PoolTroubles troubles_;
+    std::map<std::string, Json> answers_;  // by machine
     std::vector<std::string> unasked_;
     std::map<std::uint64_t, std::string> asked_;
     std::vector<std::string> unanswered_;

@@ -146,15 +146,15 @@ const std::vector<Verb>& own_verbs() {
              "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, pool, or\n"
              "sticky with uname, source, header:NAME or cookie:NAME. The options are split,\n"
              "rules, breaker, retry, timeout, outage_timeout and domain. A pool also has wait,\n"
-             "lost_after and reruns, and can be set before it has a worker.\n"
-             "An empty value restores the default.\n"
+             "lost_after, reruns, run_timeout and job_memory, and can be set before it has\n"
+             "a worker. An empty value restores the default.\n"
              "What you don't name stays as it is. It holds in the whole mesh until\n"
              "`decisions --clear`, or until the service's policy in the file changes.\n",
          .examples = {"policy", "policy web least-conn", "policy gpu-server sticky header:user",
                       "policy web breaker=errors:5,eject:30s",
                       "policy web breaker=", "policy ssh outage_timeout=15m",
                       "policy render pool wait=10m lost_after=2m reruns=2"},
-         .most = 13,
+         .most = 15,
          .kinds = {Kind::service, Kind::word},
          .options = {json_option},
          .make = make_policy},

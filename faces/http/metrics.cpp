@@ -525,8 +525,11 @@ private:
                          number(row, key));
             }
         };
-        gauge("jetway_pool_waiting_jobs", "Jobs that wait at this router for a free worker.");
+        gauge("jetway_pool_waiting_jobs",
+              "Jobs that wait for a free worker, at this router or in its held clients.");
         column("waiting");
+        gauge("jetway_pool_jobs_in_transit", "Jobs from here that are on their way to a worker.");
+        column("inTransit");
         gauge("jetway_pool_oldest_waiting_seconds",
               "How long the oldest of these jobs has waited.");
         column("oldestWaitingMs", 1'000);
@@ -545,6 +548,10 @@ private:
         workers("slots");
         gauge("jetway_pool_worker_busy_slots", "Jobs that each worker at this router has.");
         workers("busy");
+        counter("jetway_pool_worker_finished_jobs_total", "Jobs that each worker has answered.");
+        workers("finished");
+        counter("jetway_pool_worker_failed_jobs_total", "Jobs that each worker has failed.");
+        workers("failed");
         counter("jetway_missed_events_total", "Events that stalled listeners here have lost.",
                 number(all_, "missedEvents"));
     }

@@ -389,6 +389,9 @@ void Calls::fail_job(const PoolJob& job, std::string_view why, base::Instant now
 
 void Calls::expire_job(const PoolJob& job, base::Instant now) {
     jobs().attempts().on_ended(job.attempt, {}, now);
+    if (job.has_session) {
+        outlet_.ask_for_work(job.worker, now);
+    }
 }
 
 // --- Cancellation

@@ -25,7 +25,7 @@ namespace jetway::router {
 class Calls final : private WorkerPools::Actions {
 public:
     // Sends the jobs that have waited, and the envelopes that Calls makes. Forwarder implements it.
-    class Outlet : public WorkerPools::Jobs {
+    class Outlet : public JobOutlet {
     public:
         // Binds an envelope to another machine than this one, which has given it back.
         virtual void send_elsewhere(Transit& transit, std::string_view machine,

@@ -50,8 +50,8 @@ public:
     base::Instant owed_until() const { return owed_ > 0 ? owed_until_ : base::Instant{}; }
 
     // Returns true if the router shall send WORK now.
-    bool begin_asking() {
-        if (delivered_when_asked_ || (is_report_current() && reported_.empty())) {
+    bool begin_asking(bool even_if_idle = false) {
+        if (delivered_when_asked_ || (!even_if_idle && is_report_current() && reported_.empty())) {
             return false;
         }
         delivered_when_asked_ = delivered_;
@@ -65,6 +65,7 @@ public:
         }
         finished_ = report.finished;
         reported_ = report.services;
+        unsent_ = report.unsent;
         reported_at_ = now;
         return is_first;
     }
@@ -73,6 +74,17 @@ public:
     const std::vector<envelope::WorkReport::Service>& reported() const { return reported_; }
     base::Instant reported_at() const { return reported_at_; }
     std::uint64_t finished() const { return finished_; }
+    const std::vector<envelope::WorkReport::Service>& unsent() const { return unsent_; }
+    bool is_asked() const { return delivered_when_asked_.has_value(); }
+    std::uint64_t delivered() const { return delivered_; }
+    // Returns nothing unless the last report knows the first `delivered` jobs.
+    std::optional<std::uint64_t> jobs_of(std::string_view service, std::uint64_t delivered) const {
+        const auto found =
+            std::ranges::find(reported_, service, &envelope::WorkReport::Service::name);
+        return delivered_when_reported_ < delivered
+                   ? std::nullopt
+                   : std::optional(found != reported_.end() ? found->count : 0);
+    }
 
 private:
     std::uint64_t delivered_ = 0;
@@ -84,6 +96,7 @@ private:
     std::optional<std::uint64_t> delivered_when_asked_;
     std::uint64_t delivered_when_reported_ = 0;
     std::vector<envelope::WorkReport::Service> reported_;
+    std::vector<envelope::WorkReport::Service> unsent_;
     base::Instant reported_at_ = base::never;
     std::uint64_t finished_ = 0;
 };

@@ -72,8 +72,10 @@ void list_owned_jobs(const JobKeeper& keeper, JobList& jobs) {
     for (const auto& [id, job] : keeper.owned().jobs()) {
         if (job.attempt != 0 && jobs.admits(job.request.service)) {
             const SentAttempt& sent = keeper.owned().attempts().at(job.attempt);
-            jobs.add({job.request, state_at_worker(keeper, sent.machine), job.arrived,
-                      sent.ticket.number, sent.machine, sent.worker});
+            const bool is_in_transit = sent.is_in_transit && keeper.peers().is_sound(sent.machine);
+            jobs.add({job.request,
+                      is_in_transit ? "in transit" : state_at_worker(keeper, sent.machine),
+                      job.arrived, sent.ticket.number, sent.machine, sent.worker});
         }
     }
 }

@@ -13,9 +13,12 @@ using Json = nlohmann::ordered_json;
 
 namespace {
 
+constexpr std::size_t listed_receivers_max = 8;
+
 struct Worker {
     const Offer* offer = nullptr;  // null if it has detached
     std::uint64_t busy = 0;
+    std::uint64_t hung = 0;
     base::Instant oldest_job = base::never;
 
     std::string_view state() const {
@@ -31,6 +34,9 @@ struct Pool {
     OwnedJobs::Totals totals;
     std::size_t kept_answers = 0;
     std::size_t kept_bytes = 0;
+    std::size_t in_transit = 0;
+    std::set<std::string> awaited_receivers;
+    bool is_blocked = false;  // by its kept answers
 };
 
 std::map<std::string, Pool> find_pools(const RouterState& router) {
@@ -59,6 +65,15 @@ std::map<std::string, Pool> find_pools(const RouterState& router) {
         Pool& pool = all[answer.service];
         ++pool.kept_answers;
         pool.kept_bytes += answer.body->size();
+        const bool blocks = !keeper.answers().has_room_for(answer.tag.owner, answer.service);
+        pool.is_blocked = pool.is_blocked || blocks;
+        if (envelope::EnvelopeView view;
+            (blocks || answer.is_parked || answer.refused_since != base::never ||
+             answer.cut_off_since != base::never) &&
+            pool.awaited_receivers.size() < listed_receivers_max &&
+            envelope::read_envelope(*answer.body, view) == nullptr) {
+            pool.awaited_receivers.emplace(view.destination);
+        }
     }
     for (const auto& [name, backlog] : pools.backlogs()) {
         all[name].backlog = backlog;
@@ -67,9 +82,15 @@ std::map<std::string, Pool> find_pools(const RouterState& router) {
         if (const auto pool = all.find(job.service); pool != all.end() && job.worker != 0) {
             Worker& worker = pool->second.workers[job.worker];
             ++worker.busy;
+            worker.hung += job.is_hung ? 1 : 0;
             worker.oldest_job = std::min(worker.oldest_job, job.began);
         }
     });
+    for (const auto& [id, attempt] : keeper.owned().attempts()) {
+        if (attempt.is_in_transit && !attempt.is_presumed_lost) {
+            ++all[attempt.request.service].in_transit;
+        }
+    }
     for (const auto& [name, totals] : keeper.owned().totals()) {
         if (const auto pool = all.find(name); pool != all.end()) {
             pool->second.totals = totals;
@@ -98,6 +119,8 @@ Json pools_json(const RouterState& router, std::string_view service) {
                 slots += own_slots;
                 busy += worker.busy;
             }
+            const WorkerRecords::Record& record =
+                router.calls.pools().running().records().of({terminal, name});
             answer["workers"].push_back(
                 {{"service", name},
                  {"terminal", router.terminal_name(terminal)},
@@ -105,19 +128,33 @@ Json pools_json(const RouterState& router, std::string_view service) {
                  {"state", worker.state()},
                  {"slots", own_slots},
                  {"busy", worker.busy},
-                 {"oldestJobMs", age_ms(worker.oldest_job)}});
+                 {"oldestJobMs", age_ms(worker.oldest_job)},
+                 {"finished", record.finished},
+                 {"failed", record.failed},
+                 {"hung", worker.hung},
+                 {"failuresInRow", record.failures_in_row},
+                 {"failedTrial", record.has_failed_trial},
+                 {"failingMs", age_ms(record.first_failure_at)},
+                 {"lastSuccessMs", age_ms(record.success_at)}});
         }
-        answer["pools"].push_back({{"name", name},
-                                   {"waiting", pool.backlog.jobs},
-                                   {"waitingBytes", pool.backlog.bytes},
-                                   {"oldestWaitingMs", age_ms(pool.backlog.oldest)},
-                                   {"full", pool.backlog.held_since != base::never},
-                                   {"slots", slots},
-                                   {"busy", busy},
-                                   {"reruns", pool.totals.reruns},
-                                   {"lostJobs", pool.totals.lost},
-                                   {"keptAnswers", pool.kept_answers},
-                                   {"keptBytes", pool.kept_bytes}});
+        answer["pools"].push_back(
+            {{"name", name},
+             {"waiting", pool.backlog.jobs},
+             {"waitingBytes", pool.backlog.bytes},
+             {"oldestWaitingMs", age_ms(pool.backlog.oldest)},
+             {"full", pool.backlog.held_since != base::never},
+             {"slots", slots},
+             {"busy", busy},
+             {"reruns", pool.totals.reruns},
+             {"lostJobs", pool.totals.lost},
+             {"keptAnswers", pool.kept_answers},
+             {"keptBytes", pool.kept_bytes},
+             {"inTransit", pool.in_transit},
+             {"awaitedReceivers", pool.awaited_receivers},
+             {"blockedByAnswers", pool.is_blocked},
+             {"blockedByMemory",
+              pool.backlog.jobs > 0 &&
+                  !router.calls.jobs().owned().has_room(router.forwarder.table().service(name))}});
     }
     return answer;
 }

@@ -142,11 +142,11 @@ Json versions_of(const ServiceEntry& service) {
     return rows;
 }
 
-Json machines_without_job_options(const ServicesNow& here) {
+Json machines_without(bool (MachineEntry::*has_feature)() const, const ServicesNow& here) {
     Json names = Json::array();
     for (const auto& view : here.gossip.machines()) {
         const MachineEntry* machine = here.table.machine(view.machine);
-        if (machine != nullptr && machine->reachable() && !machine->owns_jobs()) {
+        if (machine != nullptr && machine->reachable() && !(machine->*has_feature)()) {
             names.push_back(machine->name);
         }
     }
@@ -156,12 +156,14 @@ Json machines_without_job_options(const ServicesNow& here) {
 base::Bytes policies(const std::string& service, const ServicesNow& here) {
     Rows rows;
     bool has_job_options = false;
+    bool has_attempt_limits = false;
     const auto add = [&](const std::string& name, const services::Policy& policy,
                          const std::string& set_at, std::uint64_t revision) {
         if (service.empty() || name == service) {
             rows.add_by(name, "name", name, "policy", policy.text(), "setAt", set_at, "revision",
                         revision);
             has_job_options = has_job_options || policy.has_job_options();
+            has_attempt_limits = has_attempt_limits || policy.has_attempt_limits();
         }
     };
     here.table.for_each_service([&](const ServiceEntry& one) {
@@ -185,7 +187,10 @@ base::Bytes policies(const std::string& service, const ServicesNow& here) {
         answer["versions"] = versions_of(*one);
     }
     if (has_job_options) {
-        answer["withoutJobOptions"] = machines_without_job_options(here);
+        answer["withoutJobOptions"] = machines_without(&MachineEntry::owns_jobs, here);
+    }
+    if (has_attempt_limits) {
+        answer["withoutAttemptLimits"] = machines_without(&MachineEntry::reports_transfers, here);
     }
     return packed(answer, {{"services", &rows}});
 }

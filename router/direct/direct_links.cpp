@@ -428,7 +428,11 @@ void DirectLinks::watch(Link& link, const Neighbour& neighbour, const Connection
         const std::uint64_t bytes = counters.bytes_in + counters.bytes_out;
         const bool is_loaded =
             bytes - std::exchange(link.period_bytes, bytes) > loaded_period_bytes;
-        const bool has_lost = link.race.direct() && !link.race.is_direct_ahead(is_loaded, now);
+        // A large envelope makes the link look slow, and would have to start again on the other path.
+        const bool has_transfer =
+            neighbour.fair_queue.envelopes() > 0 || neighbour.reassembly.bytes() > 0;
+        const bool has_lost =
+            !has_transfer && link.race.direct() && !link.race.is_direct_ahead(is_loaded, now);
         link.lost_periods = has_lost ? link.lost_periods + 1 : 0;
         link.period_at = now;
         link.race.begin_period();

@@ -14,6 +14,7 @@ namespace {
 // Envelopes that waited go on in slices, so that a new HOLD can come back in between.
 constexpr std::size_t slice = std::size_t{256} << 10U;  // bytes
 constexpr base::Duration between_slices = std::chrono::milliseconds(5);
+constexpr std::size_t frames_in_flight_max = 4;
 
 // Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
 bool can_be_held(Transit& transit) {
@@ -116,7 +117,7 @@ void FlowControl::hold_for(QueueHold& hold, Transit& transit, base::Instant now)
         hold = {.reason = ++last_reason_, .since = now, .renew_at = now + options_.hold_timeout / 2};
         queue_reasons_.insert(hold.reason);
     }
-    hold_sender(transit, hold.reason, now);
+    hold_sender(transit, hold.reason, now, !hold.is_nearly_full);
 }
 
 // A paused client is read again, since the queue may wait for its own answers or cancellations.
@@ -306,9 +307,10 @@ bool FlowControl::held_everywhere(const std::string& service) const {
 
 // Senders that got a HOLD.
 
-void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant now) {
+void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant now,
+                              bool has_room) {
     const Connection* from = connections_.find(transit.from);
-    if (from == nullptr || !can_be_held(transit)) {
+    if (from == nullptr || transit.is_kept || !can_be_held(transit)) {
         return;
     }
     Sender sender{.service = from->terminal.id(), .link = 0};
@@ -327,7 +329,10 @@ void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant
         sent.addresses[address].insert(reason);
         send(sender, Kind::hold, address, now);
     }
-    if (sender.service != 0) {
+    // The hold of a pool can last for hours, and its queue has room for a library's frames in flight.
+    const bool is_in_flight = queue_reasons_.contains(reason) && !from->session.empty() &&
+                              (++sent.frames <= frames_in_flight_max || has_room);
+    if (sender.service != 0 && !is_in_flight) {
         // A service that obeys HOLD stops after the frames that it has already written. If more
         // comes, we stop reading from it.
         sent.bytes += transit.body.size();

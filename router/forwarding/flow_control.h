@@ -49,6 +49,7 @@ struct QueueHold {
     HoldReason reason = 0;
     base::Instant since = base::never;
     base::Instant renew_at{};
+    bool is_nearly_full = false;
 
     bool is_on() const { return reason != 0; }
 };
@@ -190,6 +191,7 @@ private:
     struct SentHolds {
         std::map<std::string, std::set<HoldReason>> addresses;
         std::size_t bytes = 0;  // how much the service has sent in spite of the HOLDs
+        std::size_t frames = 0;
         bool paused = false;    // the service isn't read, because it ignores the HOLDs
     };
     using HoldList = std::vector<std::pair<Sender, std::string>>;
@@ -203,7 +205,7 @@ private:
                  const GoOn& go_on);
     bool held_everywhere(const std::string& service) const;
 
-    void hold_sender(Transit& transit, HoldReason reason, base::Instant now);
+    void hold_sender(Transit& transit, HoldReason reason, base::Instant now, bool has_room = false);
     void renew(Congestion& congestion, const Neighbour& link, base::Instant now);
     void repeat_holds(HoldReason reason, base::Instant now);
     void end_reason(HoldReason reason, base::Instant now);

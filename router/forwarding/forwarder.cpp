@@ -153,7 +153,7 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
     }
     if (transit.job_role == JobRole::attempt) {
         calls_.jobs().attempts().on_answer(transit, now);
-    } else if (transit.job_role == JobRole::unclaimed && calls_.jobs().answers().has_room_for({})) {
+    } else if (transit.job_role == JobRole::unclaimed && calls_.jobs().answers().has_spare_room()) {
         calls_.jobs().attempts().on_unclaimed(transit, now);
     } else {
         bind(transit, now);
@@ -296,7 +296,7 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
-        if (calls_.jobs().overrules(transit.view, now)) {
+        if (calls_.jobs().overrules(transit.view)) {
             transit.needs_no_error = true;
             return refuser_.refuse(transit, Refusal::link_lost, "its job is sent again", now);
         }
@@ -392,6 +392,8 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             wait_for_route(transit, now);
             break;
         case Decision::Outcome::refused:
+            transit.met_breaker = decision.refusal == Refusal::no_instance &&
+                                  to.service != nullptr && to.service->policy->breaker.on();
             if (!wait_for_return(transit, decision.refusal, now)) {
                 refuser_.refuse(transit, decision.refusal, decision.message, now);
             }
@@ -425,6 +427,15 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (next == nullptr && transit.is_protected) {
         next = tunnel_for(transit, now);
         if (next == nullptr) {
+            return;
+        }
+    }
+    if (transit.is_kept && next != nullptr) {
+        if (transit.prefers_tunnel && next->machine != transit.pin) {
+            const base::Result<Neighbour*> tunnel = paths_.open_tunnel(transit.pin, now);
+            next = tunnel ? *tunnel : next;
+        }
+        if (outbox_.keeps(transit, *next, now)) {
             return;
         }
     }

@@ -30,6 +30,7 @@
 #include "router/forwarding/decision.h"
 #include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
+#include "router/forwarding/job_outbox.h"
 #include "router/forwarding/own_services.h"
 #include "router/forwarding/paths.h"
 #include "router/forwarding/refuser.h"
@@ -112,7 +113,7 @@ public:
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min(waiting_.next_deadline(), flow_.next_deadline());
+        return std::min({waiting_.next_deadline(), flow_.next_deadline(), report_carried_at_});
     }
 
     // Call it at the end of every turn. It sends the envelopes whose hold is over.
@@ -128,7 +129,7 @@ public:
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
         return waiting_.size() + flow_.waiting() + calls_.pools().waiting() +
-               calls_.jobs().answers().uncounted();
+               calls_.jobs().answers().uncounted() + calls_.jobs().gate().size() + outbox_.size();
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
@@ -254,7 +255,11 @@ private:
     void refuse_job(Transit& job, Refusal refusal, std::string_view why,
                     base::Instant now) override;
     Receiver choose_receiver(Transit& answer, base::Instant now) override;
-    void deliver_answer(Transit& answer, TerminalId terminal, base::Instant now) override;
+    bool deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
+                        base::Instant now) override;
+    Path protected_path_to(const MachineEntry& machine, base::Instant now) override;
+    void ask_for_work(TerminalId client, base::Instant now) override;
+    void report_carried(base::Instant now);
     void send_elsewhere(Transit& transit, std::string_view machine, base::Instant now) override;
     const AccessCheck& access() const override { return access_; }
 
@@ -272,6 +277,8 @@ private:
     Transmitter transmitter_;
     FlowControl flow_;
     RouteWait waiting_;
+    JobOutbox outbox_{options_.terminal, neighbours_, flow_};
+    base::Instant report_carried_at_ = base::never;
     AnswerWatch answer_watch_;
     DuplicateWatch duplicates_;
     AddressCheck addresses_;

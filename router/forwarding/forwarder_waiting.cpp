@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "envelope/packer.h"
 #include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
@@ -69,7 +70,10 @@ void Forwarder::on_deadline(base::Instant now) {
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
-        if (parse(transit, now)) {
+        if (transit.met_breaker) {
+            refuser_.refuse(transit, Refusal::no_instance, "no instance could take it in time",
+                            now);
+        } else if (parse(transit, now)) {
             refuser_.refuse(
                 transit, Refusal::no_route,
                 transit.is_copy_for_one_machine()
@@ -82,7 +86,47 @@ void Forwarder::on_deadline(base::Instant now) {
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
 }
 
+// Tells the senders of the jobs and answers in this router's queues that these are not lost.
+void Forwarder::report_carried(base::Instant now) {
+    report_carried_at_ = base::never;
+    const auto report = [&](base::ByteView body) {
+        report_carried_at_ = now + JobPeers::beat_interval;
+        return calls_.jobs().on_carried(body, now);
+    };
+    const auto report_link = [&](const Neighbour& link) { link.fair_queue.for_each(report); };
+    neighbours_.for_each(report_link);
+    neighbours_.for_each_direct(report_link);
+    for (const LinkId tunnel : neighbours_.tunnels()) {
+        report_link(*neighbours_.find(tunnel));
+    }
+    flow_.for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
+        for (const WaitingQueue::Entry& entry : held.waiting.entries()) {
+            report(*entry.body);
+        }
+    });
+    for (WaitingQueue::Entry& entry :
+         outbox_.take_if([&](const auto& one) { return !report(*one.body); })) {
+        entry.transit.needs_no_error = true;
+        refuse_job(entry.ready(now), Refusal::link_lost, "nobody waits for it", now);
+    }
+}
+
 void Forwarder::flow_turn(base::Instant now) {
+    if (now >= report_carried_at_) {
+        report_carried(now);
+    }
+    if (outbox_.size() > 0) {
+        outbox_.release(
+            [&](Transit& transit) {
+                const std::uint64_t done = counters_.done();
+                follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+                passage_.count_waited(now - transit.arrived, counters_.done() - done);
+            },
+            now);
+    }
+    if (transmitter_.has_backlog() || !flow_.empty() || outbox_.size() > 0) {
+        report_carried_at_ = std::min(report_carried_at_, now + JobPeers::beat_interval);
+    }
     if (flow_.empty()) {
         return;
     }
@@ -140,10 +184,8 @@ JobOutlet::Receiver Forwarder::choose_receiver(Transit& answer, base::Instant no
             decision.terminal};
 }
 
-void Forwarder::deliver_answer(Transit& answer, TerminalId terminal, base::Instant now) {
-    if (answer.origin != Origin::service) {
-        calls_.on_answer(answer, now);
-    }
+bool Forwarder::deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
+                               base::Instant now) {
     const Destination to = find(answer);
     Decision decision;
     if (to.service != nullptr && table().attached(to.service->name, terminal)) {
@@ -154,7 +196,45 @@ void Forwarder::deliver_answer(Transit& answer, TerminalId terminal, base::Insta
     } else {
         decision = decider(answer.view, now).here(to, answer.view.destination, false, 0);
     }
+    const auto is_free = [&](TerminalId id) {
+        return can_take(*connections_.find(id), to.service);
+    };
+    if (decision.outcome == Decision::Outcome::delivered && !is_free(decision.terminal)) {
+        if (to.service == nullptr || to.service->policy->kind == services::Policy::Kind::sticky ||
+            !to.service->policy->split.empty() || to.wanted.version != 0 ||
+            to.wanted.capability != 0) {
+            return false;
+        }
+        const auto other = std::ranges::find_if(to.service->here, is_free);
+        if (other == to.service->here.end()) {
+            return false;
+        }
+        decision.terminal = *other;
+    }
+    if (answer.origin != Origin::service) {
+        calls_.on_answer(answer, now);
+    }
     carry_out(answer, to, decision, now);
+    return true;
+}
+
+JobOutlet::Path Forwarder::protected_path_to(const MachineEntry& machine, base::Instant now) {
+    Neighbour* known = paths_.for_shortcut(machine, true);
+    const base::Result<Neighbour*> way =
+        known != nullptr ? known : paths_.open_tunnel(machine.name, now);
+    return !way                                        ? Path::failed
+           : (*way)->is_opening && machine.direct == 0 ? Path::opening
+                                                       : Path::ready;
+}
+
+void Forwarder::ask_for_work(TerminalId id, base::Instant now) {
+    if (Connection* client = connections_.find(id);
+        client != nullptr && client->terminal.up() && client->forwarding.work.begin_asking(true)) {
+        base::Bytes nil;
+        envelope::Packer(nil).nil();
+        client->terminal.send_control(envelope::Kind::work, nil, now);
+        connections_.list_for_write(*client);
+    }
 }
 
 void Forwarder::send_elsewhere(Transit& transit, std::string_view machine, base::Instant now) {

@@ -114,4 +114,10 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     return transit;
 }
 
+WaitingQueue::Entry WaitingQueue::take_at(std::size_t index) {
+    const auto wanted = entries_.begin() + static_cast<std::ptrdiff_t>(index);
+    std::rotate(entries_.begin(), wanted, wanted + 1);
+    return std::move(take_some(1).front());
+}
+
 }  // namespace jetway::router

@@ -55,6 +55,10 @@ struct Transit {
     bool is_returnable = false;  // if it is protected, its first router keeps a copy
     bool is_denied = false;     // by an access rule: the error goes to its `source`
     bool needs_no_error = false;  // if it is refused: it goes back to its router, or is a repeat
+    bool is_kept = false;  // JobKeeper has a copy and limits such envelopes, so no sender must hold
+    bool prefers_tunnel = false;  // to a relay's queue
+    bool found_pool_full = false;
+    bool met_breaker = false;  // so it waits for another instance, and not for a route
     JobRole job_role = JobRole::none;
     std::uint64_t job = 0;        // the JobId for that role
     std::uint64_t listener = 0;   // the client that this copy of `service@**` waits for
@@ -114,6 +118,11 @@ public:
         std::shared_ptr<base::Bytes> body;
         base::Instant since{};
 
+        // Shares the body, which must have been set by Transit::set_body().
+        static Entry sharing(const Transit& transit, base::Instant now) {
+            return {transit, std::string(transit.pin), *transit.owner, now};
+        }
+
         // The envelope as it was, except that the time that it has waited is taken from its
         // `timeoutMs`. It is valid as long as the entry isn't moved.
         Transit& ready(base::Instant now) {
@@ -141,6 +150,7 @@ public:
     // Removes and returns entries from the front until they have `bytes` bytes together.
     std::deque<Entry> take_some(std::size_t bytes);
     std::deque<Entry> take_all();
+    Entry take_at(std::size_t index);
     std::deque<Entry> take_expired(base::Instant now);
     std::deque<Entry> take_if(const Filter& is_wanted);
 

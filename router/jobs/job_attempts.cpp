@@ -12,8 +12,6 @@ namespace {
 constexpr std::size_t unmatched_max = 8'192;
 constexpr base::Duration claim_timeout = 2 * Availability::reunion_timeout;
 constexpr base::Duration unasked_report_delay = 3 * JobPeers::beat_interval;
-// The owner keeps a job until it hears that the job runs. For a small one, the next beat will do.
-constexpr std::size_t large_job_bytes = 4'096;
 
 bool is_given_up(const envelope::ErrorFields& error, bool is_attached) {
     if (error.has_begun) {
@@ -368,15 +366,35 @@ void JobAttempts::on_note(const JobPeer& from, const JobNote& note, base::Instan
     }
 }
 
+// The caller's machine may only be asleep, so a finished answer stays while its pool has room.
+void JobAttempts::on_caller_absent(JobAttempt& attempt, base::Instant now) {
+    const JobId id = attempt.ticket.attempt;
+    if (attempt.state == JobNote::Verb::finished && answers_.find(id) != nullptr &&
+        answers_.has_room_for({}, attempt.request.service) &&
+        peers_.availability().machines().state_of(attempt.request.owner()) <=
+            Reachability::State::unreachable) {
+        return answers_.on_caller_absent(id);
+    }
+    cancel(attempt, now);
+    answers_.drop(id, now);
+    set_state(attempt, JobNote::Verb::lost, "its worker has not reached the caller for too long",
+              now);
+}
+
 void JobAttempts::review(bool is_beat, base::Instant now) {
     using Verb = JobNote::Verb;
     for (auto& [id, attempt] : attempts_) {
         const JobRequest& request = attempt.request;
-        const Waiter waiter{
-            .kind = Waiter::Kind::running_job,
-            .since = attempt.asked_at,
-            .timeout = attempt.ticket.loss_timeout() + Availability::reunion_timeout,
-            .offline_at = peers_.paused_at()};
+        // A longer `lost_after` also counts for the jobs that run already.
+        const ServiceEntry* pool = peers_.table().service(request.service);
+        const base::Duration timeout =
+            std::max(attempt.ticket.loss_timeout(),
+                     pool != nullptr && pool->policy->lost_after > base::Duration{}
+                         ? peers_.loss_timeout(pool->policy.get())
+                         : base::Duration{});
+        const Waiter waiter{.kind = Waiter::Kind::running_job,
+                            .since = std::max(attempt.asked_at, peers_.paused_at()),
+                            .timeout = timeout + Availability::reunion_timeout};
         if (attempt.state == Verb::absent && !adopts(attempt, now) &&
             now >= started_at_ + Availability::restart_timeout) {
             expect_late_answer(attempt, now);
@@ -386,10 +404,7 @@ void JobAttempts::review(bool is_beat, base::Instant now) {
                    ((is_in_progress(attempt) && !request.is_streamed) ||
                     answers_.find(id) != nullptr) &&
                    peers_.availability().of({{}, request.owner()}, waiter, now).is_gone()) {
-            cancel(attempt, now);
-            answers_.drop(id, now);
-            set_state(attempt, Verb::lost, "its worker has not reached the caller for too long",
-                      now);
+            on_caller_absent(attempt, now);
         } else if (is_beat && !attempt.is_disowned &&
                    now >= attempt.asked_at + unasked_report_delay &&
                    peers_.is_reachable(request.owner())) {

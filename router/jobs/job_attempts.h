@@ -92,6 +92,7 @@ private:
                    base::Instant now);
     void report(const JobAttempt& attempt, base::Instant now);
     void cancel(JobAttempt& attempt, base::Instant now);
+    void on_caller_absent(JobAttempt& attempt, base::Instant now);
     void on_search(const JobPeer& from, const JobNote& note, base::Instant now);
     bool adopts(JobAttempt& attempt, base::Instant now);
     void expect_late_answer(const JobAttempt& attempt, base::Instant now);

@@ -31,6 +31,10 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
     body = std::make_shared<base::Bytes>(without_tag(transit.body, transit.view));
     transit.set_body(body);
     transit.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
+    if (ticket && ticket->is_open) {
+        transit.is_protected = false;
+        transit.trust = Trust::link;
+    }
     const envelope::Address to = envelope::split_address(transit.view.destination);
     if ((!ticket && !tag) || to.everywhere() || to.service == "router" || transit.dry() ||
         has_job_tag(transit.body, transit.view) ||
@@ -50,14 +54,38 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
 }
 
 void JobKeeper::on_note(const JobPeer& from, const JobNote& note, base::Instant now) {
+    using enum JobNote::Verb;
     has_heard_ = true;
-    if (note.verb <= JobNote::Verb::disown) {
+    const KeptAnswer* answer = note.verb == absent ? answers_.find(note.id) : nullptr;
+    if (note.verb <= disown) {
+        if (!attempts_.all().contains(note.id) && note.text != JobNote::answer_query) {
+            announced_.push_back(
+                {from.machine, note.id, note.text, note.verb == query || note.verb == cancel});
+        }
         attempts_.on_note(from, note, now);
-    } else if (note.verb >= JobNote::Verb::received && note.verb <= JobNote::Verb::rejected) {
+    } else if ((note.verb >= received && note.verb <= rejected) ||
+               (answer != nullptr && answer->machine == from.machine)) {
         answers_.on_note(from, note, now);
     } else {
+        if (note.verb >= carried) {
+            answers_.on_note(from, note, now);
+        }
         owned_.on_note(from, note, now);
     }
+}
+
+bool JobKeeper::on_carried(base::ByteView body, base::Instant now) {
+    envelope::EnvelopeView view;
+    if (envelope::read_envelope(body, view) != nullptr || !has_job_tag(body, view)) {
+        return true;
+    }
+    const std::optional<JobTicket> ticket = read_ticket(body, view);
+    const JobId id =
+        ticket ? ticket->attempt : read_outcome_tag(body, view).value_or(OutcomeTag{}).answer;
+    const JobPeer sender{source_machine_of(view)};
+    peers_.post(sender, {JobNote::Verb::carried, id}, now);
+    return sender.machine != peers_.options().machine || owned_.attempts().contains(id) ||
+           answers_.find(id) != nullptr;
 }
 
 void JobKeeper::on_notes(const Transit& notice, base::Instant now) {
@@ -69,7 +97,7 @@ void JobKeeper::on_notes(const Transit& notice, base::Instant now) {
     }
 }
 
-bool JobKeeper::overrules(const envelope::EnvelopeView& answer, base::Instant now) {
+bool JobKeeper::overrules(const envelope::EnvelopeView& answer) {
     if (answer.error.empty() || answer.in_reply_to.empty() ||
         !answer.source.starts_with("router@")) {
         return false;
@@ -80,7 +108,7 @@ bool JobKeeper::overrules(const envelope::EnvelopeView& answer, base::Instant no
         code != refusal_code(Refusal::overloaded)) {
         return false;
     }
-    owned_.on_bounced(owned_.jobs().at(job).attempt, now);
+    owned_.on_bounced(owned_.jobs().at(job).attempt);
     return true;
 }
 
@@ -129,7 +157,7 @@ bool JobKeeper::absorbs(const Transit& transit, Refusal refusal, std::string_vie
     const JobPeer sender{source_machine_of(transit.view)};
     const bool is_temporary = is_temporary_on_the_way(transit, refusal);
     if (const std::optional<JobTicket> ticket = read_ticket(transit.body, transit.view)) {
-        owned_.on_bounced(ticket->attempt, now);
+        owned_.on_bounced(ticket->attempt);
         if (transit.trust == Trust::link && sender.machine != peers_.options().machine) {
             peers_.post(sender, {JobNote::Verb::absent, ticket->attempt}, now);
         }
@@ -167,8 +195,7 @@ bool JobKeeper::take_error(const Transit& transit, std::string_view to,
         owned_.on_refused(job, *outcome, error, now);
     }
     const bool has_to_travel = ticket || to != transit.view.source;
-    if (!outcome ||
-        !(is_followed || (has_to_travel && answers_.has_room_for(outcome->tag.owner)))) {
+    if (!outcome || !(is_followed || (has_to_travel && answers_.has_spare_room()))) {
         return false;
     }
     if (to.empty()) {
@@ -196,6 +223,7 @@ void JobKeeper::review(base::Instant now) {
 }
 
 bool JobKeeper::turn(base::Instant now) {
+    gate_.turn(now >= beat_at_, now);
     if (is_stopped_) {
         answers_.stop();
     } else if (has_changed_ || now >= std::min(beat_at_, loss_at_)) {
@@ -223,10 +251,11 @@ base::Instant JobKeeper::next_deadline() const {
     }
     return has_changed_ || beat_at_ == base::never
                ? base::Instant{}
-               : std::min({beat_at_, loss_at_, peers_.flush_at()});
+               : std::min({beat_at_, loss_at_, peers_.flush_at(), gate_.next_deadline()});
 }
 
 void JobKeeper::stop(base::Instant now) {
+    gate_.stop(now);
     is_stopped_ = true;
     turn(now);
     peers_.flush(now);

@@ -35,8 +35,19 @@ public:
     // shall go on to its pool. `body` then holds it without the tag.
     bool on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, base::Instant now);
     void on_notes(const Transit& notice, base::Instant now);
+    // An envelope waits in a queue here. Returns false if it is a job or an answer of this router
+    // that nobody wants any more.
+    bool on_carried(base::ByteView body, base::Instant now);
+    // An owner has spoken of an attempt that has not arrived.
+    struct Announced {
+        std::string machine;
+        JobId attempt = 0;
+        std::string service;  // empty from an older router
+        bool is_coming = false;
+    };
+    std::vector<Announced> take_announced() { return std::exchange(announced_, {}); }
     // True for the error of an older relay about a job that its owner will send again.
-    bool overrules(const envelope::EnvelopeView& answer, base::Instant now);
+    bool overrules(const envelope::EnvelopeView& answer);
     // A worker's router sends an answer without a tag if it is very large, or if that router has lost
     // the ticket. This ends the request, so that it gets no second outcome.
     void on_untagged_answer(const Transit& answer, base::Instant now);
@@ -58,7 +69,7 @@ public:
     bool turn(base::Instant now);
     base::Instant next_deadline() const;
     // True if answers need the general path of Forwarder.
-    bool is_busy() const { return !owned_.jobs().empty() || !answers_.empty(); }
+    bool is_busy() const { return !owned_.jobs().empty() || !answers_.empty() || gate_.size() > 0; }
 
     // True if nothing has happened that the end of a turn must see.
     bool is_idle() const {
@@ -76,10 +87,13 @@ public:
     JobAttempts& attempts() { return attempts_; }
     const JobAttempts& attempts() const { return attempts_; }
     const KeptAnswers& answers() const { return answers_; }
+    OutcomeGate& gate() { return gate_; }
+    const OutcomeGate& gate() const { return gate_; }
 
 private:
     bool is_empty() const {
-        return owned_.attempts().empty() && attempts_.all().empty() && answers_.empty();
+        return owned_.attempts().empty() && attempts_.all().empty() && answers_.empty() &&
+               gate_.size() == 0;
     }
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     void review(base::Instant now);
@@ -89,6 +103,7 @@ private:
     KeptAnswers answers_;
     OwnedJobs owned_;
     JobAttempts attempts_;
+    std::vector<Announced> announced_;
     base::Instant beat_at_ = base::never;
     base::Instant loss_at_ = base::never;
     bool has_changed_ = false;

@@ -10,8 +10,10 @@
 #include <vector>
 
 #include "router/connections/counters.h"
+#include "router/forwarding/flow_control.h"
 #include "router/forwarding/transit.h"
 #include "router/jobs/job_wire.h"
+#include "router/jobs/transfer.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {
@@ -24,6 +26,9 @@ public:
         TerminalId terminal = 0;  // if the machine is this one
     };
 
+    enum class Path : std::uint8_t { ready, opening, failed };
+    using CanTake = std::function<bool(const Connection& client, const ServiceEntry* service)>;
+
     virtual ~JobOutlet() = default;
     virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
                            bool is_protected) = 0;
@@ -34,8 +39,15 @@ public:
                             base::Instant now) = 0;
     // Chooses an instance by the policy of the answer's destination.
     virtual Receiver choose_receiver(Transit& answer, base::Instant now) = 0;
-    // Gives an answer to a client of this machine, preferably to `terminal`. It never waits.
-    virtual void deliver_answer(Transit& answer, TerminalId terminal, base::Instant now) = 0;
+    // Gives an answer to a client of this machine, preferably to `terminal`. Returns false, and
+    // does nothing, if no suitable client can take it now.
+    virtual bool deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
+                                base::Instant now) = 0;
+    // Opens a tunnel if protected jobs need one.
+    virtual Path protected_path_to(const MachineEntry& machine, base::Instant now) = 0;
+    // Sends WORK to a client with a session, unless it still has to answer one.
+    virtual void ask_for_work(TerminalId client, base::Instant now) = 0;
+    virtual FlowControl& flow() = 0;
 };
 
 struct JobPeer {
@@ -51,6 +63,8 @@ struct JobPeer {
 class JobPeers {
 public:
     static constexpr base::Duration beat_interval = std::chrono::seconds(1);
+    // Nothing tells the router that a client's queue has room again.
+    static constexpr base::Duration room_check_interval = std::chrono::milliseconds(5);
 
     // The longest time for which a router remembers a job for an absent machine, by default.
     static constexpr base::Duration absence_max = std::chrono::hours(1);
@@ -85,8 +99,14 @@ public:
     // This process has just resumed, so the silence of other routers says nothing.
     void on_paused(base::Instant now) { paused_at_ = now; }
     base::Instant paused_at() const { return paused_at_; }
-    // Returns the time that a slow but working path may need for so many bytes.
-    static base::Duration transfer_timeout(std::size_t bytes, std::uint32_t earlier_tries);
+    // Call it for a tagged job or answer that leaves for another machine. `bytes` may be ahead of it.
+    Transfer begin_transfer(Transit& transit, const MachineEntry& to, std::size_t bytes,
+                            std::uint32_t earlier_tries, base::Instant now) const;
+    // True if the client's queue takes so many bytes.
+    bool has_room(const Connection& client, std::size_t bytes) const {
+        const std::size_t queued = client.terminal.output().size();
+        return queued == 0 || queued + bytes + job_tag_bytes_max <= options_.terminal.queue;
+    }
 
     void post(const JobPeer& to, JobNote note, base::Instant now);
     std::vector<JobNote> take_own() { return std::exchange(own_, {}); }

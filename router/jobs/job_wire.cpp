@@ -46,20 +46,24 @@ bool read_fields(base::ByteView array, Fields&... fields) {
 }
 
 void pack_ticket(envelope::Packer& packer, const JobTicket& ticket) {
-    packer.array(10).number(ticket.job).number(ticket.attempt).number(ticket.number);
+    packer.array(11).number(ticket.job).number(ticket.attempt).number(ticket.number);
     packer.number(ticket.owner_incarnation).number(ticket.worker_incarnation);
     packer.number(ticket.loss_timeout_ms).boolean(ticket.has_reruns);
     packer.boolean(ticket.has_known_receiver)
         .boolean(ticket.has_several_receivers)
-        .text(ticket.receiver);
+        .text(ticket.receiver)
+        .boolean(ticket.is_open);
 }
 
 std::optional<JobTicket> unpack_ticket(base::ByteView array) {
     JobTicket ticket;
-    if (!read_fields(array, ticket.job, ticket.attempt, ticket.number, ticket.owner_incarnation,
-                     ticket.worker_incarnation, ticket.loss_timeout_ms, ticket.has_reruns,
-                     ticket.has_known_receiver, ticket.has_several_receivers, ticket.receiver) ||
-        ticket.job == 0 || ticket.attempt == 0) {
+    const auto read = [&](auto&... newer) {
+        return read_fields(array, ticket.job, ticket.attempt, ticket.number,
+                           ticket.owner_incarnation, ticket.worker_incarnation,
+                           ticket.loss_timeout_ms, ticket.has_reruns, ticket.has_known_receiver,
+                           ticket.has_several_receivers, ticket.receiver, newer...);
+    };
+    if ((!read(ticket.is_open) && !read()) || ticket.job == 0 || ticket.attempt == 0) {
         return std::nullopt;
     }
     ticket.loss_timeout_ms = std::min(ticket.loss_timeout_ms, loss_timeout_ms_max);
@@ -209,7 +213,7 @@ std::vector<JobNote> read_notes(base::ByteView data) {
         std::uint64_t verb = 0;
         base::ByteView searched;
         if (read_fields(array, verb, note.id, note.owner_incarnation, note.text, searched) &&
-            verb <= static_cast<std::uint64_t>(JobNote::Verb::concluded)) {
+            verb <= static_cast<std::uint64_t>(JobNote::Verb::parked)) {
             note.verb = static_cast<JobNote::Verb>(verb);
             note.searched = unpack_searched(searched);
             notes.push_back(std::move(note));

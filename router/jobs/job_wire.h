@@ -27,6 +27,7 @@ struct JobTicket {
     bool has_known_receiver = false;
     bool has_several_receivers = false;
     std::string receiver{};  // the machine that an earlier attempt may have answered to
+    bool is_open = false;    // it is not protected, even if it takes a tunnel
 
     base::Duration loss_timeout() const { return std::chrono::milliseconds(loss_timeout_ms); }
 };
@@ -56,6 +57,8 @@ struct JobRequest {
 
 struct JobNote {
     static constexpr std::string_view notice_code = "pool-jobs";
+    // The text of a query that asks for an answer, and not for an attempt at a service.
+    static constexpr std::string_view answer_query = "@";
     // The numbers are part of the wire.
     enum class Verb : std::uint8_t {
         // From the owner to the worker's router, about an attempt.
@@ -80,6 +83,10 @@ struct JobNote {
         rejected = 16,
         // From the receiver's router to the owner, about a job.
         concluded = 17,
+        // From any router that has a job or an answer in a queue, to its sender.
+        carried = 18,
+        // From the receiver's router, while an answer waits there for a handler.
+        parked = 19,
     };
 
     Verb verb = Verb::query;
@@ -91,6 +98,8 @@ struct JobNote {
 
 // A tag makes an envelope longer by less than this.
 inline constexpr std::size_t job_tag_bytes_max = 512;
+// The owner keeps a job until it hears that the job runs. For a small one, the next beat will do.
+inline constexpr std::size_t large_job_bytes = 4'096;
 inline constexpr std::string_view job_tag_key = "\xaajetway:job";  // as msgpack
 
 inline bool has_job_tag(base::ByteView body, const envelope::EnvelopeView& view) {

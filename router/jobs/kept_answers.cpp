@@ -16,7 +16,7 @@ std::size_t kept_size_of(const KeptAnswer& answer) {
 
 void forget_receiver(KeptAnswer& answer) {
     answer.machine.clear();
-    answer.is_released = answer.may_have_arrived = false;
+    answer.is_released = answer.may_have_arrived = answer.is_parked = false;
     answer.cut_off_since = answer.release_deadline = base::never;
 }
 
@@ -60,7 +60,9 @@ void KeptAnswers::keep_error(KeptAnswer answer, std::string_view to, base::ByteV
 
 void KeptAnswers::put(KeptAnswer answer) {
     bytes_ += kept_size_of(answer);
-    bytes_by_owner_[answer.tag.owner] += kept_size_of(answer);
+    bytes_by_pool_.add(answer.service, kept_size_of(answer));
+    bytes_by_caller_.add(envelope::make_address(answer.service, answer.tag.owner),
+                         kept_size_of(answer));
     uncounted_ += answer.is_counted ? 0 : 1;
     const JobId id = answer.tag.answer;
     answers_.emplace(id, std::move(answer));
@@ -73,11 +75,9 @@ std::optional<KeptAnswer> KeptAnswers::take(JobId id) {
     }
     KeptAnswer& answer = node.mapped();
     bytes_ -= kept_size_of(answer);
-    const auto of_owner = bytes_by_owner_.find(answer.tag.owner);
-    of_owner->second -= kept_size_of(answer);
-    if (of_owner->second == 0) {
-        bytes_by_owner_.erase(of_owner);
-    }
+    bytes_by_pool_.remove(answer.service, kept_size_of(answer));
+    bytes_by_caller_.remove(envelope::make_address(answer.service, answer.tag.owner),
+                            kept_size_of(answer));
     uncounted_ -= answer.is_counted ? 0 : 1;
     return std::move(answer);
 }
@@ -95,11 +95,16 @@ const KeptAnswer* KeptAnswers::find(JobId answer) const {
     return found != answers_.end() ? &found->second : nullptr;
 }
 
-bool KeptAnswers::has_room_for(std::string_view owner) const {
+bool KeptAnswers::has_room_for(std::string_view owner, std::string_view service) const {
     const std::size_t queue = peers_.options().terminal.queue;
-    const auto own = bytes_by_owner_.find(owner);
-    return bytes_ < answer_queues_of_all * queue &&
-           (own == bytes_by_owner_.end() || own->second < answer_queues_of_one_owner * queue);
+    return bytes_ < answer_queues_of_one_owner * queue ||
+           (bytes_by_pool_.of(service) < answer_queues_of_all * queue &&
+            bytes_by_caller_.of(envelope::make_address(service, owner)) <
+                answer_queues_of_one_owner * queue);
+}
+
+bool KeptAnswers::has_spare_room() const {
+    return bytes_ < answer_queues_of_all * peers_.options().terminal.queue;
 }
 
 Transit KeptAnswers::transit_of(const KeptAnswer& answer, base::Instant now) {
@@ -119,9 +124,17 @@ void KeptAnswers::advance(KeptAnswer& answer, base::Instant now) {
     Transit transit = transit_of(answer, now);
     answer.has_known_receiver =
         answer.has_known_receiver || peers_.has_heard_of(transit.view.destination);
-    if (has_receiver(answer, transit, now) && is_released(answer, transit, now) &&
-        now >= answer.send_at) {
+    if (!has_receiver(answer, transit, now) || !is_released(answer, transit, now)) {
+        return;
+    }
+    if (now >= answer.send_at) {
         send(answer, transit, now);
+    } else if (answer.send_at == base::never && now >= answer.query_at &&
+               answer.machine != peers_.options().machine) {
+        answer.query_at = now + JobPeers::beat_interval / 2;
+        peers_.post(
+            {answer.machine, answer.is_protected},
+            {JobNote::Verb::query, answer.tag.answer, 0, std::string(JobNote::answer_query)}, now);
     }
 }
 
@@ -129,7 +142,11 @@ void KeptAnswers::advance(KeptAnswer& answer, base::Instant now) {
 bool KeptAnswers::has_receiver(KeptAnswer& answer, Transit& transit, base::Instant now) {
     if (answer.machine.empty() || peers_.is_sound(answer.machine)) {
         if (std::exchange(answer.cut_off_since, base::never) != base::never) {
-            answer.send_at = std::min(answer.send_at, now + JobPeers::beat_interval / 2);
+            answer.transfer.on_route_suspect();
+            answer.is_caller_absent = false;
+            if (answer.body->size() < FairQueue::large) {  // it costs no more than a query
+                answer.send_at = std::min(answer.send_at, now + JobPeers::beat_interval / 2);
+            }
         }
     } else {
         answer.cut_off_since = std::min(answer.cut_off_since, now);
@@ -205,8 +222,10 @@ void KeptAnswers::count_use(KeptAnswer& answer) {
 void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) {
     const MachineEntry& machine = *peers_.table().machine(answer.machine);
     count_use(answer);
-    answer.send_at =
-        now + JobPeers::transfer_timeout(bytes_by_owner_.at(answer.tag.owner), answer.tries++);
+    answer.send_at = base::never;
+    answer.query_at = now + JobPeers::beat_interval / 2;
+    answer.is_parked = false;
+    ++answer.tries;
     // A router that has crashed no longer knows which outcomes it has passed on.
     const std::uint64_t before = std::exchange(answer.sent_to, machine.incarnation());
     if (answer.may_have_arrived && before != 0 && before != answer.sent_to && !machine.self &&
@@ -216,6 +235,7 @@ void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) 
     answer.may_have_arrived = true;
     answer.span = {};
     if (machine.self) {
+        transit.is_kept = true;
         return gate_.deliver(transit, answer.tag, std::exchange(answer.terminal, 0), now);
     }
     std::shared_ptr<base::Bytes> tagged;
@@ -223,6 +243,7 @@ void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) 
         transit.body.size() + job_tag_bytes_max <= peers_.options().terminal.max_frame) {
         tagged = std::make_shared<base::Bytes>(with_tag(transit.body, transit.view, answer.tag));
         transit.set_body(tagged);
+        answer.transfer = peers_.begin_transfer(transit, machine, bytes_, answer.tries - 1, now);
     } else {  // nobody will confirm it
         transit.flags |= answer.tries > 1 ? envelope::flag::possible_duplicate : 0;
         peers_.post({peers_.options().machine}, {JobNote::Verb::received, answer.tag.answer}, now);
@@ -251,7 +272,16 @@ void KeptAnswers::on_note(const JobPeer& from, const JobNote& note, base::Instan
         return;
     }
     KeptAnswer& answer = found->second;
-    if (note.verb != JobNote::Verb::refused) {
+    if (note.verb == JobNote::Verb::carried || note.verb == JobNote::Verb::parked) {
+        answer.transfer.on_carried();
+        answer.query_at = now + Transfer::report_timeout;
+        answer.is_parked = note.verb == JobNote::Verb::parked;
+    } else if (note.verb == JobNote::Verb::absent) {
+        if (answer.send_at == base::never && answer.transfer.on_absent(now)) {
+            answer.send_at = now;
+            advance(answer, now);
+        }
+    } else if (note.verb != JobNote::Verb::refused) {
         drop(note.id, now);
         on_ended_(note.id, note.text, now);
     } else if (from.machine != answer.machine) {
@@ -289,12 +319,14 @@ void KeptAnswers::give_up(KeptAnswer& answer, base::Instant now) {
 bool KeptAnswers::has_unknown_receiver(const KeptAnswer& answer, base::Instant now) const {
     return !answer.has_known_receiver && answer.machine.empty() &&
            answer.refused_since <=
-               (has_room_for(answer.tag.owner) ? now - answer.loss_timeout : now);
+               (has_room_for(answer.tag.owner, answer.service) ? now - answer.loss_timeout : now);
 }
 
 bool KeptAnswers::has_one_under_way() const {
-    return std::ranges::any_of(
-        answers_, [](const auto& one) { return one.second.refused_since == base::never; });
+    return std::ranges::any_of(answers_, [](const auto& one) {
+        const KeptAnswer& answer = one.second;
+        return answer.refused_since == base::never && !answer.is_parked && !answer.is_caller_absent;
+    });
 }
 
 void KeptAnswers::review(base::Instant now) {

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 
+#include "router/jobs/byte_counts.h"
 #include "router/jobs/outcome_gate.h"
 
 namespace jetway::router {
@@ -43,7 +44,11 @@ struct KeptAnswer {
     std::uint32_t tries = 0;
     std::uint64_t sent_to = 0;  // the incarnation of the receiver's router, at the last try
     base::Instant kept_at{};
-    base::Instant send_at{};
+    base::Instant send_at{};  // never while it is on its way
+    Transfer transfer{};
+    base::Instant query_at{};  // then the receiver's router is asked for it
+    bool is_parked = false;    // at that router
+    bool is_caller_absent = false;
     base::Instant release_deadline = base::never;
     base::Instant cut_off_since = base::never;  // from `machine`
     base::Instant refused_since = base::never;
@@ -78,8 +83,11 @@ public:
     void stop();
     std::vector<KeptAnswer> store() const;
 
-    // False if the jobs of this machine shall get no further slots here.
-    bool has_room_for(std::string_view owner) const;
+    // False if this machine shall get no further slots of this pool. Without an owner, it is about all machines.
+    bool has_room_for(std::string_view owner, std::string_view service) const;
+    // False if no answer shall be kept that has had no slot here.
+    bool has_spare_room() const;
+    void on_caller_absent(JobId answer) { answers_.at(answer).is_caller_absent = true; }
     // True if an answer is on its way, or waits for a route. A drain waits for these answers.
     bool has_one_under_way() const;
     bool empty() const { return answers_.empty(); }
@@ -101,7 +109,8 @@ private:
     Counters& counters_;
     OnEnded on_ended_;
     std::map<JobId, KeptAnswer> answers_;
-    std::map<std::string, std::size_t, std::less<>> bytes_by_owner_;
+    ByteCounts bytes_by_pool_;
+    ByteCounts bytes_by_caller_;  // `pool@owner`
     std::size_t bytes_ = 0;
     std::size_t uncounted_ = 0;
 };

@@ -2,15 +2,19 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "protocols/enrollment/ephemeral.h"
 
 namespace jetway::router {
 
 namespace {
 
-constexpr std::size_t owned_queues_max = 8;  // in limits.queue
+constexpr std::size_t owned_queues_max = 128;  // in limits.queue
 constexpr std::size_t totals_max = 4'096;
 constexpr std::uint32_t returns_max = 16;
+constexpr std::size_t announced_bytes_min = std::size_t{32} << 10U;
+// A grant expires a second later, unless the worker's router has heard of the transfer.
+constexpr base::Duration overdue_time = std::chrono::seconds(4);
 
 std::size_t body_size_of(const OwnedJob& job) {
     return job.body != nullptr ? job.body->size() : 0;
@@ -31,6 +35,31 @@ std::string losses_of(const OwnedJob& job) {
            " (" + names + ")";
 }
 
+// A running job gains from new options of its pool, and never loses by them.
+void relax_options(OwnedJob& job, const JobPeers& peers) {
+    const ServiceEntry* pool = peers.table().service(job.request.service);
+    if (pool == nullptr || pool->policy->kind != services::Policy::Kind::pool) {
+        return;
+    }
+    const services::Policy& policy = *pool->policy;
+    job.loss_timeout = std::max(job.loss_timeout, peers.loss_timeout(&policy));
+    job.reruns = job.body == nullptr || job.request.is_streamed
+                     ? job.reruns
+                     : std::max(job.reruns, policy.reruns);
+    job.run_timeout = std::min(job.run_timeout, policy.run_timeout) == base::Duration{}
+                          ? base::Duration{}
+                          : std::max(job.run_timeout, policy.run_timeout);
+}
+
+bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, const RouteTable& table,
+                base::Instant now) {
+    const MachineEntry* machine = table.machine(attempt.machine);
+    const bool is_older = machine != nullptr && !machine->reports_transfers();
+    return attempt.heard_at == job.sent_at
+               ? now - job.sent_at >= overdue_time / 2
+               : attempt.is_in_transit && is_older && now - job.sent_at >= overdue_time;
+}
+
 // The answer of such a machine would be refused. Its roles are known only with its catalog.
 bool is_excluded(const JobPeers& peers, const SentAttempt& attempt) {
     return peers.is_sound(attempt.machine) &&
@@ -41,8 +70,11 @@ bool is_excluded(const JobPeers& peers, const SentAttempt& attempt) {
 
 }  // namespace
 
-bool OwnedJobs::has_room() const {
-    return bytes_ < owned_queues_max * peers_.options().terminal.queue &&
+bool OwnedJobs::has_room(const ServiceEntry* pool) const {
+    const std::uint64_t limit = pool != nullptr && pool->policy->job_memory > 0
+                                    ? pool->policy->job_memory
+                                    : owned_queues_max * peers_.options().terminal.queue;
+    return (pool == nullptr || bytes_.of(pool->name) < limit) &&
            std::min(jobs_.size(), attempts_.size()) < size_max;
 }
 
@@ -54,6 +86,7 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
     job.attempt = peers_.new_id();
     job.reruns = job.request.is_streamed ? 0 : service.policy->reruns;
     job.loss_timeout = peers_.loss_timeout(service.policy.get());
+    job.run_timeout = service.policy->run_timeout;
     job.body = entry.body;
     job.flags = transit.flags;
     job.hops = transit.hops;
@@ -61,7 +94,7 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
     job.arrived = transit.arrived;
     job.sent_at = now;
     job.wait_left = transit.expires - now;
-    bytes_ += body_size_of(job);
+    bytes_.add(job.request.service, body_size_of(job));
     by_request_.emplace(job.request.key().hash(), transit.job);
 
     const ServiceEntry* receivers = peers_.table().service(job.request.answer_to);
@@ -78,19 +111,33 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
         .has_known_receiver =
             !job.request.is_hairpin() || peers_.has_heard_of(job.request.answer_to),
         .has_several_receivers = receivers != nullptr && receivers->is_on_several_machines(),
-        .receiver = job.receiver};
-    attempts_[job.attempt] = {.ticket = ticket,
-                              .request = job.request,
-                              .machine = machine.name,
-                              .heard_at = now,
-                              .due_at = now + JobPeers::transfer_timeout(bytes_, job.returns)};
+        .receiver = job.receiver,
+        .is_open = !transit.is_protected};
+    attempts_[job.attempt] = {
+        .ticket = ticket, .request = job.request, .machine = machine.name, .heard_at = now};
     return ticket;
+}
+
+void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machine,
+                               base::Instant now) {
+    SentAttempt& attempt = attempts_.at(id);
+    const OwnedJob& owned = jobs_.at(attempt.ticket.job);
+    attempt.is_in_transit = body_size_of(owned) > large_job_bytes;
+    attempt.transfer =
+        peers_.begin_transfer(job, machine, bytes_.of(attempt.request.service),
+                              static_cast<std::uint32_t>(owned.unreached.size()), now);
+    if (body_size_of(owned) >= announced_bytes_min) {  // a later query could wait behind it
+        post(attempt, JobNote::Verb::query, now);
+        peers_.flush(now);
+    }
 }
 
 void OwnedJobs::post(const SentAttempt& attempt, JobNote::Verb verb, base::Instant now) {
     JobNote note{verb, attempt.ticket.attempt};
     if (verb == JobNote::Verb::search) {
         note.searched.emplace(attempt.ticket, attempt.request);
+    } else if (verb != JobNote::Verb::forget && attempt.running_since == base::never) {
+        note.text = attempt.request.service;
     }
     peers_.post({attempt.machine, attempt.request.is_protected}, std::move(note), now);
 }
@@ -113,8 +160,16 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
         return;
     }
     SentAttempt& attempt = found->second;
+    if (note.verb == carried) {
+        return attempt.transfer.on_carried();
+    }
+    if (note.verb == parked) {
+        attempt.excused_at =
+            from.is_protected || !attempt.request.is_protected ? now : attempt.excused_at;
+        return;
+    }
     if (!from.speaks_for(attempt.machine, attempt.request.is_protected)) {
-        return on_bounced(note.id, now);  // a relay has dropped it
+        return on_bounced(note.id);  // a relay has dropped it
     }
     if (!attempt.is_presumed_lost || revives(attempt, note)) {
         attempt.heard_at = now;
@@ -140,7 +195,7 @@ bool OwnedJobs::revives(SentAttempt& attempt, const JobNote& note) {
     attempt.is_presumed_lost = false;
     job.attempt = attempt.ticket.attempt;
     job.lost_workers.pop_back();
-    bytes_ += body_size_of(job);
+    bytes_.add(job.request.service, body_size_of(job));
     requeued_.erase(found->first);
     withdrawn_.insert(found->first);
     return true;
@@ -150,21 +205,24 @@ void OwnedJobs::on_report(SentAttempt& attempt, OwnedJob& job, const JobNote& no
                           base::Instant now) {
     using enum JobNote::Verb;
     const JobId id = attempt.ticket.job;
+    attempt.is_in_transit = note.verb == absent;
+    attempt.has_finished = note.verb == finished;
     if (note.verb == running || note.verb == finished) {
-        attempt.due_at = now;
+        attempt.transfer.on_dropped();  // if it is absent from now on
         if (job.lost_workers.size() >= job.reruns) {
-            bytes_ -= body_size_of(job);
+            bytes_.remove(job.request.service, body_size_of(job));
             job.body = nullptr;
         }
     }
     if (note.verb == absent) {
         const MachineEntry* machine = peers_.table().machine(attempt.machine);
-        if (now >= attempt.due_at ||
+        if (attempt.transfer.on_absent(now) ||
             (machine != nullptr && machine->incarnation() != attempt.ticket.worker_incarnation)) {
+            attempt.is_searched = true;
             post(attempt, search, now);
         }
-    } else if (note.verb == running && envelope::valid_name(note.text)) {
-        attempt.worker = note.text;
+    } else if (note.verb == running) {
+        on_running(attempt, note, now);
     } else if (note.verb == finished && !note.text.empty()) {
         job.receiver = note.text;
         peers_.post({attempt.machine, job.request.is_protected}, {release, note.id, 0, note.text},
@@ -175,26 +233,42 @@ void OwnedJobs::on_report(SentAttempt& attempt, OwnedJob& job, const JobNote& no
         fail(id, Refusal::link_lost, "the job has run, but its answer was refused: " + note.text,
              now);
     } else if (note.verb == lost || (note.verb == returned && job.body == nullptr)) {
-        lose(id, note.text, false, now);
+        lose(id, note.text, LossKind::worker_ended, now);
     } else if (note.verb == returned && (job.is_cancelled || job.has_timed_out)) {
         fail(id, Refusal::timeout, "its caller has cancelled it", now);
-    } else if (note.verb == returned && now >= attempt.due_at && ++job.returns > returns_max) {
+    } else if (note.verb == returned && attempt.is_searched &&
+               job.unreached.size() >= returns_max) {
         fail(id, Refusal::link_lost, "the job was lost on its way again and again", now);
     } else if (note.verb == returned) {
+        if (attempt.is_searched) {
+            job.unreached.push_back(attempt.machine);
+        }
         end_attempt(job, false, now);
         requeued_.insert(id);
     }
 }
 
-void OwnedJobs::on_bounced(JobId attempt, base::Instant now) {
+// Only a report that it still runs ends an attempt, so the answer's way never counts.
+void OwnedJobs::on_running(SentAttempt& attempt, const JobNote& note, base::Instant now) {
+    attempt.worker = envelope::valid_name(note.text) ? note.text : attempt.worker;
+    attempt.running_since = std::min(attempt.running_since, now);
+    const base::Duration limit = jobs_.at(attempt.ticket.job).run_timeout;
+    if (limit > base::Duration{} && now - attempt.running_since >= limit) {
+        lose(attempt.ticket.job,
+             "it ran for longer than the pool's `run_timeout` of " + base::format_duration(limit),
+             LossKind::run_timeout, now);
+    }
+}
+
+void OwnedJobs::on_bounced(JobId attempt) {
     if (const auto found = attempts_.find(attempt); found != attempts_.end()) {
-        found->second.due_at = now;
+        found->second.transfer.on_dropped();
     }
 }
 
 void OwnedJobs::end_attempt(OwnedJob& job, bool is_silent, base::Instant now) {
     const auto attempt = attempts_.find(std::exchange(job.attempt, 0));
-    bytes_ -= body_size_of(job);
+    bytes_.remove(job.request.service, body_size_of(job));
     if (is_silent && attempts_.size() < size_max / 2) {
         attempt->second.is_presumed_lost = true;
         attempt->second.heard_at = now;
@@ -226,12 +300,16 @@ void OwnedJobs::count_loss(const OwnedJob& job, bool runs_again, const std::stri
     ++losses_[{runs_again ? "job rerun" : "job lost", service, job.lost_workers.back(), why}];
 }
 
-void OwnedJobs::lose(JobId id, const std::string& why, bool is_silent, base::Instant now) {
+void OwnedJobs::lose(JobId id, const std::string& why, LossKind kind, base::Instant now) {
+    const bool is_silent = kind == LossKind::silence;
     OwnedJob& job = jobs_.at(id);
     const SentAttempt& attempt = attempts_.at(job.attempt);
     job.lost_workers.push_back(attempt.worker.empty()
                                    ? attempt.machine
                                    : envelope::make_address(attempt.worker, attempt.machine));
+    // A machine rarely falls silent because of a job, so its jobs get one more chance together.
+    job.runs_apart = job.runs_apart || kind == LossKind::worker_ended ||
+                     (is_silent && job.lost_workers.size() >= std::min(job.reruns, 2U));
     const std::string reporter = is_silent ? "" : attempt.machine;
     end_attempt(job, is_silent, now);
     requeued_.insert(id);
@@ -239,7 +317,7 @@ void OwnedJobs::lose(JobId id, const std::string& why, bool is_silent, base::Ins
                             !job.is_cancelled && !job.has_timed_out;
     count_loss(job, runs_again, why);
     if (!runs_again) {
-        fail(id, Refusal::link_lost,
+        fail(id, kind == LossKind::run_timeout ? Refusal::timeout : Refusal::link_lost,
              job.reruns == 0 ? why : losses_of(job) + ". The last time, " + why, now, reporter);
     }
 }
@@ -310,6 +388,21 @@ bool OwnedJobs::has_caller(const OwnedJob& job, base::Instant now) const {
                              : peers_.availability().awaits({caller.service, {}}, now);
 }
 
+// If this machine is the one that is offline, a hairpin goes on without it. That is unlikely while it
+// reaches another machine that could run the job again.
+bool OwnedJobs::seems_offline(const SentAttempt& attempt, const OwnedJob& job) const {
+    if (!job.request.is_hairpin() || !peers_.is_cut_off_from(job.request.answer_to)) {
+        return false;
+    }
+    const ServiceEntry* pool = peers_.table().service(job.request.service);
+    return pool == nullptr || job.body == nullptr || job.lost_workers.size() >= job.reruns ||
+           std::ranges::none_of(pool->offers, [&](const Offer& offer) {
+               const MachineEntry& machine = peers_.table().machine_at(offer.machine);
+               return offer.up() && !machine.self && machine.name != attempt.machine &&
+                      peers_.is_sound(machine.name);
+           });
+}
+
 base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
     using enum JobNote::Verb;
     std::erase_if(attempts_, [&](const auto& one) {
@@ -319,6 +412,7 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
                 (!jobs_.contains(attempt.ticket.job) && is_forgotten(attempt.machine, peers_)));
     });
     base::Instant next = base::never;
+    overdue_at_.clear();
     std::vector<JobId> silent;
     std::vector<JobId> excluded;
     for (auto& [id, attempt] : attempts_) {
@@ -328,27 +422,29 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
             }
             continue;
         }
-        const OwnedJob& job = jobs_.at(attempt.ticket.job);
+        OwnedJob& job = jobs_.at(attempt.ticket.job);
+        relax_options(job, peers_);
+        if (is_overdue(attempt, job, peers_.table(), now)) {
+            overdue_at_.insert(attempt.machine);
+        }
         if (!job.is_cancelled && !has_caller(job, now)) {
             this->cancel(attempt.ticket.job, now);
         } else if (is_beat) {
             post(attempt, job.is_cancelled ? JobNote::Verb::cancel : query, now);
         }
         if (!peers_.is_sound(attempt.machine)) {
-            attempt.due_at = std::min(attempt.due_at, now + 2 * JobPeers::beat_interval);
+            attempt.transfer.on_route_suspect();
         }
-        // If this machine is the one that is offline, a hairpin goes on without it.
-        if (job.request.is_hairpin() && now - attempt.heard_at < JobPeers::absence_max &&
-            peers_.is_cut_off_from(job.request.answer_to)) {
-            attempt.offline_at = now;
+        if (now - attempt.heard_at < JobPeers::absence_max && seems_offline(attempt, job)) {
+            attempt.excused_at = now;
         }
         const base::Instant lost_at =
             peers_.availability()
                 .of({{}, attempt.machine},
                     {.kind = Waiter::Kind::running_job,
-                     .since = attempt.heard_at,
+                     .since = std::max(attempt.heard_at, peers_.paused_at()),
                      .timeout = job.loss_timeout,
-                     .offline_at = std::max(attempt.offline_at, peers_.paused_at())},
+                     .excused_at = attempt.excused_at},
                     now)
                 .until;
         if (now >= lost_at) {
@@ -360,12 +456,13 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
         }
     }
     for (const JobId id : excluded) {
-        lose(id, "its worker's machine may no longer offer the service", false, now);
+        lose(id, "its worker's machine may no longer offer the service", LossKind::excluded, now);
     }
     for (const JobId id : silent) {
         const std::string& machine = attempts_.at(jobs_.at(id).attempt).machine;
         const std::string why = "its worker's machine, " + machine + ", is gone";
-        lose(id, peers_.availability().machines().explain(why, machine, now), true, now);
+        lose(id, peers_.availability().machines().explain(why, machine, now), LossKind::silence,
+             now);
     }
     return next;
 }
@@ -420,7 +517,8 @@ void OwnedJobs::restore(Stored stored, base::Duration shift, base::Instant now) 
     for (auto& [id, attempt] : attempts_) {
         const auto job = jobs_.find(attempt.ticket.job);
         attempt.is_presumed_lost = job == jobs_.end() || job->second.attempt != id;
-        attempt.heard_at = attempt.due_at = now;
+        attempt.heard_at = now;
+        attempt.transfer.on_dropped();
     }
     for (auto& [id, job] : jobs_) {
         job.arrived += shift;
@@ -428,7 +526,7 @@ void OwnedJobs::restore(Stored stored, base::Duration shift, base::Instant now) 
         job.from = 0;
         by_request_.emplace(job.request.key().hash(), id);
         if (job.attempt != 0) {
-            bytes_ += body_size_of(job);
+            bytes_.add(job.request.service, body_size_of(job));
         } else {
             requeued_.insert(id);
         }

@@ -21,10 +21,13 @@ struct OwnedJob {
     JobRequest request{};
     JobId attempt = 0;  // 0 while it waits for a slot again
     std::uint32_t reruns = 0;
-    std::uint32_t returns = 0;
+
     std::vector<std::string> lost_workers{};  // one for each attempt that was lost
+    std::vector<std::string> unreached{};     // a machine for each attempt that was lost on its way
+    bool runs_apart = false;  // it may have killed its worker, or have been beside a job that did
     std::string receiver{};                   // the machine that has to get all its outcomes
     base::Duration loss_timeout{};
+    base::Duration run_timeout{};
     bool is_cancelled = false;
     bool has_timed_out = false;  // the receiver has that error already
 
@@ -45,8 +48,13 @@ struct SentAttempt {
     std::string worker{};  // its connection there, once it is known
     bool is_presumed_lost = false;
     base::Instant heard_at{};
-    base::Instant due_at{};        // until then, the job may be on its way
-    base::Instant offline_at = base::Instant::min();  // when this machine last seemed to be cut off
+    Transfer transfer{};
+    bool is_in_transit = false;
+    bool is_searched = false;
+    bool has_finished = false;
+    base::Instant running_since = base::never;
+    // When this machine last seemed to be cut off, or the receiver's router had the answer.
+    base::Instant excused_at = base::Instant::min();
 };
 
 class OwnedJobs {
@@ -71,13 +79,20 @@ public:
         : peers_(peers), answers_(answers), connections_(connections) {}
 
     // False while no further job shall leave its queue.
-    bool has_room() const;
+    bool has_room(const ServiceEntry* pool) const;
+    // True if a job is overdue at that machine, which may therefore have granted its slot again.
+    bool has_overdue_transfer(const MachineEntry& machine) const {
+        return !attempts_.empty() && overdue_at_.contains(machine.name);
+    }
     // Call it before a job leaves for `machine`. ready() must have been called on `entry`.
     JobTicket begin(const WaitingQueue::Entry& entry, const ServiceEntry& service,
                     const MachineEntry& machine, base::Instant now);
+    // Call it after that with the tagged job, unless it stays on this machine.
+    void begin_transfer(Transit& job, JobId attempt, const MachineEntry& machine,
+                        base::Instant now);
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     // This router could not pass the job on.
-    void on_bounced(JobId attempt, base::Instant now);
+    void on_bounced(JobId attempt);
     // Ends a job that this router refuses, and adds its history to the error.
     void on_refused(JobId job, KeptAnswer& outcome, envelope::ErrorFields& error,
                     base::Instant now);
@@ -116,7 +131,10 @@ private:
     bool revives(SentAttempt& attempt, const JobNote& note);
     bool has_caller(const OwnedJob& job, base::Instant now) const;
     void end_attempt(OwnedJob& job, bool is_silent, base::Instant now);
-    void lose(JobId id, const std::string& why, bool is_silent, base::Instant now);
+    enum class LossKind : std::uint8_t { worker_ended, excluded, silence, run_timeout };
+    void lose(JobId id, const std::string& why, LossKind kind, base::Instant now);
+    void on_running(SentAttempt& attempt, const JobNote& note, base::Instant now);
+    bool seems_offline(const SentAttempt& attempt, const OwnedJob& job) const;
     void fail(JobId id, Refusal refusal, std::string why, base::Instant now,
               const std::string& at = {});
     void count_loss(const OwnedJob& job, bool runs_again, const std::string& why);
@@ -128,7 +146,8 @@ private:
     std::map<JobId, OwnedJob> jobs_;
     std::map<JobId, SentAttempt> attempts_;
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key
-    std::size_t bytes_ = 0;  // of the bodies whose job has an attempt
+    ByteCounts bytes_;                  // of the bodies whose job has an attempt, by pool
+    std::set<std::string> overdue_at_;  // machines, at the last review
     std::set<JobId> requeued_;
     std::set<JobId> withdrawn_;
     std::map<std::string, Totals> totals_;

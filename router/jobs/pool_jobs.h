@@ -36,6 +36,8 @@ struct PoolJob {
     std::uint64_t attempt = 0;  // its JobId, if a router owns it
     bool is_unclaimed = false;  // its worker has reported it, and no owner has spoken up
     std::uint64_t job_id = 0;   // of one that is watched, if its router owns it
+    base::Instant overdue_at = base::never;  // by the `run_timeout` of its pool
+    bool is_hung = false;                    // long after its time, the handler still has it
 
     bool is_worker_absent() const { return client != 0 && worker == 0; }
     envelope::RequestKey key() const { return {answer_to, id}; }

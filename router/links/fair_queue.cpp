@@ -235,4 +235,11 @@ std::vector<OwnedEnvelope> FairQueue::take(const Filter& is_wanted) {
     return taken;
 }
 
+void FairQueue::for_each(const std::function<void(base::ByteView)>& visit) const {
+    std::ranges::for_each(unacknowledged_, visit, &OwnedEnvelope::body);
+    for (const auto& [key, flow] : flows_) {
+        std::ranges::for_each(flow.waiting, visit, &OwnedEnvelope::body);
+    }
+}
+
 }  // namespace jetway::router

@@ -86,6 +86,9 @@ public:
             flows_, [&](const auto& one) { return is_wanted(one.second.waiting.front().frame()); });
     }
 
+    // Visits the body of each envelope that the neighbour has not yet acknowledged.
+    void for_each(const std::function<void(base::ByteView)>& visit) const;
+
     std::size_t envelopes() const { return sizes_.size(); }
     std::size_t largest() const { return sizes_.empty() ? 0 : *sizes_.rbegin(); }
     std::size_t kept_bytes() const { return kept_bytes_; }

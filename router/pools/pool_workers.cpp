@@ -121,7 +121,11 @@ PoolWorkers::PoolWorkers(const Destinations& destinations, const PoolKey& key,
         if (machines_.empty() || machines_.back() != machine) {
             machines_.push_back(machine);
         }
+        if (!offer->is_failing && (machine->self || machine->is_sound())) {
+            good_machines_.push_back(machine);
+        }
     }
+    std::ranges::sort(good_machines_);
     std::ranges::stable_sort(machines_, {}, &MachineEntry::cost);
 }
 

@@ -2,6 +2,7 @@
 // PoolWorkers: the workers that a key selects now.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -46,6 +47,11 @@ public:
     const std::vector<const Offer*>& offers() const { return offers_; }
     // Their machines, the nearest first.
     const std::vector<const MachineEntry*>& machines() const { return machines_; }
+    // True if a worker that isn't failing has a sound route: anywhere, or at this machine.
+    bool has_good_worker() const { return !good_machines_.empty(); }
+    bool has_good_worker(const MachineEntry& machine) const {
+        return std::ranges::binary_search(good_machines_, &machine);
+    }
     // True if a worker restarts, or is ejected for a while.
     bool is_one_expected() const { return is_one_expected_; }
     // True if a worker is up at a router that is too old for this key.
@@ -59,6 +65,7 @@ private:
     const ServiceEntry* service_;
     std::vector<const Offer*> offers_;
     std::vector<const MachineEntry*> machines_;
+    std::vector<const MachineEntry*> good_machines_;
     bool is_one_expected_ = false;
     bool has_old_router_ = false;
     bool has_one_too_far_ = false;

@@ -10,8 +10,9 @@ namespace jetway::router {
 
 namespace {
 
-// A worker that has not answered so long after the deadline gets the slot back.
+// A worker that has not answered so long after the deadline counts as hung.
 constexpr base::Duration late_answer_timeout = std::chrono::minutes(1);
+constexpr base::Duration cancel_timeout = std::chrono::seconds(5);  // the same after `run_timeout`
 constexpr base::Duration job_sweep_interval = std::chrono::seconds(10);
 
 constexpr base::Duration process_check_interval = std::chrono::seconds(1);
@@ -77,6 +78,9 @@ bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
     if (worker != nullptr) {
         set_worker(running, *connections_.find(worker->here));
         running.version = worker->version;
+        if (service.policy->run_timeout > base::Duration{}) {
+            running.overdue_at = now + service.policy->run_timeout;
+        }
     }
     jobs_.add(std::move(running));
     return true;
@@ -101,6 +105,13 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         using Outcome = WorkerBreakers::Outcome;
         breakers_.on_outcome(
             *job, InFlight::is_failure(view.error) ? Outcome::failed : Outcome::good, now);
+        // An error of the service's own is its verdict on the input.
+        const std::string code = envelope::read_error(view.error).code;
+        if (InFlight::is_failure(view.error) || (!code.empty() && now >= job->overdue_at)) {
+            records_.on_failure({job->worker, job->service}, false, now);
+        } else if (code != "cancelled") {
+            records_.on_success({job->worker, job->service}, now);
+        }
     }
     if (job && job->attempt != 0) {
         answer.job_role = JobRole::attempt;
@@ -116,7 +127,8 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
     return job.has_value();
 }
 
-void RunningJobs::on_client_ended(const Connection& client) {
+void RunningJobs::on_client_ended(const Connection& client, base::Instant now) {
+    records_.on_ended(client.terminal.id(), jobs_, now);
     if (jobs_.size() > 0 && !client.address.empty()) {
         ended_.insert(client.terminal.id());
         ended_addresses_.insert(client.address);
@@ -126,6 +138,7 @@ void RunningJobs::on_client_ended(const Connection& client) {
 // Such a client may have lost its answer in the restart, so the slot doesn't stay taken for a day.
 void RunningJobs::on_attached(const Connection& worker, const std::string& service,
                               base::Instant now) {
+    records_.on_attached({worker.terminal.id(), service}, now);
     if (restore_deadline_ == base::never || !worker.session.empty() || !worker.arrival.user) {
         return;
     }
@@ -239,6 +252,30 @@ void RunningJobs::settle_restored(base::Instant now) {
     });
 }
 
+// A library's handler keeps its slot until it answers, or until a report shows that the job is gone.
+void RunningJobs::settle_overdue(base::Instant now) {
+    for (PoolJob& job : jobs_.take_if([now](const PoolJob& one) {
+             return one.expires <= now || (!one.is_hung && one.overdue_at <= now - cancel_timeout);
+         })) {
+        if (job.expires <= now) {
+            const Connection* worker = job.has_session ? connections_.find(job.worker) : nullptr;
+            const auto reported = worker != nullptr && job.is_hung
+                                      ? worker->forwarding.work.jobs_of(
+                                            job.service, worker->forwarding.work.delivered())
+                                      : std::nullopt;
+            actions_.expire_job(job, now);
+            if (worker == nullptr ||
+                (reported && *reported <= jobs_.running(job.worker, job.service))) {
+                continue;
+            }
+        }
+        if (!std::exchange(job.is_hung, true)) {
+            records_.on_failure({job.worker, job.service}, true, now);
+        }
+        jobs_.add(std::move(job));
+    }
+}
+
 void RunningJobs::settle(base::Instant now) {
     if (now >= restore_deadline_) {
         restore_deadline_ = base::never;
@@ -250,14 +287,14 @@ void RunningJobs::settle(base::Instant now) {
 
     if (now >= sweep_at_) {
         sweep_at_ = now + job_sweep_interval;
-        for (const PoolJob& job :
-             jobs_.take_if([now](const PoolJob& one) { return one.expires <= now; })) {
-            actions_.expire_job(job, now);
-        }
+        settle_overdue(now);
     }
 }
 
 base::Instant RunningJobs::next_deadline() const {
+    if (records_.has_changes()) {
+        return {};
+    }
     if (jobs_.size() == 0) {
         return breakers_.next_deadline();
     }

@@ -12,6 +12,7 @@
 #include "router/forwarding/transit.h"
 #include "router/jobs/pool_jobs.h"
 #include "router/pools/worker_breakers.h"
+#include "router/pools/worker_records.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {
@@ -50,7 +51,7 @@ public:
     // Returns true if the answer has ended a job. It sets the role of a worker's answer.
     bool on_answer(Transit& answer, base::Instant now);
 
-    void on_client_ended(const Connection& client);
+    void on_client_ended(const Connection& client, base::Instant now);
 
     // Gives a client without a session the jobs that its process had before the restart.
     void on_attached(const Connection& worker, const std::string& service, base::Instant now);
@@ -70,16 +71,19 @@ public:
     // Ends the jobs whose worker or caller is gone. The route table must be up to date.
     void settle(base::Instant now);
     base::Instant next_deadline() const;
-    bool empty() const { return jobs_.size() == 0 && breakers_.empty(); }
+    bool empty() const { return jobs_.size() == 0 && breakers_.empty() && !records_.has_changes(); }
 
     PoolJobs& jobs() { return jobs_; }
     const PoolJobs& jobs() const { return jobs_; }
     WorkerBreakers& breakers() { return breakers_; }
+    WorkerRecords& records() { return records_; }
+    const WorkerRecords& records() const { return records_; }
 
 private:
     bool may_be_unclaimed(const Transit& answer) const;
     void settle_ended_clients(base::Instant now);
 
+    void settle_overdue(base::Instant now);
     void settle_restored(base::Instant now);
 
     const Options& options_;
@@ -90,6 +94,7 @@ private:
     std::function<bool(std::int64_t pid)> process_exists_;
     PoolJobs jobs_;
     WorkerBreakers breakers_;
+    WorkerRecords records_;
     std::set<TerminalId> ended_;             // clients, since the last settle()
     std::set<std::string> ended_addresses_;  // of the same
     base::Instant sweep_at_{};

@@ -14,6 +14,8 @@ constexpr base::Duration job_wait_max = std::chrono::hours(1);  // for jobs that
 // Direct links and the hop limit can change without the route table.
 constexpr base::Duration workers_review_interval = std::chrono::seconds(1);
 constexpr std::size_t queues_of_all_pools = 8;  // in limits.queue
+constexpr std::uint64_t unsent_jobs_max = 10'000'000;  // of one client
+constexpr base::Duration early_refusal_max = std::chrono::milliseconds(250);
 
 bool is_any(const WaitingQueue::Entry& /*entry*/) {
     return true;
@@ -83,6 +85,34 @@ std::size_t WorkerPools::waiting_bytes() const {
     return bytes;
 }
 
+std::size_t WorkerPools::unsent_jobs(TerminalId id, const std::string& address) const {
+    const Connection* client = connections_.find(id);
+    if (client == nullptr) {
+        return 0;
+    }
+    const auto& unsent = client->forwarding.work.unsent();
+    const auto found = std::ranges::find(unsent, address, &envelope::WorkReport::Service::name);
+    return found != unsent.end() ? std::min(found->count, unsent_jobs_max) : 0;
+}
+
+// The jobs that wait in held clients belong to the backlog, too.
+void WorkerPools::review_senders(Pool& pool, base::Instant now) {
+    if (pool.held_senders.empty()) {
+        return;
+    }
+    if (now >= pool.ask_senders_at) {
+        pool.ask_senders_at = now + JobPeers::beat_interval;
+        std::erase_if(pool.held_senders, [&](const auto& one) {
+            return connections_.find(one.first) == nullptr ||
+                   (!pool.hold.is_on() && unsent_jobs(one.first, one.second) == 0);
+        });
+        for (const auto& [client, address] : pool.held_senders) {
+            outlet_.ask_for_work(client, now);
+        }
+    }
+    wake_at(pool.ask_senders_at);
+}
+
 void WorkerPools::review_hold(Pool& pool, base::Instant now) {
     if (!pool.hold.is_on()) {
         return;
@@ -112,9 +142,12 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
     if (policy != nullptr && policy->timeout > base::Duration{}) {
         wait = std::min(wait, policy->timeout);
     }
-    job.expires = now + wait;
+    // Such a job ends as it would in a held library. That error must come before the caller's own timeout.
+    job.found_pool_full = !is_bound_here && pool.hold.is_on() && job.view.timeout_at != 0;
+    job.expires = now + wait -
+                  (job.found_pool_full ? std::min(wait / 10, early_refusal_max) : base::Duration{});
     const bool has_grant =
-        is_bound_here && take_grant(envelope::split_address(job.view.source).machine, key);
+        is_bound_here && take_grant(envelope::split_address(job.view.source).machine, key, job.job);
     WaitingQueue& queue = has_grant ? pool.arrived : is_bound_here ? pool.bound : pool.unbound;
     if (!has_grant && policy != nullptr && policy->breaker.pending > 0 &&
         queue.size() >= policy->breaker.pending) {
@@ -124,8 +157,10 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
     }
     // The room above the limit is for the jobs that all senders write before their HOLD arrives.
     const std::size_t limit = options_.terminal.queue;
-    if (waiting_bytes() >= 2 * queues_of_all_pools * limit ||
-        !queue.add(job, queue.bytes() < queues_of_all_pools * limit ? SIZE_MAX : 0, now)) {
+    const bool has_room =
+        has_grant || (queue.bytes() < queues_of_all_pools * limit &&
+                      waiting_bytes() < (pool.size() == 0 ? 4 : 2) * queues_of_all_pools * limit);
+    if (!queue.add(job, has_room ? SIZE_MAX : 0, now)) {
         return outlet_.refuse_job(job, Refusal::overloaded,
                                   "too many jobs wait for a worker (limits.queue)", now);
     }
@@ -133,7 +168,12 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
     if (!has_grant && !hold_would_stop_answer(job, service) &&
         (pool.hold.is_on() || pool.bytes() >= limit ||
          waiting_bytes() >= queues_of_all_pools * limit)) {
+        pool.hold.is_nearly_full = pool.bytes() >= queues_of_all_pools * limit * 3 / 4;
         outlet_.flow().hold_for(pool.hold, job, now);
+        if (const Connection* sender = connections_.find(job.from);
+            sender != nullptr && !sender->session.empty()) {
+            pool.held_senders.emplace(job.from, job.view.destination);
+        }
     }
 }
 
@@ -210,9 +250,8 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
     return owned.begin(job, *workers.service(), machine, now);
 }
 
-void WorkerPools::send_next(WaitingQueue& queue, const PoolWorkers& workers,
-                            const MachineEntry& machine, const Offer* worker, base::Instant now) {
-    WaitingQueue::Entry entry = std::move(queue.take_some(1).front());
+void WorkerPools::send(WaitingQueue::Entry entry, const PoolWorkers& workers,
+                       const MachineEntry& machine, const Offer* worker, base::Instant now) {
     --waiting_;
     entry.ready(now);
     const std::optional<JobTicket> ticket = own(entry, workers, machine, now);
@@ -221,12 +260,16 @@ void WorkerPools::send_next(WaitingQueue& queue, const PoolWorkers& workers,
         if (ticket && !keeper_.attempts().admit(job, *ticket, now)) {
             return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
         }
+        job.is_kept = true;
+        running_.records().on_start({worker->here, workers.service()->name},
+                                    is_on_trial(workers, *worker), now);
         return start(job, *workers.service(), *worker, now);
     }
     job.job_role = JobRole::none;
     if (ticket) {
         const auto tagged = std::make_shared<base::Bytes>(with_tag(job.body, job.view, *ticket));
         job.set_body(tagged);
+        keeper_.owned().begin_transfer(job, ticket->attempt, machine, now);
         return outlet_.send_job(job, machine, 0, now);
     }
     if (!running_.begin(job, *workers.service(), machine, nullptr, now)) {
@@ -289,8 +332,9 @@ void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instan
     }
 }
 
-void WorkerPools::on_client_ended(const Connection& client) {
-    running_.on_client_ended(client);
+void WorkerPools::on_client_ended(const Connection& client, base::Instant now) {
+    running_.on_client_ended(client, now);
+    keeper_.gate().on_client_ended(client.terminal.id());
     keeper_.on_change();
     if (!empty() && !client.address.empty()) {
         ended_.insert(client.terminal.id());
@@ -378,6 +422,9 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
 
 void WorkerPools::follow_keeper(base::Instant now) {
     has_news_ = keeper_.turn(now) || has_news_;
+    for (const JobKeeper::Announced& job : keeper_.take_announced()) {
+        renew_grant(job, now);
+    }
     if (!keeper_.owned().has_changes() || is_stopped_) {
         return;
     }
@@ -434,6 +481,11 @@ void WorkerPools::dispatch(base::Instant now) {
     for (Pool* pool : all) {
         for (WaitingQueue* queue : {&pool->unbound, &pool->bound}) {
             if (now >= queue->next_expiry()) {
+                refuse_all(queue->take_if([now](const WaitingQueue::Entry& job) {
+                    return job.transit.found_pool_full && job.transit.expires <= now;
+                }),
+                           Refusal::overloaded,
+                           "the pool is full (limits.queue); the job has not started", now);
                 refuse_all(
                     queue->take_expired(now), Refusal::timeout,
                     std::string("no worker had a free slot in time; the job has not started") +
@@ -454,6 +506,7 @@ void WorkerPools::dispatch(base::Instant now) {
         ask(*pool, workers, now);
         wake_at(std::min(pool->unbound.next_expiry(), pool->bound.next_expiry()));
         review_hold(*pool, now);
+        review_senders(*pool, now);
     }
     std::erase_if(pools_, [](const auto& one) { return one.second.is_idle(); });
 }
@@ -561,6 +614,9 @@ void WorkerPools::for_each_waiting(
 std::map<std::string, WorkerPools::Backlog> WorkerPools::backlogs() const {
     std::map<std::string, Backlog> all;
     for (const auto& [text, pool] : pools_) {
+        for (const auto& [client, address] : pool.held_senders) {
+            all[service_of(pool.key)].jobs += unsent_jobs(client, address);
+        }
         for (const WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
             if (queue->size() > 0) {
                 Backlog& backlog = all[service_of(pool.key)];

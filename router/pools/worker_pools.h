@@ -64,11 +64,6 @@ struct RequestNotice {
 
 class WorkerPools {
 public:
-    // Takes the jobs that leave the queues.
-    class Jobs : public JobOutlet {
-    public:
-        virtual FlowControl& flow() = 0;
-    };
     class Actions : public RunningJobs::Actions {
     public:
         virtual void send_notice(const SlotNotice& notice, base::Instant now) = 0;
@@ -77,8 +72,8 @@ public:
 
     // All of these must outlive this object.
     WorkerPools(const Options& options, const ConnectionTable& connections,
-                const Destinations& destinations, const Availability& availability, Jobs& outlet,
-                Actions& actions, Counters& counters, base::Instant now)
+                const Destinations& destinations, const Availability& availability,
+                JobOutlet& outlet, Actions& actions, Counters& counters, base::Instant now)
         : options_(options),
           connections_(connections),
           destinations_(destinations),
@@ -106,7 +101,7 @@ public:
     void note_answer(Transit& answer, base::Instant now) {
         has_news_ = running_.on_answer(answer, now) || has_news_;
     }
-    void on_client_ended(const Connection& client);
+    void on_client_ended(const Connection& client, base::Instant now);
     void on_table_changed() {
         has_news_ = has_news_ || !empty();
         review_workers_at_ = {};
@@ -165,6 +160,7 @@ private:
         std::string name;  // in its key
         TerminalId worker = 0;
         base::Instant expires{};
+        JobId attempt = 0;  // that is on its way, once its owner has said so
     };
     struct Pool {
         PoolKey key;
@@ -174,7 +170,13 @@ private:
         // As the callers' router.
         WaitingQueue unbound{};
         SentWants asked{};
-        std::vector<std::string> granted{};               // machines that hold a slot for us
+        std::vector<std::pair<std::string, base::Instant>>
+            granted{};                     // machines that hold a slot for us
+        std::set<std::string> declined{};  // no waiting job could go there
+        std::set<std::string> without_tunnel{};
+        // The clients that were told to hold, with the address that they wrote.
+        std::set<std::pair<TerminalId, std::string>> held_senders{};
+        base::Instant ask_senders_at{};
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
         std::set<std::string, std::less<>> too_far{};     // their way back exceeds their hop limit
         base::Instant empty_since = base::never;          // since when it has no worker
@@ -206,12 +208,14 @@ private:
                                  const MachineEntry& machine, base::Instant now);
     void start(Transit& job, const ServiceEntry& service, const Offer& worker, base::Instant now);
     std::size_t waiting_bytes() const;
+    std::size_t unsent_jobs(TerminalId client, const std::string& address) const;
+    void review_senders(Pool& pool, base::Instant now);
     void review_hold(Pool& pool, base::Instant now);
     PoolWorkers workers_of(const PoolKey& key) const {
         return {destinations_, key, options_.hop_limit};
     }
-    void send_next(WaitingQueue& queue, const PoolWorkers& workers, const MachineEntry& machine,
-                   const Offer* worker, base::Instant now);
+    void send(WaitingQueue::Entry entry, const PoolWorkers& workers, const MachineEntry& machine,
+              const Offer* worker, base::Instant now);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
     void refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now);
@@ -219,9 +223,14 @@ private:
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
     void on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now);
-    bool take_grant(std::string_view machine, const PoolKey& key);
+    bool take_grant(std::string_view machine, const PoolKey& key, JobId attempt = 0);
+    void renew_grant(const JobKeeper::Announced& job, base::Instant now);
+    std::optional<std::size_t> job_for(const Pool& pool, const MachineEntry& machine) const;
+    JobOutlet::Path path_for(Pool& pool, const MachineEntry& machine, base::Instant now);
+    static bool is_on_trial(const PoolWorkers& workers, const Offer& worker);
+    bool takes_now(const Offer& worker, const WaitingQueue::Entry& job, base::Instant now);
     std::vector<const Offer*> free_slots(const PoolWorkers& workers, std::size_t wanted,
-                                         base::Instant now) const;
+                                         base::Instant now);
     void expire_grants(base::Instant now);
     void use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now);
     void run_bound(Pool& pool, const PoolWorkers& workers, base::Instant now);
@@ -232,11 +241,11 @@ private:
     const ConnectionTable& connections_;
     const Destinations& destinations_;
     const Availability& availability_;
-    Jobs& outlet_;
+    JobOutlet& outlet_;
     Actions& actions_;
     Counters& counters_;
     std::map<std::string, Pool, std::less<>> pools_;  // by the text of their key
-    std::deque<Grant> grants_;                        // in the order in which they expire
+    std::deque<Grant> grants_;
     RunningJobs running_;
     JobKeeper keeper_;
     UnownedJobs unowned_{table(), availability_, running_.jobs(), actions_};

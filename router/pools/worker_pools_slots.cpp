@@ -1,6 +1,7 @@
 // The part of WorkerPools that matches jobs with slots: wants, grants and declines.
 #include <algorithm>
 
+#include "router/pools/placement.h"
 #include "router/pools/worker_pools.h"
 
 namespace jetway::router {
@@ -8,6 +9,7 @@ namespace jetway::router {
 namespace {
 
 constexpr base::Duration grant_lifetime = std::chrono::seconds(5);
+constexpr base::Duration unused_grant_lifetime = std::chrono::seconds(3);  // at the caller's router
 // A queue with so many wants takes none from a machine that this router doesn't know yet.
 constexpr std::size_t early_wants_max = 256;
 constexpr std::size_t pools_max = 4'096;
@@ -53,7 +55,7 @@ void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
         pool.forbidding.insert(machine->name);
     } else {
         pool.forbidding.erase(machine->name);
-        pool.granted.push_back(machine->name);
+        pool.granted.emplace_back(machine->name, now);
     }
 }
 
@@ -91,20 +93,41 @@ bool WorkerPools::has_granted(std::string_view machine, std::string_view name) c
 }
 
 // While a new policy spreads, a job can have another key than its grant.
-bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key) {
-    const std::string text = key.text();
-    auto grant = std::ranges::find_if(
-        grants_, [&](const Grant& one) { return one.machine == machine && one.pool == text; });
-    if (grant == grants_.end()) {
-        grant = std::ranges::find_if(grants_, [&](const Grant& one) {
-            return one.machine == machine && one.name == key.name;
-        });
-    }
-    const bool is_found = grant != grants_.end();
+bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key, JobId attempt) {
+    constexpr int unfit = 3;
+    const auto rank_of = [&, text = key.text()](const Grant& one) {
+        return one.machine != machine ? unfit
+               : one.attempt != 0     ? (one.attempt == attempt ? 0 : unfit)
+               : one.pool == text     ? 1
+               : one.name == key.name ? 2
+                                      : unfit;
+    };
+    const auto grant = std::ranges::min_element(grants_, {}, std::cref(rank_of));
+    const bool is_found = grant != grants_.end() && rank_of(*grant) != unfit;
     if (is_found) {
         grants_.erase(grant);
     }
     return is_found;
+}
+
+// A slot stays reserved as long as the job's owner asks about that job.
+void WorkerPools::renew_grant(const JobKeeper::Announced& job, base::Instant now) {
+    auto grant = std::ranges::find_if(grants_, [&](const Grant& one) {
+        return one.machine == job.machine && one.attempt == job.attempt;
+    });
+    if (grant == grants_.end() && job.is_coming &&
+        !keeper_.attempts().all().contains(job.attempt)) {
+        grant = std::ranges::find_if(grants_, [&](const Grant& one) {
+            return one.machine == job.machine && one.attempt == 0 &&
+                   (job.service.empty() || service_of({one.name}) == job.service);
+        });
+    }
+    if (grant != grants_.end() && job.is_coming) {
+        grant->attempt = job.attempt;
+        grant->expires = now + std::max(grant_lifetime, options_.terminal.dead_after);
+    } else if (grant != grants_.end()) {
+        grants_.erase(grant);
+    }
 }
 
 void WorkerPools::expire_grants(base::Instant now) {
@@ -117,15 +140,63 @@ void WorkerPools::expire_grants(base::Instant now) {
         }
         return grant.expires <= now || machine == nullptr || !machine->reachable();
     });
-    if (!grants_.empty()) {
-        wake_at(grants_.front().expires);
+    for (const Grant& grant : grants_) {
+        wake_at(grant.expires);
     }
+}
+
+// A `breaker` of the policy replaces this rule.
+bool WorkerPools::is_on_trial(const PoolWorkers& workers, const Offer& worker) {
+    return worker.is_failing && workers.has_good_worker() &&
+           !workers.service()->policy->breaker.on();
+}
+
+bool WorkerPools::takes_now(const Offer& worker, const WaitingQueue::Entry& job,
+                            base::Instant now) {
+    const bool has_room =
+        keeper_.peers().has_room(*connections_.find(worker.here), job.body->size());
+    wake_at(has_room ? base::never : now + JobPeers::room_check_interval);
+    return has_room;
+}
+
+std::optional<std::size_t> WorkerPools::job_for(const Pool& pool,
+                                                const MachineEntry& machine) const {
+    if (!keeper_.owned().has_room(pool.workers->service())) {
+        return std::nullopt;
+    }
+    return choose_job(pool.unbound, machine, *pool.workers, keeper_.owned(),
+                      [&pool](const std::string& name) {
+                          return pool.forbidding.contains(name) || pool.too_far.contains(name) ||
+                                 pool.without_tunnel.contains(name);
+                      });
+}
+
+// No job is bound to a machine that it can't reach, while another machine may be reachable.
+JobOutlet::Path WorkerPools::path_for(Pool& pool, const MachineEntry& machine, base::Instant now) {
+    using enum JobOutlet::Path;
+    if (keeper_.owned().has_overdue_transfer(machine)) {
+        return failed;
+    }
+    const auto is_alternative = [&](const MachineEntry* other) {
+        return other != &machine && !pool.without_tunnel.contains(other->name);
+    };
+    if (!options_.access.protects(pool.workers->service()->name) ||
+        std::ranges::none_of(pool.workers->machines(), is_alternative)) {
+        return ready;
+    }
+    const JobOutlet::Path path = outlet_.protected_path_to(machine, now);
+    if (path == failed) {
+        pool.without_tunnel.insert(machine.name);
+    } else if (path == ready) {
+        pool.without_tunnel.erase(machine.name);
+    }
+    return path;
 }
 
 // Up to `wanted` slots here that are neither busy nor granted. The least busy worker comes first, and
 // equals take turns.
 std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, std::size_t wanted,
-                                                  base::Instant now) const {
+                                                  base::Instant now) {
     if (wanted == 0 || workers.service() == nullptr || !workers.service()->listed_here) {
         return {};
     }
@@ -148,6 +219,14 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
             const bool has_trial = service.balancing->breakers_here.state(offer.here, now) ==
                                    services::Breakers::State::half_open;
             most = has_trial ? 1 : limit > 0 ? std::min(limit, offer.slots) : offer.slots;
+            if (is_on_trial(workers, offer)) {
+                const base::Instant trial_at =
+                    running_.records().of({offer.here, service.name}).trial_at;
+                most = now < trial_at
+                           ? 0
+                           : std::min(most, running_.jobs().running(offer.here, service.name) + 1);
+                wake_at(now < trial_at ? trial_at : base::never);
+            }
         }
         for (std::size_t load = taken; load < most && load - taken < wanted; ++load) {
             slots.emplace_back(load, &offer);
@@ -163,17 +242,35 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
 
 void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     const std::vector<const MachineEntry*>& machines = workers.machines();
-    for (const std::string& granter : std::exchange(pool.granted, {})) {
+    for (const auto& [granter, since] : std::exchange(pool.granted, {})) {
         const auto machine = std::ranges::find(machines, table().machine(granter));
-        if (machine != machines.end() && pool.unbound.size() > 0 && keeper_.owned().has_room()) {
-            send_next(pool.unbound, workers, **machine, nullptr, now);
+        const std::optional<std::size_t> job =
+            machine != machines.end() ? job_for(pool, **machine) : std::nullopt;
+        const JobOutlet::Path path = job ? path_for(pool, **machine, now) : JobOutlet::Path::failed;
+        if (job && path == JobOutlet::Path::ready) {
+            send(pool.unbound.take_at(*job), workers, **machine, nullptr, now);
             pool.asked.on_grant_used(granter, now);
+        } else if (path == JobOutlet::Path::opening && now - since < unused_grant_lifetime) {
+            pool.granted.emplace_back(granter, since);
+            wake_at(now + 2 * JobPeers::room_check_interval);
         } else {
+            // If the machine were asked again at once, it would grant the slot again in vain.
             actions_.send_notice(SlotNotice{SlotNotice::decline_code, granter, pool.key.text(), 0},
                                  now);
-            pool.asked.forget(granter);
+            if (!job) {
+                pool.declined.insert(granter);
+            }
         }
     }
+    std::erase_if(pool.declined, [&](const std::string& name) {
+        const MachineEntry* machine = table().machine(name);
+        const bool is_over =
+            machine == nullptr || pool.unbound.size() == 0 || job_for(pool, *machine);
+        if (is_over) {
+            pool.asked.forget(name);
+        }
+        return is_over;
+    });
     const auto is_too_far = [&pool](const MachineEntry* one) {
         return pool.too_far.contains(one->name);
     };
@@ -188,8 +285,8 @@ void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Insta
         return pool.forbidding.contains(one->name);
     };
     if (!machines.empty() && !workers.is_one_expected() && std::ranges::all_of(machines, forbids)) {
-        while (pool.unbound.size() > 0 && keeper_.owned().has_room()) {
-            send_next(pool.unbound, workers, *machines.front(), nullptr, now);
+        while (pool.unbound.size() > 0 && keeper_.owned().has_room(workers.service())) {
+            send(pool.unbound.take_at(0), workers, *machines.front(), nullptr, now);
         }
     }
 }
@@ -198,16 +295,22 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
     if (pool.arrived.size() + pool.bound.size() == 0) {
         return;
     }
+    // A job keeps its slot while the worker still reads an earlier one.
+    bool has_slot = false;
     for (const Offer* worker : free_slots(workers, pool.arrived.size() + pool.bound.size(), now)) {
+        WaitingQueue& queue = pool.arrived.size() > 0 ? pool.arrived : pool.bound;
         ++slots_given_;
-        send_next(pool.arrived.size() > 0 ? pool.arrived : pool.bound, workers, table().self(),
-                  worker, now);
+        if (takes_now(*worker, queue.entries().front(), now)) {
+            send(queue.take_at(0), workers, table().self(), worker, now);
+        } else {
+            has_slot = true;
+        }
     }
     Entries returned;
     for (WaitingQueue::Entry& job : pool.arrived.take_all()) {
         const MachineEntry* sender =
             table().machine(envelope::split_address(job.view().source).machine);
-        if (sender != nullptr && sender->knows_jobs()) {
+        if (!has_slot && sender != nullptr && sender->knows_jobs()) {
             returned.push_back(std::move(job));
         } else {
             pool.bound.put_back(std::move(job));
@@ -220,17 +323,17 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
 }
 
 void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    pool.wants.set(options_.machine, keeper_.owned().has_room() ? pool.unbound.size() : 0, false,
+    pool.wants.set(options_.machine, job_for(pool, table().self()) ? pool.unbound.size() : 0, false,
                    now);
     pool.wants.expire(table(), now);
     wake_at(pool.wants.next_deadline());
     const std::vector<const Offer*> slots = free_slots(workers, pool.wants.jobs(), now);
-    if (slots.empty()) {
+    if (slots.empty() || pool.bound.size() > 0) {
         return;
     }
     // A machine gets no slot while the answers to its jobs pile up here.
     const auto can_use_slot = [&](const std::string& machine) {
-        return keeper_.answers().has_room_for(machine) &&
+        return keeper_.answers().has_room_for(machine, workers.service()->name) &&
                (machine == options_.machine ||
                 options_.access.may_call(workers.service()->name, machine));
     };
@@ -240,21 +343,25 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
         const Offer* worker = *slot++;
         pool.served = ++slots_given_;
         if (machine == options_.machine) {
-            send_next(pool.unbound, workers, table().self(), worker, now);
+            const std::optional<std::size_t> job = job_for(pool, table().self());
+            has_news_ = has_news_ || !job;  // another machine may want the slot
+            if (job && takes_now(*worker, pool.unbound.entries()[*job], now)) {
+                send(pool.unbound.take_at(*job), workers, table().self(), worker, now);
+            }
             continue;
         }
         const std::string text = pool.key.text();
         // Under another policy, a job arrives without giving its grant back.
         if (workers.is_pool()) {
             grants_.push_back({machine, text, pool.key.name, worker->here, now + grant_lifetime});
-            wake_at(grants_.front().expires);
+            wake_at(grants_.back().expires);
         }
         actions_.send_notice(SlotNotice{SlotNotice::grant_code, machine, text, 1}, now);
     }
 }
 
 void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    const std::size_t jobs = keeper_.owned().has_room() ? pool.unbound.size() : 0;
+    const std::size_t jobs = keeper_.owned().has_room(workers.service()) ? pool.unbound.size() : 0;
     if (jobs == 0) {
         for (auto* refusing : {&pool.forbidding, &pool.too_far}) {
             for (const std::string& machine : std::exchange(*refusing, {})) {

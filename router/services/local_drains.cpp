@@ -202,11 +202,12 @@ std::vector<std::string> LocalServices::awaited() const {
     return names;
 }
 
-void LocalServices::set_ejected(ClientId worker, const std::string& service, bool is_ejected) {
-    if (is_ejected) {
-        ejected_.emplace(worker, service);
-    } else {
-        ejected_.erase({worker, service});
+void LocalServices::mark_worker(ClientId worker, const std::string& service,
+                                std::string_view reason, bool is_marked) {
+    if (is_marked) {
+        worker_marks_[{worker, service}] = reason;
+    } else if (mark_of(worker, service) == reason) {
+        worker_marks_.erase({worker, service});
     }
     entries_changed(service);
 }

@@ -117,8 +117,8 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                                                                : envelope::Health::unhealthy;
             to.push_back({with_listed_values(instance.service), instance.number, health});
             to.back().service.concurrency = 1;
-            if (!ejected_.empty() && is_ejected(instance.client, attached->first)) {
-                to.back().reason = envelope::reason_breaker_open;
+            if (!worker_marks_.empty() && !mark_of(instance.client, attached->first).empty()) {
+                to.back().reason = mark_of(instance.client, attached->first);
             }
         }
         if (draining && awaited_.contains(service)) {

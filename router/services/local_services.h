@@ -159,9 +159,11 @@ public:
     // The services whose programs a drain has detached, and `undrain` would attach again.
     std::set<std::string> drained_programs() const;
     base::Instant next_awaited_review() const { return next_awaited_review_; }
-    void set_ejected(ClientId worker, const std::string& service, bool is_ejected);
-    bool is_ejected(ClientId worker, const std::string& service) const {
-        return ejected_.contains({worker, service});
+    void mark_worker(ClientId worker, const std::string& service, std::string_view reason,
+                     bool is_marked);
+    std::string_view mark_of(ClientId worker, const std::string& service) const {
+        const auto found = worker_marks_.find({worker, service});
+        return found != worker_marks_.end() ? std::string_view(found->second) : "";
     }
 
     // PINGs to clients that attached services: see Prober.
@@ -241,7 +243,7 @@ private:
     std::map<std::pair<ClientId, std::string>, Drained> drained_;
     std::map<std::string, base::Instant, std::less<>> awaited_;  // until when
     base::Instant next_awaited_review_ = base::never;
-    std::set<std::pair<ClientId, std::string>> ejected_;
+    std::map<std::pair<ClientId, std::string>, std::string> worker_marks_;
     Prober<ClientId> prober_;
     Prober<InstanceKey> instance_prober_{most_probed};
     base::Deadlines<InstanceKey> leases_;

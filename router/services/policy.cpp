@@ -26,16 +26,18 @@ constexpr base::Duration greatest_timeout = std::chrono::hours(1);
 constexpr base::Duration outage_time_min = std::chrono::seconds(1);
 constexpr base::Duration outage_time_max = std::chrono::hours(24);
 constexpr std::uint32_t reruns_max = 100;
+constexpr std::uint64_t job_memory_min = 1'000'000;
 
 struct OutageTime {
     std::string_view option;
     std::string_view name;  // in errors
     base::Duration Policy::*member;
 };
-constexpr std::array<OutageTime, 3> outage_times = {{
+constexpr std::array<OutageTime, 4> outage_times = {{
     {"outage_timeout", "the outage timeout", &Policy::outage_timeout},
     {"wait", "`wait`", &Policy::wait},
     {"lost_after", "`lost_after`", &Policy::lost_after},
+    {"run_timeout", "`run_timeout`", &Policy::run_timeout},
 }};
 
 // Routers of 0.2.0 ignore a whole policy that has an unknown option, and pass on only the known
@@ -56,12 +58,16 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     if (policy.reruns > 0) {
         add("reruns", std::to_string(policy.reruns));
     }
+    if (policy.job_memory > 0) {
+        add("job_memory", base::format_size(policy.job_memory));
+    }
     return text;
 }
 
 std::string with_unwrapped_options(std::string_view text) {
     std::string plain(text);
-    for (const char* option : {"outage_timeout=", "wait=", "lost_after=", "reruns="}) {
+    for (const char* option :
+         {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=", "job_memory="}) {
         const std::size_t begin = plain.find(std::string(wrapper_begin) + option);
         if (const std::size_t end = plain.find(wrapper_end, begin); end != std::string::npos) {
             plain.erase(end, wrapper_end.size());
@@ -77,7 +83,8 @@ base::Error bad(std::string_view text) {
         "a policy is round-robin, least-conn, random, weighted, nearest, fastest, pool, or sticky "
         "with uname, "
         "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
-        "timeout=…, outage_timeout=…, wait=…, lost_after=…, reruns=… or "
+        "timeout=…, outage_timeout=…, wait=…, lost_after=…, reruns=…, run_timeout=…, job_memory=… "
+        "or "
         "domain=…, not " +
             base::in_quotes(text)};
 }
@@ -192,15 +199,16 @@ std::string Policy::text() const {
 
 std::string Policy::wire_text() const {
     Policy rest = *this;
-    rest.outage_timeout = rest.wait = rest.lost_after = {};
-    rest.reruns = 0;
+    rest.outage_timeout = rest.wait = rest.lost_after = rest.run_timeout = {};
+    rest.job_memory = rest.reruns = 0;
     const std::size_t options_at = Policy{.kind = kind, .key = key, .header = header}.text().size();
     return rest.text().insert(options_at, newer_options(*this, wrapper_begin, wrapper_end));
 }
 
 Result<void> Policy::set(std::string_view option, std::string_view value) {
     if (kind != Kind::pool && !value.empty() &&
-        (option == "wait" || option == "lost_after" || option == "reruns")) {
+        (option == "wait" || option == "lost_after" || option == "reruns" ||
+         option == "run_timeout" || option == "job_memory")) {
         return base::Error{"EINVAL", base::in_quotes(option) + " needs the policy `pool`, not " +
                                          base::in_quotes(names[static_cast<std::size_t>(kind)])};
     }
@@ -253,6 +261,14 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
                                "`reruns` is a number from 0 to 100, not " + base::in_quotes(value)};
         }
         reruns = value.empty() ? 0 : static_cast<std::uint32_t>(*count);
+    } else if (option == "job_memory") {
+        const Result<std::uint64_t> size = base::parse_size(value);
+        if (!value.empty() && (!size || *size < job_memory_min)) {
+            return base::Error{"EINVAL",
+                               "`job_memory` is a size of at least 1MB, such as `4GiB`, not " +
+                                   base::in_quotes(value)};
+        }
+        job_memory = value.empty() ? 0 : *size;
     } else if (option == "domain") {
         if (!value.empty() && !is_domain(value)) {
             return base::Error{"EINVAL",
@@ -283,8 +299,8 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         otherwise.key = Policy::Key::none;
         otherwise.header.clear();
         if (otherwise.kind != Policy::Kind::pool) {
-            otherwise.wait = otherwise.lost_after = {};
-            otherwise.reruns = 0;
+            otherwise.wait = otherwise.lost_after = otherwise.run_timeout = {};
+            otherwise.job_memory = otherwise.reruns = 0;
         }
         if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
             return bad(text);

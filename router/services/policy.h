@@ -26,6 +26,8 @@
 //   wait=10m             a pool's jobs wait this long while it has no worker
 //   lost_after=2m        a pool's worker may be unreachable this long before its jobs are lost
 //   reruns=2             a pool's job goes to another worker this often, if its own is lost
+//   run_timeout=10m      an attempt at a pool's job is lost when it has run this long
+//   job_memory=4GiB      a caller's router keeps this much of a pool's jobs that have a slot
 //   domain=web.example   the service has this name in DNS, too
 //   retry=attempts:3,budget:20%    a refused connection goes to another instance
 //   retry=on:5xx,timeout:1s        so does an HTTP request that fails, or takes longer
@@ -90,7 +92,10 @@ struct Policy {
     base::Duration wait{};            // zero: only for a worker that restarts or is unreachable
     base::Duration lost_after{};  // zero: the setting `gossip.dead_after` of the caller's router
     std::uint32_t reruns = 0;
+    base::Duration run_timeout{};  // zero: none
+    std::uint64_t job_memory = 0;  // zero: 128 times the setting `limits.queue`
 
+    bool has_attempt_limits() const { return run_timeout > base::Duration{} || job_memory > 0; }
     bool has_job_options() const {
         return wait > base::Duration{} || lost_after > base::Duration{} || reruns > 0;
     }

@@ -229,7 +229,14 @@ base::Result<void> StreamEnds::open(StreamEnd& end, StreamUse use,
 // A stream keeps this value, because the route table forgets the service during a long outage.
 base::Duration StreamEnds::outage_timeout_of(const StreamUse& use) const {
     const ServiceEntry* service = of_.forwarder.table().service(use.service);
-    return service != nullptr ? service->policy->outage_timeout : base::Duration{};
+    if (service == nullptr) {
+        return {};
+    }
+    const services::Policy& policy = *service->policy;
+    return policy.lost_after > base::Duration{} && use.purpose == Purpose::call
+               ? std::max({policy.outage_timeout, of_.options.streams.patience,
+                           of_.calls.jobs().peers().loss_timeout(&policy)})
+               : policy.outage_timeout;
 }
 
 // The other half of the places is for the streams of other machines.

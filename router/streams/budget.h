@@ -27,6 +27,8 @@ public:
     static constexpr std::size_t least = std::size_t{8} << 10U;
     static constexpr std::size_t most = std::size_t{16} << 20U;
     static constexpr base::Duration tolerated = std::chrono::milliseconds(5);
+    // Without this limit, the senders on a thin line would outbid each other until its queue takes minutes.
+    static constexpr base::Duration queue_delay_max = std::chrono::seconds(1);
 
     std::size_t bytes() const { return bytes_; }
     bool allows_more(std::size_t under_way) const {
@@ -69,7 +71,9 @@ private:
         std::size_t reverse_bytes = 0;
     };
 
-    base::Duration target_delay() const { return 3 * base_round_trip_ + tolerated; }
+    base::Duration target_delay() const {
+        return base_round_trip_ + std::min(2 * base_round_trip_, queue_delay_max) + tolerated;
+    }
     std::size_t limit() const;
     std::size_t needed_for(const Round& round, base::Instant now) const;
 

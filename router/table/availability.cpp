@@ -120,7 +120,7 @@ Availability::Verdict Availability::of(const envelope::Address& destination, con
             break;
         case running_job:
             verdict = for_running_job(destination.machine, waiter);
-            extend(verdict, waiter.offline_at + reunion_timeout, Reason::outage);
+            extend(verdict, waiter.excused_at + reunion_timeout, Reason::outage);
             break;
     }
     verdict.state = verdict.until <= now ? State::gone : std::min(verdict.state, State::awaited);

@@ -35,8 +35,8 @@ struct Waiter {
     base::Instant since{};
     // How long an envelope's route may take, or the longest outage that a job survives.
     base::Duration timeout{};
-    base::Instant offline_at =
-        base::Instant::min();    // when this machine was last paused or cut off
+    base::Instant excused_at =
+        base::Instant::min();    // when something else last explained the silence
     base::Instant queued_at{};   // for a queued job
     base::Duration pool_wait{};  // the `wait` of its pool
     std::string_view pin{};      // the machine that a copy of `service@*` is for

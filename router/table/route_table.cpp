@@ -18,6 +18,7 @@ Offer offer_of(const CatalogService& entry, std::uint32_t machine, std::string_v
     Offer offer{.machine = machine, .weight = entry.service.weight, .instance = entry.instance};
     offer.health = entry.health;
     offer.is_ejected = entry.reason == envelope::reason_breaker_open;
+    offer.is_failing = entry.reason == envelope::reason_jobs_fail;
     offer.awaits_worker = entry.reason == envelope::reason_worker_restarts;
     offer.version = services::version_number(entry.service.version);
     if (!entry.service.capabilities.empty()) {
@@ -733,6 +734,12 @@ Destination Destinations::remember(std::string_view text) {
         slot.checked.is_open = false;
     }
     return found;
+}
+
+bool RouteTable::has_silent_relay() const {
+    return std::ranges::any_of(machines_, [](const MachineEntry& one) {
+        return one.reachable() && !one.reports_transfers() && !one.catalog->ephemeral;
+    });
 }
 
 }  // namespace jetway::router

@@ -63,6 +63,7 @@ struct MachineEntry {
     bool knows_calls() const { return catalog == nullptr || catalog->calls; }
     bool knows_jobs() const { return catalog == nullptr || catalog->jobs; }
     bool owns_jobs() const { return catalog == nullptr || catalog->owns_jobs; }
+    bool reports_transfers() const { return catalog == nullptr || catalog->transfers; }
     // The incarnation with which its router has started, or 0 for this machine.
     std::uint64_t incarnation() const {
         return catalog == nullptr      ? 0
@@ -99,6 +100,7 @@ struct Offer {
     envelope::Health health = envelope::Health::up;
     Takes takes = Takes::envelopes;  // nothing: we don't know its scheme, or it is only a policy
     bool is_ejected = false;         // a pool's worker whose breaker is open
+    bool is_failing = false;         // a pool's worker whose last jobs have failed
     bool awaits_worker = false;      // a pool has no worker at that machine, but expects one
     std::shared_ptr<const Reach> reach{};  // null for all that have no address
     std::uint64_t policy_revision = 0;
@@ -232,6 +234,8 @@ public:
 
     const MachineEntry& self() const { return machines_[own_index]; }
     const MachineEntry& machine_at(std::uint32_t index) const { return machines_[index]; }
+    // True if a machine that may relay doesn't report the jobs that it carries.
+    bool has_silent_relay() const;
     std::size_t machine_count() const { return machine_index_.size(); }
     // Calls visit(service) for every service, in no particular order.
     template <typename Visit>

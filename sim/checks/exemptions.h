@@ -26,10 +26,7 @@ enum class Exemption : std::uint8_t {
     corrupted_bytes,
     server_ill,
     worker_crashes,
-    slot_booked_twice,
-    sent_twice,
-    rerun_in_place,
-    wrong_figures,
+
 };
 
 struct ExemptionRule {
@@ -39,7 +36,7 @@ struct ExemptionRule {
 };
 
 // clang-format off
-inline constexpr std::array<ExemptionRule, 20> exemption_rules = {{
+inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
     {"mesh-starts", false, "A call, or an attempt at a direct link, can fail until the machines have found each other."},
     {"outage", false, "A call can fail while a fault breaks its path, or ends its instance."},
     {"outage-hides-error", false, "An error or an answer is lost if no route leads back. The caller's timeout ends the call."},
@@ -56,10 +53,6 @@ inline constexpr std::array<ExemptionRule, 20> exemption_rules = {{
     {"corrupted-bytes", false, "A router can't notice changed bits on a link without TLS. Only bounds and recovery are checked."},
     {"server-ill", false, "A connection fails if no server is well, or if the retries around an ill one are used up."},
     {"worker-crashes", false, "A job without reruns fails if its worker crashes."},
-    {"slot-booked-twice", true, "A slot is granted again while its job is on a slow line."},
-    {"sent-twice", true, "A job or an answer is repeated while it is on a slow line."},
-    {"rerun-in-place", true, "A job runs again at the machine where it was lost."},
-    {"wrong-figures", true, "`pools` leaves out the jobs that wait in a held client."},
 }};
 // clang-format on
 

@@ -47,6 +47,8 @@ void JobLedger::on_run(Entry& entry, const Program::Job& job, HostId host, std::
     entry.last_began = stage_.world.now();
     ++entry.running;
     ++entry.runs;
+    call.only_instance =
+        entry.runs == 1 && !job.is_duplicate && !call.is_job ? std::optional(host) : std::nullopt;
     std::uint32_t& unmarked = entry.unmarked_runs[call.needs_every_instance ? taker : 0];
     if (!job.is_duplicate && ++unmarked > 1) {
         stage_.judge.fail_unless_corrupted(call.what + " runs twice, and is not marked");

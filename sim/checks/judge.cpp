@@ -13,8 +13,8 @@ constexpr base::Duration harmless_stall_max = std::chrono::seconds(6);
 constexpr base::Duration dead_route_time_max = std::chrono::seconds(35);
 constexpr base::Duration documented_stall_max = std::chrono::seconds(10);
 constexpr base::Duration recovery_time_max = std::chrono::seconds(5);
-// Catalogs, tunnels and health checks follow a route within this time.
-constexpr base::Duration path_settle_time = std::chrono::seconds(1);
+constexpr base::Duration reattach_time_max = std::chrono::seconds(2);
+
 constexpr base::Duration short_outage_max = std::chrono::seconds(15);
 constexpr std::size_t queue_for_holds_min = std::size_t{200} << 10U;
 constexpr std::size_t queue_for_errors_min = std::size_t{1} << 20U;
@@ -93,7 +93,10 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
     // The refusal of a possible duplicate has the code `link-lost` instead.
     const base::Error& error = failure.error;
     return (error.code == "no-instance" || error.code == "no-route" ||
-            (error.code == "link-lost" && incidents.size() > 1)) &&
+            (error.code == "link-lost" &&
+             (has_effect(incidents, Effect::stall) ||
+              std::ranges::count(incidents, Effect::none, &Incident::effect) > 0 ||
+              has_effect(incidents, Effect::handover)))) &&
            std::ranges::all_of(failure.instances, has_left);
 }
 
@@ -101,7 +104,7 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
 bool has_dead_route(const Failure& failure, const Timeline& timeline) {
     return std::ranges::any_of(timeline.incidents(), [&failure](const Incident& one) {
         return (one.fault == Fault::gone || one.fault == Fault::revocation) &&
-               one.begin <= failure.ended && failure.sent < one.begin + dead_route_time_max;
+               one.begin <= failure.ended && failure.sent < one.end + dead_route_time_max;
     });
 }
 
@@ -214,7 +217,7 @@ void Judge::on_success(Failure call) {
 PathLog::Summary Judge::paths_of(const Failure& failure) const {
     PathLog::Summary paths;
     const auto add = [&](HostId one, HostId other) {
-        paths_.add_to(paths, one, other, failure.sent - path_settle_time, failure.ended);
+        paths_.add_to(paths, one, other, failure.sent, failure.ended);
     };
     add(failure.caller, failure.receiver);
     for (const Instance& instance : failure.instances) {
@@ -223,7 +226,15 @@ PathLog::Summary Judge::paths_of(const Failure& failure) const {
             add(instance.host, failure.receiver);
         }
     }
-    paths.is_disturbed = paths.is_disturbed || failure.instances.empty();  // it can go anywhere
+    // The call can go anywhere, or to an instance that is no longer listed.
+    const auto is_unlisted = [&](const Incident& one) {
+        return (one.fault == Fault::gone || one.fault == Fault::revocation) &&
+               failure.sent < one.end + dead_route_time_max;
+    };
+    if (failure.instances.empty() || (failure.had_gone_instance && !failure.only_instance &&
+                                      std::ranges::any_of(timeline_.incidents(), is_unlisted))) {
+        return {true, {}, UINT64_MAX, world_.hosts()};
+    }
     return paths;
 }
 
@@ -234,23 +245,46 @@ Judge::Incidents Judge::incidents_touching(const Failure& failure,
     const auto is_recent = [&failure](const Incident* one) {
         return failure.sent - recovery_time_max <= one->end || one->fault == Fault::gone;
     };
-    const bool is_strict = plan_.has_documented_times();
-    if (is_strict && std::ranges::none_of(incidents, is_recent)) {
+    if (plan_.has_documented_times() && std::ranges::none_of(incidents, is_recent)) {
         return {};
     }
-    std::erase_if(incidents, [&](const Incident* one) {
-        if (is_an_end(failure, one->host)) {
-            return !paths.is_disturbed && !is_recent(one);
+    const auto is_on_path = [&](HostId host) {
+        return paths.crosses(host) || is_an_end(failure, host);
+    };
+    const auto has_link_on_path = [&](const Incident* one) {
+        return std::ranges::any_of(one->links, [&](std::size_t link) {
+            return is_on_path(world_.topology().links[link].a) &&
+                   is_on_path(world_.topology().links[link].b);
+        });
+    };
+    const auto has_touched = [&](const Incident* one) {
+        const base::Duration aftermath =
+            one->fault == Fault::slow || one->fault == Fault::pause || plan_.is_wide_area
+                ? 2 * recovery_time_max
+                : reattach_time_max;
+        if (is_an_end(failure, one->host) && failure.sent - aftermath <= one->end) {
+            return true;
         }
-        const bool is_bystander = is_strict && one->host &&
-                                  *one->host >= plan_.topology.seeds.size() &&
-                                  !paths.crosses(*one->host) && !failure.instances.empty();
-        return one->effect != Effect::false_routes && (!paths.is_disturbed || is_bystander);
-    });
+        if (one->effect == Effect::false_routes) {
+            return paths.is_disturbed || one->fault == Fault::forger || is_recent(one);
+        }
+        if (!paths.is_disturbed || one->effect == Effect::service_fails ||
+            (paths.since - recovery_time_max > one->end && one->fault != Fault::gone)) {
+            return false;
+        }
+        return one->host ? is_on_path(*one->host) || *one->host < plan_.topology.seeds.size()
+                         : one->links.empty() || has_link_on_path(one);
+    };
+    std::erase_if(incidents, std::not_fn(has_touched));
     return incidents;
 }
 
-std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
+std::optional<Exemption> Judge::exemption_for(Failure failure) const {
+    if (failure.only_instance && !failure.needs_every_instance &&
+        std::ranges::count(failure.instances, failure.only_instance, &Instance::host) > 0) {
+        std::erase_if(failure.instances,
+                      [&](const Instance& one) { return one.host != failure.only_instance; });
+    }
     const PathLog::Summary paths = paths_of(failure);
     const Incidents incidents = incidents_touching(failure, paths);
     const bool is_owned = failure.is_job && failure.client == Client::library;
@@ -261,7 +295,7 @@ std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
         return Exemption::corrupted_bytes;
     }
     if (timeline_.is_starting(failure.sent) && !lacks_one_outcome &&
-        (paths.is_disturbed || failure.sent < began_at_ + recovery_time_max)) {
+        (paths.is_disturbed || failure.sent < began_at_ + 2 * reattach_time_max)) {
         return Exemption::mesh_starts;
     }
     if (has_effect(incidents, Effect::false_routes)) {
@@ -287,8 +321,9 @@ std::optional<Exemption> Judge::exemption_for(const Failure& failure) const {
         return exemption;
     }
     // An event has a copy for each listener, until the route to a dead one is gone.
-    if (failure.needs_every_instance && !failure.error.code.empty() &&
-        has_dead_route(failure, timeline_)) {
+    if (failure.needs_every_instance &&
+        (failure.had_gone_instance || failure.client == Client::library) &&
+        !failure.error.code.empty() && has_dead_route(failure, timeline_)) {
         return Exemption::outage;
     }
     const Incidents outages = outages_among(incidents);
@@ -353,14 +388,9 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure, const PathLo
                   failure.is_in_heavy_load && queue < queue_for_errors_min) {
         return Exemption::short_queue;
     }
-    // A refusal has another code if the envelope has waited for a route, or is a possible duplicate.
-    const base::Instant shortly_before = failure.sent - 2 * router::Availability::restart_timeout;
-    const bool is_disturbed = timeline_.is_starting(shortly_before) ||
-                              !timeline_.during(shortly_before, failure.ended).empty() ||
-                              has_dead_route(failure, timeline_);
-    if (failure.has_open_breaker &&
-        (code == "no-instance" || code == "overloaded" ||
-         (is_disturbed && (code == "no-route" || code == "link-lost")))) {
+    // The refusal of a possible duplicate has another code.
+    if (failure.has_open_breaker && (code == "no-instance" || code == "overloaded" ||
+                                     (paths.is_disturbed && code == "link-lost"))) {
         return Exemption::breaker;
     }
     return std::nullopt;
@@ -373,8 +403,16 @@ std::optional<Exemption> Judge::by_other_incidents(const Failure& failure,
     }
     const bool has_own_restart = has_effect_at_an_end(incidents, Effect::handover, failure);
     if (failure.client == Client::without_session) {
-        if (has_effect_at_an_end(incidents, Effect::service_fails, failure) &&
-            failure.error.code != "overloaded") {
+        // A client that doesn't read still has its routes and links.
+        const std::string& code = failure.error.code;
+        const auto explains = [&](const Incident* one) {
+            const bool is_disturbed = std::ranges::count(incidents, Effect::service_fails,
+                                                         &Incident::effect) < std::ssize(incidents);
+            return one->effect == Effect::service_fails && code != "overloaded" &&
+                   (is_disturbed ||
+                    (code != "link-lost" && (code != "no-route" || one->fault == Fault::flap)));
+        };
+        if (std::ranges::any_of(incidents, explains)) {
             return Exemption::client_fails;
         }
         return has_own_restart ? std::optional(Exemption::no_session) : std::nullopt;

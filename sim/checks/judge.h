@@ -34,6 +34,7 @@ struct Failure {
     HostId receiver = 0;                // of its answer
     std::vector<Instance> instances{};  // that it may use. If there are none, it must be refused
     bool needs_every_instance = false;  // it is an event
+    bool had_gone_instance = false;
     bool has_open_breaker = false;      // or one that had a reason to be open
     bool is_in_heavy_load = false;
     bool is_hairpin = false;
@@ -43,6 +44,7 @@ struct Failure {
     base::Instant began = base::never;
     base::Instant finished = base::never;
     HostId ran_at = 0;
+    std::optional<HostId> only_instance{};              // if it has arrived once, and unmarked
     std::optional<base::Instant> had_direct_link_at{};  // the last time before it was sent
 };
 
@@ -79,7 +81,7 @@ public:
 private:
     using Incidents = std::vector<const Incident*>;
 
-    std::optional<Exemption> exemption_for(const Failure& failure) const;
+    std::optional<Exemption> exemption_for(Failure failure) const;
     std::optional<Exemption> by_settings(const Failure& failure, const PathLog::Summary& paths,
                                          const Incidents& incidents) const;
     PathLog::Summary paths_of(const Failure& failure) const;

@@ -10,13 +10,22 @@ namespace jetway::sim {
 namespace {
 
 constexpr base::Duration waste_time_max = std::chrono::seconds(10);
-constexpr std::uint64_t control_bytes_max = 50'000;
+// A tunnel repeats its window when it moves to a direct link.
+constexpr std::uint64_t switch_bytes_max = 32'000;
 constexpr std::uint64_t crossings_max = 20;
 
 struct ShownPool {
     std::size_t waiting = 0;
     std::size_t busy = 0;
 };
+
+// Such a worker waits for its next trial job.
+bool has_failing_worker(const router::Router& router) {
+    const router::ServiceEntry* pool = router.forwarder().table().service(service_name::pool);
+    return pool != nullptr && std::ranges::any_of(pool->offers, [](const router::Offer& offer) {
+               return offer.here != 0 && offer.is_failing;
+           });
+}
 
 ShownPool ask_for_pool(World& world, HostId host) {
     router::Arrival itself;
@@ -66,12 +75,12 @@ std::size_t WasteWatch::jobs_on_their_way(HostId worker) const {
     return count;
 }
 
-void WasteWatch::note(bool is_wrong, Exemption known_fault, const std::string& what) {
+void WasteWatch::note(bool is_wrong, const std::string& what) {
     const base::Instant now = stage_.world.now();
     if (!is_wrong) {
         wrong_since_.erase(what);
     } else if (now - wrong_since_.try_emplace(what, now).first->second >= waste_time_max) {
-        stage_.judge.fail_unless(known_fault, "at " + seconds_text(now) + ", " + what);
+        stage_.judge.fail("at " + seconds_text(now) + ", " + what);
     }
 }
 
@@ -95,17 +104,17 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
     for (const auto& [host, here] : workers) {
         const std::string& name = stage_.name(host);
         const std::size_t coming = jobs_on_their_way(host);
-        const bool has_room = world.host(host).router->calls().jobs().answers().has_room_for(
-            stage_.name(static_cast<HostId>(world.hosts() - 1)));
+        const bool has_room =
+            world.host(host).router->calls().jobs().answers().has_room_for(
+                stage_.name(static_cast<HostId>(world.hosts() - 1)), service_name::pool) &&
+            !has_failing_worker(*world.host(host).router);
         sent += coming;
-        note(here.jobs + coming > here.slots, Exemption::slot_booked_twice,
-             name + " is given more jobs than it has slots");
+        note(here.jobs + coming > here.slots, name + " is given more jobs than it has slots");
         note(here.jobs + coming < here.slots && queued > 0 && has_room,
-             Exemption::slot_booked_twice, "a slot of " + name + " is idle while jobs wait");
-        note(shown[host].busy != here.jobs, Exemption::wrong_figures,
-             "`pools` miscounts the jobs of " + name);
+             "a slot of " + name + " is idle while jobs wait");
+        note(shown[host].busy != here.jobs, "`pools` miscounts the jobs of " + name);
     }
-    note(queued + sent != waiting, Exemption::wrong_figures, "`pools` miscounts the waiting jobs");
+    note(queued + sent != waiting, "`pools` miscounts the waiting jobs");
 }
 
 bool WasteWatch::has_progress() const {
@@ -117,11 +126,10 @@ void WasteWatch::review() {
     const std::uint64_t bytes = arrived_bytes();
     if (stage_.plan.has_thin_lines && !stage_.plan.has(Work::streamed_calls) &&
         is_calm_since(reviewed_at_) &&
-        bytes > expected_bytes_ + expected_bytes_ / 10 + control_bytes_max) {
-        stage_.judge.fail_unless(Exemption::sent_twice, "the lines have carried " +
-                                                            std::to_string(bytes) +
-                                                            " bytes for jobs and answers of " +
-                                                            std::to_string(expected_bytes_));
+        bytes >
+            expected_bytes_ + expected_bytes_ / 10 + stage_.plan.machines() * switch_bytes_max) {
+        stage_.judge.fail("the lines have carried " + std::to_string(bytes) +
+                          " bytes for jobs and answers of " + std::to_string(expected_bytes_));
     }
     earlier_bytes_ += bytes;
     expected_bytes_ = seen_bytes_ = 0;

@@ -34,7 +34,7 @@ private:
     bool is_calm_since(base::Instant since) const;
     std::uint64_t arrived_bytes() const;
     std::size_t jobs_on_their_way(HostId worker) const;
-    void note(bool is_wrong, Exemption known_fault, const std::string& what);
+    void note(bool is_wrong, const std::string& what);
 
     Stage& stage_;
     std::map<std::string, base::Instant> wrong_since_;

@@ -37,7 +37,7 @@ CallLoad::CallLoad(Stage& stage, StreamLoad& streams, std::uint64_t seed)
     add_roles(service_name::pool, stage.plan.is_farm ? 2 : 0, 1);
     add_roles(service_name::plain, 1 + random_.below(3), unlimited_slots);
     add_roles({}, 1 + random_.below(2), 0);
-    add_roles(service_name::collector, 1, unlimited_slots);
+    add_roles(service_name::collector, 1, stage.plan.is_farm ? 1 : unlimited_slots);
     add_roles(service_name::events, stage.plan.has(Work::events) ? 2 + random_.below(3) : 0,
               unlimited_slots);
     if (stage.plan.is_farm) {
@@ -185,9 +185,8 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
     if (call.is_job && entry.runs > 0 && call.ran_at == role.host && !incidents.empty() &&
         !stage_.timeline.is_starting(call.sent) && std::ranges::all_of(incidents, is_own_defect) &&
         std::ranges::any_of(call.instances, is_elsewhere)) {
-        stage_.judge.fail_unless(
-            Exemption::rerun_in_place,
-            call.what + " runs again at " + stage_.name(role.host) + ", where it was lost");
+        stage_.judge.fail(call.what + " runs again at " + stage_.name(role.host) +
+                          ", where it was lost");
     }
     if (incidents.size() == 1 && incidents[0]->fault == Fault::revocation &&
         incidents[0]->host == role.host && call.sent > incidents[0]->begin + seconds(5)) {
@@ -198,7 +197,7 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
 base::Duration CallLoad::on_job(Role& role, const Program::Job& job) {
     if (job.is_answer) {
         ledger_.on_outcome(job.number, job.error, job.is_duplicate);
-        return {};
+        return milliseconds(stage_.plan.is_farm && job.number % 16 == 0 ? 2'500 : 0);
     }
     JobLedger::Entry* entry = ledger_.find(job.number);
     if (entry == nullptr) {

@@ -116,7 +116,7 @@ std::vector<Instance> MessageLoad::instances_for(const Ledger::Entry& entry) con
         const std::string& machine = stage_.name(host);
         if (std::ranges::count(services_[host]->names(), to.service) > 0 &&
             (to.machine.empty() || to.everywhere() || to.machine == machine) &&
-            !stage_.world.host(host).is_gone &&
+
             stage_.plan.access.promises(to.service, stage_.name(entry.from), machine)) {
             instances.push_back({.host = host});
         }
@@ -135,10 +135,15 @@ void MessageLoad::review() {
     for (const Sent& one : std::exchange(sent_, {})) {
         const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
         const std::string_view name = envelope::split_address(entry.destination).service;
+        std::vector<Instance> instances = instances_for(entry);
+        const bool had_gone_instance = std::erase_if(instances, [this](const Instance& at) {
+                                           return stage_.world.host(at.host).is_gone;
+                                       }) > 0;
         stage_.review_envelope(
             Work::messages, one.number, stage_.plan.answers,
             {.what = {},
-             .instances = instances_for(entry),
+             .instances = std::move(instances),
+             .had_gone_instance = had_gone_instance,
              .has_open_breaker = with_breaker_.contains(name) &&
                                  breaker_reasons_[std::string(name)].explains(entry),
              .is_in_heavy_load = one.is_in_heavy_load,

@@ -139,6 +139,10 @@ void Servers::Program::on_opened() {
     ++of.connections_;
     if (call) {
         call->ended = of.world_.now();
+        for (const Instance& one : call->instances) {
+            call->only_instance =
+                of.stage_.name(one.host) == end->use().machine ? one.host : call->only_instance;
+        }
     }
     end->reset({"ECONNRESET", "the caller has hung up"}, of.world_.now());
 }
@@ -156,7 +160,7 @@ std::size_t Servers::unfinished() const {
 }
 
 // Retries have a budget, so one ill server can refuse a caller. Other errors need all servers.
-bool Servers::is_explained_by_illness(const Failure& call) const {
+bool Servers::is_explained_by_illness(const Failure& call, bool has_retried) const {
     const auto was_ill = [&call](const Server& server) {
         return std::ranges::any_of(server.illnesses, [&call](const auto& one) {
             return one.first <= call.ended && call.sent <= one.second + convalescence_max;
@@ -169,9 +173,10 @@ bool Servers::is_explained_by_illness(const Failure& call) const {
                           call.sent - convalescence_max <= one->end;
                });
     };
-    return call.error.code == "no-instance" && call.began != base::never
-               ? std::ranges::all_of(all_, was_away) || std::ranges::any_of(all_, was_ill)
-               : !call.error.code.empty() && std::ranges::all_of(all_, was_away);
+    const bool was_refused =
+        has_retried || (call.error.code == "no-instance" && call.began != base::never);
+    return !call.error.code.empty() && ((was_refused && std::ranges::any_of(all_, was_ill)) ||
+                                        std::ranges::all_of(all_, was_away));
 }
 
 void Servers::review() {
@@ -182,7 +187,8 @@ void Servers::review() {
         }
         if (call->error.code.empty() && call->ended != base::never) {
             stage_.judge.on_success(*call);
-        } else if (!is_explained_by_illness(*call) || !stage_.judge.grants(Exemption::server_ill)) {
+        } else if (!is_explained_by_illness(*call, program.has_retried) ||
+                   !stage_.judge.grants(Exemption::server_ill)) {
             call->ended = std::min(call->ended, world_.now());
             stage_.judge.on_failure(*call);
         }

@@ -56,6 +56,7 @@ private:
         void on_end() override {}
         // The router has chosen again: for a retry, or because a route has failed.
         void on_room() override {
+            has_retried = has_retried || end->record.attempts->tried.size() > 1;
             of.check_choice(host, end->use(), end->record.attempts->tried.size() > 1);
         }
         void on_finished() override {}
@@ -65,10 +66,11 @@ private:
         HostId host;
         std::shared_ptr<router::StreamEnd> end;
         std::optional<Failure> call;  // until it is reviewed
+        bool has_retried = false;
     };
 
     services::ProbeOutcome check_server(HostId host, const std::string& address) const;
-    bool is_explained_by_illness(const Failure& call) const;
+    bool is_explained_by_illness(const Failure& call, bool has_retried) const;
     void renew(std::size_t server);
     void connect(HostId host);
     void serve(HostId host, router::StreamEnd& end);

@@ -105,7 +105,7 @@ void StreamLoad::act(HostId host) {
     }
     for (std::size_t number = reviewed_; number < pairs_.size(); ++number) {
         if (pairs_[number].ended == base::never && programs_.is_over(number)) {
-            pairs_[number].ended = now;
+            stage_.stream_ended_at = pairs_[number].ended = now;
         }
     }
 }

@@ -64,6 +64,10 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
     failure.caller = failure.receiver = entry.from;
     failure.needs_every_instance = entry.everywhere;
     failure.began = entry.delivered > 0 ? entry.at : base::never;
+    if (!entry.everywhere && entry.delivered == 1 && entry.unmarked == 1 &&
+        entry.served_at.size() == 1) {
+        failure.only_instance = *entry.served_at.begin();
+    }
     if (has_succeeded) {
         return judge.on_success(std::move(failure));
     }
@@ -82,7 +86,7 @@ bool Stage::has_backlog(base::Instant since) const {
                        router->streams().queues().bytes(link->stream_terminal) >
                    bytes_per_second;
     };
-    return world.now() - since < std::chrono::minutes(10) &&
+    return world.now() - std::max(since, stream_ended_at) < std::chrono::minutes(10) &&
            std::ranges::any_of(plan.topology.links, [&](const Link& link) {
                return link.bandwidth > 0 && (is_backed_up(link.a, link.b, link.bandwidth) ||
                                              is_backed_up(link.b, link.a, link.bandwidth));

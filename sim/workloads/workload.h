@@ -31,11 +31,12 @@ struct Stage {
     void pass(base::Duration time) const { world.run_until(world.now() + time); }
     bool is_good() const { return judge.violation().empty() && checker.violation().empty(); }
     // Returns true while a thin link works off a long queue. No wait for an outcome ends meanwhile,
-    // unless it began at `since`, too long ago.
+    // unless both `since` and the end of the last stream are too long ago.
     bool has_backlog(base::Instant since) const;
     // The service attaches within a moment.
     Service& add_service(HostId host, std::vector<std::string> names, bool answers);
     base::Instant pool_changed_at{};  // when a pool last got another policy
+    base::Instant stream_ended_at{};
 
     // Starts the router, unless it runs or its machine is gone.
     void start(HostId host);

@@ -1,5 +1,6 @@
 #include "sim/world/service.h"
 
+#include <cstring>
 #include <utility>
 
 #include "envelope/cursor.h"
@@ -24,8 +25,9 @@ std::uint64_t read_number(base::ByteView msgpack) {
 std::string padding_of(std::uint64_t number, std::size_t bytes) {
     base::Random random(number);
     std::string padding(bytes, ' ');
-    for (char& letter : padding) {
-        letter = static_cast<char>('a' + random.next() % 26);
+    for (std::size_t at = 0; at + sizeof(std::uint64_t) <= bytes; at += sizeof(std::uint64_t)) {
+        const std::uint64_t letters = (random.next() & 0x0f0f0f0f0f0f0f0fU) + 0x6161616161616161U;
+        std::memcpy(&padding[at], &letters, sizeof(letters));
     }
     return padding;
 }

@@ -7,6 +7,8 @@
 #include "sim/world/program.h"
 #include "tests/sim/sites.h"
 
+extern const char source_root[];
+
 namespace jetway::sim {
 namespace availability_test {
 
@@ -77,7 +79,7 @@ struct Pair {
 };
 
 std::vector<std::vector<std::string>> documented_rows() {
-    std::ifstream page(JETWAY_SOURCE_DIR "/docs/reliability.md");
+    std::ifstream page(std::string(source_root) + "/docs/reliability.md");
     std::vector<std::vector<std::string>> rows;
     bool is_inside = false;
     for (std::string line; std::getline(page, line);) {

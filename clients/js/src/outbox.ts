@@ -51,6 +51,11 @@ export class Outbox<T extends Outgoing> {
     return this.#held.has(destination);
   }
 
+  /** How many items wait for each held destination. */
+  unsent(): { name: string; count: number }[] {
+    return [...this.#held].filter(([, items]) => items.size > 0).map(([name, items]) => ({ name, count: items.size }));
+  }
+
   add(item: T): void {
     (this.#held.get(item.destination) ?? this.#ready).add(item);
     this.bytes += item.size;

@@ -42,9 +42,11 @@ export function byService(jobs: readonly JobRecord[], now: number): { name: stri
 export class Progress {
   readonly #inbox: Inbox;
   readonly #unwritten: Iterable<Message>;
+  readonly #unsent: () => readonly object[];
   #finished = 0;
 
-  constructor(inbox: Inbox, unwritten: Iterable<Message>) {
+  constructor(inbox: Inbox, unwritten: Iterable<Message>, unsent: () => readonly object[] = () => []) {
+    this.#unsent = unsent;
     this.#inbox = inbox;
     this.#unwritten = unwritten;
   }
@@ -88,6 +90,7 @@ export class Progress {
   #summary(jobs: readonly JobRecord[], now: number, asked: boolean): object {
     // A job is in progress again if its answer has to be sent again. The router must not see the count fall.
     this.#finished = Math.max(this.#finished, this.#inbox.arrivals - jobs.length);
-    return { services: byService(jobs, now), finished: this.#finished, asked };
+    const unsent = this.#unsent();
+    return { services: byService(jobs, now), finished: this.#finished, asked, ...(unsent.length > 0 && { unsent }) };
   }
 }

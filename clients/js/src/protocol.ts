@@ -122,7 +122,7 @@ export class Protocol {
   readonly #firstNumber: number;
   #lastNumber: number;
   #inbox = new Inbox();
-  readonly #progress = new Progress(this.#inbox, this.#messages);
+  readonly #progress = new Progress(this.#inbox, this.#messages, () => this.#outbox.unsent());
 
   constructor(host: Host, settings: Settings) {
     this.#host = host;

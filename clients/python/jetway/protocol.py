@@ -833,6 +833,8 @@ class Core:
         progress = self._progress(now)
         self._finished = max(self._finished, self._handled - progress.unwritten_answers)
         work = {"services": progress.services(), "finished": self._finished, "asked": asked}
+        unsent = [{"name": name, "count": len(calls)} for name, calls in self._held.items() if calls and name != "*"]
+        work.update({"unsent": unsent} if unsent else {})
         self._control.append(frame(WORK, self._pack({**work, "jobs": progress.jobs()} if lists_jobs else work)))
 
     # Names.

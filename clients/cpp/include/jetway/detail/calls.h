@@ -200,6 +200,19 @@ public:
         }
     }
 
+    // Counts the program's own calls that wait for a held destination.
+    std::map<std::string, std::uint64_t> unsent() const {
+        std::map<std::string, std::uint64_t> counts;
+        for (auto one = calls_.begin(); !held_.empty() && one != calls_.end(); ++one) {
+            const Entry& entry = one->second;
+            if (entry.call.kind != Call::Kind::answer && entry.step == Step::waiting &&
+                held_.count(entry.call.destination) != 0) {
+                ++counts[entry.call.destination];
+            }
+        }
+        return counts;
+    }
+
     // Ends everything that isn't done, because the program closes the client.
     void end() {
         for (const std::uint64_t id : ids()) {

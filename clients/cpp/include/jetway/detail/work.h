@@ -61,6 +61,13 @@ inline Value::Map describe_work(const Inbox& inbox, const Calls& calls, bool has
     if (has_jobs) {
         work.emplace_back("jobs", std::move(jobs));
     }
+    Value::Array unsent;
+    for (const auto& [destination, count] : calls.unsent()) {
+        unsent.emplace_back(Value::Map{{"name", destination}, {"count", count}});
+    }
+    if (!unsent.empty()) {
+        work.emplace_back("unsent", std::move(unsent));
+    }
     return work;
 }
 

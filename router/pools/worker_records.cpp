@@ -1,0 +1,86 @@
+#include "router/pools/worker_records.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace jetway::router {
+
+namespace {
+
+constexpr std::uint64_t failures_in_row_min = 5;
+constexpr double chance_max = 1e-5;
+constexpr base::Duration first_trial_delay = std::chrono::seconds(1);
+constexpr std::uint32_t trial_doublings_max = 9;
+constexpr base::Duration successor_timeout = std::chrono::minutes(10);
+constexpr std::size_t crashed_max = 1'024;
+
+bool is_beyond_chance(const WorkerRecords::Record& record) {
+    const auto earlier = static_cast<double>(record.failed - record.failures_in_row);
+    const double rate = earlier / (earlier + static_cast<double>(record.finished) + 1);
+    return record.failures_in_row >= failures_in_row_min &&
+           std::pow(rate, static_cast<double>(record.failures_in_row)) < chance_max;
+}
+
+}  // namespace
+
+const WorkerRecords::Record& WorkerRecords::of(const Worker& worker) const {
+    static const Record none;
+    const auto found = records_.find(worker);
+    return found != records_.end() ? found->second : none;
+}
+
+void WorkerRecords::on_attached(const Worker& worker, base::Instant now) {
+    const auto crashed = crashed_.extract(worker.second);
+    if (crashed && now - crashed.mapped().second < successor_timeout) {
+        records_[worker] = crashed.mapped().first;
+        if (of(worker).is_failing) {
+            changes_[worker] = true;
+        }
+    }
+}
+
+void WorkerRecords::on_start(const Worker& worker, bool is_trial, base::Instant now) {
+    Record& record = records_[worker];
+    record.trials = is_trial ? record.trials + 1 : 0;
+    record.trial_at =
+        now + first_trial_delay * (1U << std::min(record.trials, trial_doublings_max));
+}
+
+void WorkerRecords::on_success(const Worker& worker, base::Instant now) {
+    Record& record = records_[worker];
+    if (record.is_failing) {
+        changes_[worker] = false;
+    }
+    record = {.finished = record.finished + 1, .failed = record.failed, .success_at = now};
+}
+
+void WorkerRecords::on_failure(const Worker& worker, bool hangs, base::Instant now) {
+    Record& record = records_[worker];
+    ++record.failed;
+    ++record.failures_in_row;
+    record.first_failure_at = std::min(record.first_failure_at, now);
+    record.has_failed_trial = record.trials > 0;
+    if (!record.is_failing && (hangs || is_beyond_chance(record))) {
+        changes_[worker] = record.is_failing = true;
+    }
+}
+
+void WorkerRecords::on_ended(terminal::TerminalId client, const PoolJobs& running,
+                             base::Instant now) {
+    for (auto one = records_.lower_bound({client, {}});
+         one != records_.end() && one->first.first == client; one = records_.erase(one)) {
+        const auto& [worker, record] = *one;
+        if (running.running(client, worker.second) > 0) {
+            on_failure(worker, false, now);
+            if (crashed_.size() >= crashed_max) {
+                crashed_.erase(crashed_.begin());
+            }
+            crashed_[worker.second] = {record, now};
+        }
+        if (record.is_failing) {
+            changes_[worker] = false;
+        }
+    }
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,51 @@
+// WorkerRecords: how the jobs of this machine's workers have ended. A worker is *failing* when it has
+// failed more jobs in a row than its own history makes likely, or when a handler hangs. The catalog
+// says so. While the pool has a worker that isn't failing, a failing one gets only trial jobs, with
+// growing pauses. One success ends that.
+//
+// Bad inputs fail everywhere. So they soon make all workers failing, and then none is held back.
+#pragma once
+
+#include <map>
+#include <string>
+#include <utility>
+
+#include "router/jobs/pool_jobs.h"
+
+namespace jetway::router {
+
+class WorkerRecords {
+public:
+    using Worker = std::pair<terminal::TerminalId, std::string>;  // with its service
+    struct Record {
+        std::uint64_t finished = 0;  // without a failure
+        std::uint64_t failed = 0;
+        std::uint64_t failures_in_row = 0;
+        std::uint32_t trials = 0;
+        bool is_failing = false;
+        bool has_failed_trial = false;
+        base::Instant first_failure_at = base::never;  // in that row
+        base::Instant success_at = base::never;
+        base::Instant trial_at{};  // of the next one
+    };
+
+    // A worker takes over the failures of one that has crashed before it.
+    void on_attached(const Worker& worker, base::Instant now);
+    void on_start(const Worker& worker, bool is_trial, base::Instant now);
+    void on_success(const Worker& worker, base::Instant now);
+    void on_failure(const Worker& worker, bool hangs, base::Instant now);
+    // `running` still has the client's jobs.
+    void on_ended(terminal::TerminalId client, const PoolJobs& running, base::Instant now);
+
+    const Record& of(const Worker& worker) const;
+    bool has_changes() const { return !changes_.empty(); }
+    // Returns for some workers whether they are failing now.
+    std::map<Worker, bool> take_changes() { return std::exchange(changes_, {}); }
+
+private:
+    std::map<Worker, Record> records_;
+    std::map<std::string, std::pair<Record, base::Instant>> crashed_;  // by service
+    std::map<Worker, bool> changes_;
+};
+
+}  // namespace jetway::router
