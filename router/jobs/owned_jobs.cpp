@@ -51,6 +51,12 @@ void relax_options(OwnedJob& job, const JobPeers& peers) {
                           : std::max(job.run_timeout, policy.run_timeout);
 }
 
+// Keeps the job's slot until a query about it has arrived, which can take long in a busy tunnel. This
+// note names no job, so it can take the open path, as the grant did.
+void announce(const SentAttempt& attempt, JobPeers& peers, base::Instant now) {
+    peers.post({attempt.machine}, {JobNote::Verb::query, 0, 0, attempt.request.service}, now);
+}
+
 bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, const RouteTable& table,
                 base::Instant now) {
     const MachineEntry* machine = table.machine(attempt.machine);
@@ -127,7 +133,7 @@ void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machi
         peers_.begin_transfer(job, machine, bytes_.of(attempt.request.service),
                               static_cast<std::uint32_t>(owned.unreached.size()), now);
     if (body_size_of(owned) >= announced_bytes_min) {  // a later query could wait behind it
-        post(attempt, JobNote::Verb::query, now);
+        announce(attempt, peers_, now);
         peers_.flush(now);
     }
 }
@@ -424,6 +430,10 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
         }
         OwnedJob& job = jobs_.at(attempt.ticket.job);
         relax_options(job, peers_);
+        if (is_beat && attempt.heard_at == job.sent_at &&
+            now - job.sent_at >= JobPeers::beat_interval / 2) {
+            announce(attempt, peers_, now);
+        }
         if (is_overdue(attempt, job, peers_.table(), now)) {
             overdue_at_.insert(attempt.machine);
         }

@@ -6,23 +6,39 @@ namespace jetway::router {
 
 namespace {
 
+std::string_view machine_of(std::string_view worker) {
+    return worker.substr(worker.find('@') + 1);
+}
+
 // The lowest rank is the best.
 std::pair<bool, std::ptrdiff_t> rank_of(const OwnedJob& job, const MachineEntry& machine,
                                         const PoolWorkers& workers) {
     const auto is_there = [&machine](std::string_view worker) {
-        return worker.substr(worker.find('@') + 1) == machine.name;
+        return machine_of(worker) == machine.name;
     };
     return {!workers.has_good_worker(machine), std::ranges::count_if(job.lost_workers, is_there) +
                                                    std::ranges::count_if(job.unreached, is_there)};
 }
 
-bool has_job_that_runs_apart(const OwnedJobs& owned, const std::string& machine,
-                             const std::string& service) {
-    return std::ranges::any_of(owned.attempts(), [&](const auto& one) {
-        const SentAttempt& attempt = one.second;
-        return attempt.ticket.number > 1 && !attempt.is_presumed_lost && !attempt.has_finished &&
-               attempt.machine == machine && attempt.request.service == service &&
-               owned.jobs().at(attempt.ticket.job).runs_apart;
+// Returns the workers that the reruns at this machine have lost before.
+std::set<std::string> losses_of_reruns(const OwnedJobs& owned, const std::string& machine) {
+    std::set<std::string> workers;
+    for (const auto& [id, attempt] : owned.attempts()) {
+        if (attempt.ticket.number > 1 && !attempt.is_presumed_lost && !attempt.has_finished &&
+            attempt.machine == machine) {
+            const OwnedJob& job = owned.jobs().at(attempt.ticket.job);
+            workers.insert(job.lost_workers.begin(), job.lost_workers.end());
+        }
+    }
+    return workers;
+}
+
+// If a job was lost before its worker was known, only its machine is.
+bool was_lost_with(const OwnedJob& job, const std::set<std::string>& workers) {
+    return std::ranges::any_of(job.lost_workers, [&workers](const std::string& own) {
+        return std::ranges::any_of(workers, [&own](const std::string& other) {
+            return own == other || machine_of(own) == other || own == machine_of(other);
+        });
     });
 }
 
@@ -31,21 +47,21 @@ bool has_job_that_runs_apart(const OwnedJobs& owned, const std::string& machine,
 std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEntry& machine,
                                       const PoolWorkers& workers, const OwnedJobs& owned,
                                       const std::function<bool(const std::string&)>& is_closed) {
-    std::optional<bool> is_taken;
+    std::optional<std::set<std::string>> losses;
     for (std::size_t i = 0; i < queue.size(); ++i) {
         const auto known = owned.jobs().find(queue.entries()[i].transit.job);
         if (known == owned.jobs().end()) {
             return i;
         }
         const OwnedJob& job = known->second;
-        if (job.runs_apart && !is_taken) {
-            is_taken = has_job_that_runs_apart(owned, machine.name, job.request.service);
+        if (!losses) {
+            losses = losses_of_reruns(owned, machine.name);
         }
         const auto is_better = [&,
                                 rank = rank_of(job, machine, workers)](const MachineEntry* other) {
             return rank_of(job, *other, workers) < rank && !is_closed(other->name);
         };
-        if (!(job.runs_apart && is_taken.value_or(false)) &&
+        if (!(job.runs_apart && was_lost_with(job, *losses)) &&
             std::ranges::none_of(workers.machines(), is_better)) {
             return i;
         }

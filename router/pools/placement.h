@@ -1,7 +1,7 @@
 // Chooses the waiting job that gets a slot. That is the first one, unless it has been lost before:
 //
 // - A job goes to a machine where it was lost least often, and to a failing worker only if all are.
-// - Jobs that were lost with a worker run on separate machines or one after the other, so that a fatal
+// - Jobs that were lost together run on separate machines or one after the other, so that a fatal
 //   input takes no job along twice.
 #pragma once
 

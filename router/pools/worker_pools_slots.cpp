@@ -112,19 +112,27 @@ bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key, JobId
 
 // A slot stays reserved as long as the job's owner asks about that job.
 void WorkerPools::renew_grant(const JobKeeper::Announced& job, base::Instant now) {
+    const base::Instant expires = now + std::max(grant_lifetime, options_.terminal.dead_after);
+    const auto may_be_its_own = [&](const Grant& one) {
+        return one.machine == job.machine && one.attempt == 0 &&
+               (job.service.empty() || service_of({one.name}) == job.service);
+    };
+    if (job.attempt == 0) {
+        for (Grant& grant : grants_) {
+            grant.expires = may_be_its_own(grant) ? expires : grant.expires;
+        }
+        return;
+    }
     auto grant = std::ranges::find_if(grants_, [&](const Grant& one) {
         return one.machine == job.machine && one.attempt == job.attempt;
     });
     if (grant == grants_.end() && job.is_coming &&
         !keeper_.attempts().all().contains(job.attempt)) {
-        grant = std::ranges::find_if(grants_, [&](const Grant& one) {
-            return one.machine == job.machine && one.attempt == 0 &&
-                   (job.service.empty() || service_of({one.name}) == job.service);
-        });
+        grant = std::ranges::find_if(grants_, may_be_its_own);
     }
     if (grant != grants_.end() && job.is_coming) {
         grant->attempt = job.attempt;
-        grant->expires = now + std::max(grant_lifetime, options_.terminal.dead_after);
+        grant->expires = expires;
     } else if (grant != grants_.end()) {
         grants_.erase(grant);
     }

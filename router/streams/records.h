@@ -41,6 +41,7 @@ struct Peer {
     // gone, so this alone proves nothing: see Streams::give_up_at().
     base::Instant silent_since = base::never;
     bool no_way = false;  // the carrier knew no way for the last message
+    base::Instant sound_since{};
     bool has_sound_route = false;  // at the last deadline of one of its streams
 
     // Measures a round trip: it ends when all bytes before `place` have arrived.

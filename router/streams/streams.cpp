@@ -337,6 +337,7 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now, bool o
     peer->second.no_way = false;  // the new way may be full for a while, as when a tunnel opens
     peer->second.budget = {};
     peer->second.measure = {};
+    peer->second.sound_since = now;
     for (const StreamId id : peer->second.streams) {
         Stream& stream = *find(id);
         if (!old_way_delivers || stream.end.state() != End::State::opening) {

@@ -16,6 +16,7 @@ constexpr std::size_t most_news = 256;
 
 constexpr int congested_timeout_factor = 4;
 constexpr int nested_timeout_factor = 16;
+constexpr std::size_t backoff_streams_min = 4;
 
 }  // namespace
 
@@ -47,6 +48,7 @@ void Streams::on_deadline(Stream& stream) {
     Peer& peer = *stream.peer;
     const bool expects = stream.end.expects();
     peer.has_sound_route = carrier_->has_sound_route(peer.machine);
+    peer.sound_since = peer.has_sound_route && !peer.no_way ? peer.sound_since : now_;
     if (stream.pending_reset) {
         check_progress(stream);
     }
@@ -80,13 +82,14 @@ base::Duration Streams::timeout_for(const Stream& stream) const {
 base::Instant Streams::ask_at(const Stream& stream) const {
     const Peer& peer = *stream.peer;
     const base::Instant usual = stream.end.ask_at(peer.budget.round_trip());
-    if (!stream.end.expects() || !peer.has_sound_route || peer.no_way ||
-        options_.is_patience_fixed) {
+    if (streams_.size() < backoff_streams_min || !stream.end.expects() || !peer.has_sound_route ||
+        peer.no_way || options_.is_patience_fixed) {
         return usual;
     }
     const base::Instant tried = stream.end.tried_at();
-    const base::Duration waited = tried - std::min(tried, stream.unanswered_since);
-    return std::max(usual, tried + std::min(timeout_for(stream) / 4,
+    const base::Duration waited =
+        tried - std::min(tried, std::max(stream.unanswered_since, peer.sound_since));
+    return std::max(usual, tried + std::min(std::min(options_.patience, timeout_for(stream) / 4),
                                             std::max(waited, peer.budget.round_trip())));
 }
 

@@ -42,14 +42,15 @@ bool has_overflowed_between(const World& world, HostId from, HostId to) {
 }
 
 // From the first beginning to the last end.
-base::Duration span_of(const std::vector<const Incident*>& incidents) {
+base::Duration span_of(const std::vector<const Incident*>& incidents,
+                       base::Instant until = base::never) {
     base::Instant first = base::never;
     base::Instant last{};
     for (const Incident* incident : incidents) {
         first = std::min(first, incident->begin);
         last = std::max(last, incident->end);
     }
-    return incidents.empty() ? base::Duration{} : last - first;
+    return incidents.empty() ? base::Duration{} : std::min(last, until) - first;
 }
 
 bool has_effect(const std::vector<const Incident*>& incidents, Effect effect) {
@@ -266,7 +267,8 @@ Judge::Incidents Judge::incidents_touching(const Failure& failure,
             return true;
         }
         if (one->effect == Effect::false_routes) {
-            return paths.is_disturbed || one->fault == Fault::forger || is_recent(one);
+            return paths.is_disturbed || ((one->fault == Fault::forger || is_recent(one)) &&
+                                          (!one->host || is_on_path(*one->host)));
         }
         if (!paths.is_disturbed || one->effect == Effect::service_fails ||
             (paths.since - recovery_time_max > one->end && one->fault != Fault::gone)) {
@@ -295,7 +297,8 @@ std::optional<Exemption> Judge::exemption_for(Failure failure) const {
         return Exemption::corrupted_bytes;
     }
     if (timeline_.is_starting(failure.sent) && !lacks_one_outcome &&
-        (paths.is_disturbed || failure.sent < began_at_ + 2 * reattach_time_max)) {
+        (paths.is_disturbed ||
+         (!failure.only_instance && failure.sent < began_at_ + 2 * reattach_time_max))) {
         return Exemption::mesh_starts;
     }
     if (has_effect(incidents, Effect::false_routes)) {
@@ -326,7 +329,7 @@ std::optional<Exemption> Judge::exemption_for(Failure failure) const {
         !failure.error.code.empty() && has_dead_route(failure, timeline_)) {
         return Exemption::outage;
     }
-    const Incidents outages = outages_among(incidents);
+    const Incidents outages = outages_among(incidents, failure.ended);
     if (!outages.empty()) {
         return by_outages(failure, outages);
     }
@@ -424,7 +427,7 @@ std::optional<Exemption> Judge::by_other_incidents(const Failure& failure,
 }
 
 // Stalls and graceful restarts of relays count, too, if they can outlast a timeout.
-Judge::Incidents Judge::outages_among(const Incidents& incidents) const {
+Judge::Incidents Judge::outages_among(const Incidents& incidents, base::Instant until) const {
     Incidents delays;
     Incidents outages;
     for (const Incident* one : incidents) {
@@ -443,10 +446,11 @@ Judge::Incidents Judge::outages_among(const Incidents& incidents) const {
             outages.push_back(one);
         }
     }
-    const bool is_late = has_effect(delays, Effect::stall) &&
-                         (span_of(delays) > (plan_.has_documented_times() ? documented_stall_max
-                                                                          : harmless_stall_max) ||
-                          has_effect(delays, Effect::handover));
+    const bool is_late =
+        has_effect(delays, Effect::stall) &&
+        (span_of(delays, until) >
+             (plan_.has_documented_times() ? documented_stall_max : harmless_stall_max) ||
+         has_effect(delays, Effect::handover));
     if (!outages.empty() || is_late || plan_.has_short_timeouts) {
         outages.insert(outages.end(), delays.begin(), delays.end());
     }

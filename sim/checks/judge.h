@@ -86,7 +86,7 @@ private:
                                          const Incidents& incidents) const;
     PathLog::Summary paths_of(const Failure& failure) const;
     Incidents incidents_touching(const Failure& failure, const PathLog::Summary& paths) const;
-    Incidents outages_among(const Incidents& incidents) const;
+    Incidents outages_among(const Incidents& incidents, base::Instant until = base::never) const;
     std::optional<Exemption> by_outages(const Failure& failure, const Incidents& outages) const;
     std::optional<Exemption> by_other_incidents(const Failure& failure,
                                                 const Incidents& incidents) const;

@@ -86,8 +86,8 @@ void WasteWatch::note(bool is_wrong, const std::string& what) {
 
 void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t waiting) {
     World& world = stage_.world;
-    moved_at_ =
-        std::exchange(seen_bytes_, arrived_bytes()) != arrived_bytes() ? world.now() : moved_at_;
+    const std::uint64_t moved = arrived_bytes() + world.host(0).bulk_bytes_in;
+    moved_at_ = std::exchange(seen_bytes_, moved) != moved ? world.now() : moved_at_;
     const bool has_jobs = waiting > 0 || std::ranges::any_of(workers, [](const auto& one) {
                               return one.second.jobs > 0;
                           });
@@ -119,7 +119,7 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
 
 bool WasteWatch::has_progress() const {
     return stage_.world.now() - moved_at_ <= 2 * interval &&
-           seen_bytes_ < crossings_max * expected_bytes_;
+           arrived_bytes() < crossings_max * expected_bytes_;
 }
 
 void WasteWatch::review() {
@@ -132,7 +132,7 @@ void WasteWatch::review() {
                           " bytes for jobs and answers of " + std::to_string(expected_bytes_));
     }
     earlier_bytes_ += bytes;
-    expected_bytes_ = seen_bytes_ = 0;
+    expected_bytes_ = 0;
     reviewed_at_ = stage_.world.now();
 }
 

@@ -40,10 +40,10 @@ private:
     std::map<std::string, base::Instant> wrong_since_;
     base::Instant reviewed_at_{};
     base::Instant moved_at_{};
+    std::uint64_t seen_bytes_ = 0;
     // These count from the last review.
     std::uint64_t earlier_bytes_ = 0;
     std::uint64_t expected_bytes_ = 0;
-    std::uint64_t seen_bytes_ = 0;
 };
 
 }  // namespace jetway::sim

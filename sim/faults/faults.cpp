@@ -396,11 +396,12 @@ void Faults::twin(base::Instant until) {
         stage_.checker.expect_nothing_of(world_.host(id).name);
     }
     world_.start(id, id % 2 == 0 ? ++stage_.incarnation : 1);  // with a late clock, it gets in
-    note_until({.fault = Fault::twin, .effect = Effect::false_routes}, until, [this, id] {
-        if (world_.host(id).router) {
-            world_.crash(id, false);
-        }
-    });
+    note_until({.fault = Fault::twin, .effect = Effect::false_routes, .host = original}, until,
+               [this, id] {
+                   if (world_.host(id).router) {
+                       world_.crash(id, false);
+                   }
+               });
 }
 
 void Faults::liar(Fault fault, base::Instant until) {

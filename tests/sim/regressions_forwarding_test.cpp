@@ -159,6 +159,62 @@ TEST_SUITE("sim.regressions.forwarding") {
         mesh.pass(seconds(5));
         CHECK(mesh.sent(request).answered == 1);
     }
+
+    TEST_CASE("a relay that stops resumes a link whose connection breaks") {
+        for (const bool relay_dials : {false, true}) {
+            Topology topology =
+                Scenario::linked(3, {{1, 0}, {relay_dials ? 0 : 2, relay_dials ? 2 : 0}});
+            topology.links[1].latency = milliseconds(200);
+            Scenario mesh(std::move(topology));
+            Service& caller = mesh.service(1);
+            mesh.service(2, {"far"});
+            mesh.pass(seconds(10));
+            mesh.world.stall(1, true, true);
+            const std::uint64_t request = caller.send_to(mesh.world, "far");
+            mesh.pass(milliseconds(10));
+            mesh.world.shut_down(0, seconds(4));
+            mesh.pass(seconds(1));
+            mesh.world.reset(1, false);
+            mesh.world.mend(1);
+            mesh.pass(seconds(5));
+            CHECK(mesh.sent(request).delivered == 1);
+            CHECK(mesh.sent(request).refused == 0);
+        }
+    }
+
+    TEST_CASE("an envelope that turns back in a long ring has enough hops") {
+        base::Random random(1);
+        Scenario mesh(*make_topology("ring", 28, random));
+        Service& caller = mesh.service(0);
+        mesh.service(13, {"far"});
+        mesh.pass(seconds(10));
+        mesh.world.stall(mesh.world.topology().link_between(12, 13), true, true);
+        for (int i = 0; i < 200; ++i) {
+            caller.send_to(mesh.world, "far");
+            mesh.pass(milliseconds(10));
+        }
+        mesh.pass(seconds(5));
+        CHECK(std::ranges::count_if(mesh.ledger.entries(), [](const auto& one) {
+                  return one.second.answered > 0;
+              }) == 200);
+    }
+
+    TEST_CASE("a link resumes with more unacknowledged bytes than its queue holds") {
+        router::Options options;
+        options.terminal.queue = 8'000;
+        Scenario mesh(Scenario::linked(2, {{0, 1}}), options);
+        Service& caller = mesh.service(0);
+        mesh.service(1, {"sink"});
+        mesh.pass(seconds(5));
+        const gossip::LinkId link = mesh.way(0, "m1").next;
+        mesh.world.rebind(0);
+        for (int i = 0; i < 100; ++i) {
+            caller.send_to(mesh.world, "sink", 500);
+            mesh.pass(milliseconds(1));
+        }
+        mesh.pass(seconds(10));
+        CHECK(mesh.way(0, "m1").next == link);
+    }
 }
 
 }  // namespace jetway::sim

@@ -247,11 +247,11 @@ TEST_SUITE("router.jobs") {
     }
 
     TEST_CASE("jobs that are kept for a rerun hold the sender, although slots are free") {
-        Star mesh("pool reruns=1");
+        Star mesh("pool reruns=1 job_memory=1MB");
         mesh.service("e", {"collect"});
         Peer& worker = pool_worker(mesh, "c", 1'000);
         for (std::size_t sent = 0; mesh.caller->take(Kind::hold).empty(); ++sent) {
-            REQUIRE(sent * 8'000 < 10 * queue_bytes);
+            REQUIRE(sent * 8'000 < 1'000'000 + 2 * queue_bytes);
             mesh.hairpin(std::string(8'000, 'x'));
         }
         mesh.answer(worker, worker.envelopes().at(0));
