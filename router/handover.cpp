@@ -61,7 +61,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJob, request, attempt, reru
                                                 receiver, loss_timeout, is_cancelled, has_timed_out,
                                                 body, flags, hops, arrived, sent_at, wait_left,
                                                 runs_apart, run_timeout)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SentAttempt, ticket, request, machine, worker)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SentAttempt, ticket, request, machine, worker,
+                                                running_since)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJobs::Stored, jobs, attempts)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobAttempt, ticket, request, state, text, has_alias,
                                                 is_disowned)

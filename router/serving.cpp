@@ -170,8 +170,14 @@ void Router::probe_services() {
 // --- Drains
 
 services::WorkInProgress Router::work_in_progress() const {
-    return survey_work(connections_, services_.attachments(), calls_.pools().running().jobs(),
-                       stream_ends_.uses(), now_);
+    services::WorkInProgress work =
+        survey_work(connections_, services_.attachments(), calls_.pools().running().jobs(),
+                    stream_ends_.uses(), now_);
+    for (const std::string& service : calls_.pools().reserved_slots()) {
+        ++work[service].jobs;
+        work[service].oldest_job = std::min(work[service].oldest_job, now_);
+    }
+    return work;
 }
 
 void Router::check_drains() {

@@ -148,16 +148,18 @@ private:
 // may keep answers through an outage.
 class UnfinishedJobs {
 public:
-    bool operator()(const router::Router& router, base::Instant now) {
+    bool operator()(const router::Router& router, bool is_urgent, base::Instant now) {
         since_ = std::min(since_, now);
         const router::JobKeeper& keeper = router.calls().jobs();
         const auto is_awaited = [](const auto& job) {
             return !job.second.is_cancelled && job.second.request.is_hairpin();
         };
         const bool has_jobs =
-            router.calls().pools().waiting() > 0 ||
-            std::ranges::any_of(keeper.owned().jobs(), is_awaited) ||
-            (keeper.answers().has_one_under_way() && now < since_ + answer_timeout);
+            keeper.answers().is_sending_large() ||
+            (!is_urgent &&
+             (router.calls().pools().waiting() > 0 ||
+              std::ranges::any_of(keeper.owned().jobs(), is_awaited) ||
+              (keeper.answers().has_one_under_way() && now < since_ + answer_timeout)));
         if (has_jobs && now >= since_ + notice_delay && !std::exchange(has_said_, true)) {
             complain(
                 "the command has ended, and the agent waits for the outcomes of its jobs. "

@@ -202,10 +202,10 @@ private:
                 WIFEXITED(status) ? WEXITSTATUS(status) : exit_by_signal + WTERMSIG(status);
             if (child == command_) {
                 command_ = 0;
-                is_finishing_ = !end_ && !is_stop_wanted_;
+                is_finishing_ = !end_;
                 end_ = end_.value_or(AgentEnd{code});
                 send(check_, SIGKILL);
-                is_finishing_ ? send(router_, SIGUSR1) : stop_next();
+                is_finishing_ ? send(router_, is_stop_wanted_ ? SIGALRM : SIGUSR1) : stop_next();
             } else if (child == router_ || child == check_) {
                 const bool is_router = child == router_;
                 (is_router ? router_ : check_) = 0;

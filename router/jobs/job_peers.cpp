@@ -53,6 +53,12 @@ bool JobPeers::is_sound(std::string_view machine) const {
     return is_reachable(machine) && table_.machine(machine)->is_sound();
 }
 
+bool JobPeers::protects(std::initializer_list<std::string_view> addresses) const {
+    return std::ranges::any_of(addresses, [this](std::string_view address) {
+        return options_.access.protects(envelope::split_address(address).service);
+    });
+}
+
 bool JobPeers::has_heard_of(std::string_view address) const {
     const auto [service, machine] = envelope::split_address(address);
     if (envelope::reserved_name(service)) {

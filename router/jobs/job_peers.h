@@ -89,6 +89,9 @@ public:
 
     bool is_reachable(std::string_view machine) const;
     bool is_sound(std::string_view machine) const;
+
+    // True if an access rule names the service of one of these addresses.
+    bool protects(std::initializer_list<std::string_view> addresses) const;
     // True if a machine lists the service of this address, or did so lately.
     bool has_heard_of(std::string_view address) const;
     // True if an outage hides all machines that could take an envelope to this address.

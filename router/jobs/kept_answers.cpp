@@ -281,6 +281,11 @@ void KeptAnswers::on_note(const JobPeer& from, const JobNote& note, base::Instan
             answer.send_at = now;
             advance(answer, now);
         }
+    } else if (note.verb == JobNote::Verb::rejected && !answer.is_protected &&
+               peers_.protects({answer.service, transit_of(answer, now).view.destination})) {
+        answer.is_protected = true;  // the rule came while it was on its way
+        on_bounced(note.id, now);
+
     } else if (note.verb != JobNote::Verb::refused) {
         drop(note.id, now);
         on_ended_(note.id, note.text, now);
@@ -326,6 +331,14 @@ bool KeptAnswers::has_one_under_way() const {
     return std::ranges::any_of(answers_, [](const auto& one) {
         const KeptAnswer& answer = one.second;
         return answer.refused_since == base::never && !answer.is_parked && !answer.is_caller_absent;
+    });
+}
+
+bool KeptAnswers::is_sending_large() const {
+    return std::ranges::any_of(answers_, [this](const auto& one) {
+        const KeptAnswer& answer = one.second;
+        return answer.body->size() >= FairQueue::large && answer.refused_since == base::never &&
+               !answer.is_parked && peers_.is_sound(answer.machine);
     });
 }
 

@@ -90,6 +90,9 @@ public:
     void on_caller_absent(JobId answer) { answers_.at(answer).is_caller_absent = true; }
     // True if an answer is on its way, or waits for a route. A drain waits for these answers.
     bool has_one_under_way() const;
+
+    // True while a large answer travels on a sound route.
+    bool is_sending_large() const;
     bool empty() const { return answers_.empty(); }
     std::size_t uncounted() const { return uncounted_; }
     const std::map<JobId, KeptAnswer>& all() const { return answers_; }

@@ -222,7 +222,11 @@ void OwnedJobs::on_report(SentAttempt& attempt, OwnedJob& job, const JobNote& no
     }
     if (note.verb == absent) {
         const MachineEntry* machine = peers_.table().machine(attempt.machine);
-        if (attempt.transfer.on_absent(now) ||
+        const JobRequest& request = job.request;
+        const bool lacks_protection =
+            !request.is_protected &&
+            peers_.protects({request.service, request.source, request.answer_to});
+        if (attempt.transfer.on_absent(now) || lacks_protection ||
             (machine != nullptr && machine->incarnation() != attempt.ticket.worker_incarnation)) {
             attempt.is_searched = true;
             post(attempt, search, now);
@@ -529,6 +533,7 @@ void OwnedJobs::restore(Stored stored, base::Duration shift, base::Instant now) 
         attempt.is_presumed_lost = job == jobs_.end() || job->second.attempt != id;
         attempt.heard_at = now;
         attempt.transfer.on_dropped();
+        attempt.running_since += attempt.running_since != base::never ? shift : base::Duration{};
     }
     for (auto& [id, job] : jobs_) {
         job.arrived += shift;

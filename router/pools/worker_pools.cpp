@@ -243,10 +243,8 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
         return std::nullopt;
     }
     const envelope::EnvelopeView& view = transit.view;
-    for (const std::string_view address : {std::string_view(workers.service()->name),
-                                           view.destination, view.source, view.reply_to}) {
-        transit.is_protected |= options_.access.protects(envelope::split_address(address).service);
-    }
+    transit.is_protected |= keeper_.peers().protects(
+        {workers.service()->name, view.destination, view.source, view.reply_to});
     return owned.begin(job, *workers.service(), machine, now);
 }
 

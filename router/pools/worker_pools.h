@@ -92,6 +92,9 @@ public:
         return pool_policy(table(), availability_.machines(), name);
     }
     bool has_granted(std::string_view machine, std::string_view name) const;
+
+    // The service of each slot that is reserved for a job on its way here.
+    std::vector<std::string> reserved_slots() const;
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
     void add(Transit& job, const PoolKey& key, bool is_bound_here, base::Instant now);
     void on_notice(const SlotNotice& notice, base::Instant now);

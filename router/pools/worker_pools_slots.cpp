@@ -92,6 +92,15 @@ bool WorkerPools::has_granted(std::string_view machine, std::string_view name) c
     });
 }
 
+std::vector<std::string> WorkerPools::reserved_slots() const {
+    std::vector<std::string> services;
+    services.reserve(grants_.size());
+    for (const Grant& grant : grants_) {
+        services.push_back(service_of({grant.name}));
+    }
+    return services;
+}
+
 // While a new policy spreads, a job can have another key than its grant.
 bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key, JobId attempt) {
     constexpr int unfit = 3;
@@ -213,6 +222,15 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
         const Connection* worker = offer->here != 0 ? connections_.find(offer->here) : nullptr;
         return worker != nullptr && worker->terminal.up();
     });
+    // A worker that hasn't given up an overdue job may be frozen, and must not get the rerun.
+    if (here.size() > 1 && workers.service()->policy->run_timeout > base::Duration{}) {
+        running_.jobs().for_each([&](const PoolJob& job) {
+            if (!job.is_hung && job.overdue_at <= now) {
+                std::erase_if(here, [&job](const Offer* one) { return one->here == job.worker; });
+            }
+        });
+    }
+
     std::vector<std::pair<std::size_t, const Offer*>> slots;  // with the worker's load by then
     for (std::size_t i = 0; !is_stopping_ && i < here.size(); ++i) {
         const ServiceEntry& service = *workers.service();

@@ -264,9 +264,10 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
     } else if (option == "job_memory") {
         const Result<std::uint64_t> size = base::parse_size(value);
         if (!value.empty() && (!size || *size < job_memory_min)) {
-            return base::Error{"EINVAL",
-                               "`job_memory` is a size of at least 1MB, such as `4GiB`, not " +
-                                   base::in_quotes(value)};
+            return base::Error{
+                "EINVAL",
+                "`job_memory` is at least 1MB, in a unit up to GiB, such as `4GiB`, not " +
+                    base::in_quotes(value)};
         }
         job_memory = value.empty() ? 0 : *size;
     } else if (option == "domain") {

@@ -247,15 +247,19 @@ public:
     DeferredStop(io::Loop& loop, Server& server, const RunOptions& options)
         : timer_(loop,
                  [this, &loop, &server, &options] {
-                     options.is_needed(server.router(), loop.now())
+                     options.is_needed(server.router(), is_urgent_, loop.now())
                          ? timer_.set(loop.now() + interval)
                          : void(::raise(SIGTERM));
                  }),
-          signals_(loop, {SIGUSR1}, [this, &loop](int) { timer_.set(loop.now() + interval); }) {}
+          signals_(loop, {SIGUSR1, SIGALRM}, [this, &loop](int number) {
+              is_urgent_ = number == SIGALRM;
+              timer_.set(loop.now() + interval);
+          }) {}
 
 private:
     static constexpr base::Duration interval = std::chrono::milliseconds(20);
 
+    bool is_urgent_ = false;
     io::Timer timer_;
     io::Signals signals_;
 };

@@ -33,7 +33,8 @@ struct RunOptions {
     // It may give an event another level in the log.
     std::function<base::Report::Level(const base::Report&)> level_of{};
     // With this function, SIGUSR1 stops the router as soon as the function returns false.
-    std::function<bool(const router::Router&, base::Instant now)> is_needed{};
+    // SIGALRM does the same, and sets `is_urgent`.
+    std::function<bool(const router::Router&, bool is_urgent, base::Instant now)> is_needed{};
     bool drains_on_signal = false;            // SIGUSR2 calls Server::drain()
     const WantedListener* monitor = nullptr;  // borrowed: see Server::Options
 };

@@ -71,8 +71,15 @@ bool has_effect_at_an_end(const std::vector<const Incident*>& incidents, Effect 
            });
 }
 
+// The refusal of a possible duplicate has the code `link-lost`, whatever its reason was.
+bool is_refused_duplicate(const base::Error& error) {
+    return error.code == "link-lost" &&
+           (error.detail.find("no other way leads") != std::string::npos ||
+            error.detail == "its answer was refused");
+}
+
 bool has_no_instance_left(const Failure& failure, const std::vector<const Incident*>& incidents) {
-    // A simulated router takes no connection while it waits for the CPU, so a successor can be late.
+    // While routers wait for the CPU, a successor can be late.
     const bool awaits_successor =
         failure.is_job && std::ranges::count(incidents, Fault::overload, &Incident::fault) == 0;
     const auto has_left = [&](const Instance& instance) {
@@ -91,10 +98,9 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
     if (failure.needs_every_instance) {
         return std::ranges::any_of(failure.instances, has_left);
     }
-    // The refusal of a possible duplicate has the code `link-lost` instead.
     const base::Error& error = failure.error;
     return (error.code == "no-instance" || error.code == "no-route" ||
-            (error.code == "link-lost" &&
+            (is_refused_duplicate(error) &&
              (has_effect(incidents, Effect::stall) ||
               std::ranges::count(incidents, Effect::none, &Incident::effect) > 0 ||
               has_effect(incidents, Effect::handover)))) &&
@@ -282,8 +288,10 @@ Judge::Incidents Judge::incidents_touching(const Failure& failure,
 }
 
 std::optional<Exemption> Judge::exemption_for(Failure failure) const {
-    if (failure.only_instance && !failure.needs_every_instance &&
-        std::ranges::count(failure.instances, failure.only_instance, &Instance::host) > 0) {
+    if (failure.needs_every_instance) {
+        failure.only_instance.reset();
+    } else if (failure.only_instance &&
+               std::ranges::count(failure.instances, failure.only_instance, &Instance::host) > 0) {
         std::erase_if(failure.instances,
                       [&](const Instance& one) { return one.host != failure.only_instance; });
     }
@@ -391,9 +399,8 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure, const PathLo
                   failure.is_in_heavy_load && queue < queue_for_errors_min) {
         return Exemption::short_queue;
     }
-    // The refusal of a possible duplicate has another code.
     if (failure.has_open_breaker && (code == "no-instance" || code == "overloaded" ||
-                                     (paths.is_disturbed && code == "link-lost"))) {
+                                     (paths.is_disturbed && is_refused_duplicate(failure.error)))) {
         return Exemption::breaker;
     }
     return std::nullopt;

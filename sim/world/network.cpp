@@ -33,8 +33,10 @@ ConnectionId World::open(std::optional<std::size_t> link, const End& dialler, co
 
 ConnectionId World::connect(HostId id, router::Entry entry, Actor& actor) {
     Host& host = *hosts_[id];
+    // The kernel accepts a connection for a router that only waits for a CPU.
+    const bool listens = host.router && host.paused_until <= now_ + host.cpu_wait_max;
     const TerminalId terminal =
-        runs(id) ? host.router->accepted({.by = entry, .peer_address = "actor"}, now_) : 0;
+        listens ? host.router->accepted({.by = entry, .peer_address = "actor"}, now_) : 0;
     actor.connection = 0;
     if (terminal != 0) {
         actor.connection = open(std::nullopt, {.host = id, .terminal = 0, .actor = &actor},

@@ -146,6 +146,24 @@ TEST_SUITE("sim.broken_workers") {
         }
     }
 
+    TEST_CASE("a rerun avoids the free slots of the worker that still has the job") {
+        Batch batch("run_timeout=4s reruns=1");
+        batch.does = [&batch](HostId, std::uint64_t) {
+            return batch.runs[first].size() == 1 ? Does::hang : Does::work;
+        };
+        const Program& hung = batch.serve(first, 4);
+        batch.submit(1);
+        batch.pass(milliseconds(2'500));
+        batch.serve(first, 1);
+        batch.submit(3);
+        for (int step = 0; step < 8; ++step) {
+            batch.pass(milliseconds(500));
+            CHECK(hung.jobs() == 1);
+        }
+        batch.pass(seconds(5));
+        CHECK(batch.outcomes[""] == 4);
+    }
+
     TEST_CASE("job_memory limits the jobs of its own pool only") {
         Batch batch("reruns=1 job_memory=1MB");
         batch.length = seconds(20);

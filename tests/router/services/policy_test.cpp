@@ -78,6 +78,16 @@ TEST_SUITE("balance.policy") {
         }
     }
 
+    TEST_CASE("a pool limits the time and the memory of its attempts") {
+        const Policy policy = *parse_policy("pool job_memory=2GiB run_timeout=30m");
+        CHECK(policy.text() == "pool run_timeout=30m job_memory=2GiB");
+        CHECK(parse_policy("run_timeout= job_memory=", policy)->text() == "pool");
+        for (const char* wrong : {"pool run_timeout=5", "pool job_memory=1kB", "pool job_memory=x",
+                                  "nearest run_timeout=5s", "nearest job_memory=1GB"}) {
+            CHECK_FALSE(parse_policy(wrong));
+        }
+    }
+
     TEST_CASE("only a pool has wait, lost_after and reruns") {
         const Policy pool = *parse_policy("pool wait=10m lost_after=2m reruns=2 timeout=5s");
         CHECK(*parse_policy("pool", pool) == pool);
