@@ -25,7 +25,7 @@ struct OwnedJob {
     std::vector<std::string> lost_workers{};  // one for each attempt that was lost
     std::vector<std::string> unreached{};     // a machine for each attempt that was lost on its way
     bool runs_apart = false;  // it may have killed its worker, or have been beside a job that did
-    std::string receiver{};                   // the machine that has to get all its outcomes
+    std::string receiver{};   // the machine that has to get all its outcomes
     base::Duration loss_timeout{};
     base::Duration run_timeout{};
     bool is_cancelled = false;

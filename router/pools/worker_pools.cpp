@@ -13,7 +13,7 @@ constexpr base::Duration job_wait_max = std::chrono::hours(1);  // for jobs that
 
 // Direct links and the hop limit can change without the route table.
 constexpr base::Duration workers_review_interval = std::chrono::seconds(1);
-constexpr std::size_t queues_of_all_pools = 8;  // in limits.queue
+constexpr std::size_t queues_of_all_pools = 8;         // in limits.queue
 constexpr std::uint64_t unsent_jobs_max = 10'000'000;  // of one client
 constexpr base::Duration early_refusal_max = std::chrono::milliseconds(250);
 

@@ -51,8 +51,10 @@ void Streams::settle_pending_reset(Stream& stream) {
         reader_sends ? blocked_writer_timeout : slow_reader_timeout;
     // On a congested path, the stream's turn may come only after a round trip for each other stream.
     const base::Duration round_trip = stream.peer->budget.round_trip();
-    // Two ends that both reset make no progress, so the long timeout of tunnels doesn't apply.
-    const base::Duration path_timeout = stream.has_outage_timeout()
+    // Two ends that both reset answer each other without progress, so the long timeout of tunnels doesn't apply.
+    const bool may_be_mutual =
+        stream.unanswered_since == base::never && (reader_sends || stream.end.out().kept() == 0);
+    const base::Duration path_timeout = stream.has_outage_timeout() || !may_be_mutual
                                             ? timeout_for(stream)
                                             : std::min(timeout_for(stream), 4 * options_.patience);
     const auto turns = static_cast<int>(stream.peer->streams.size());

@@ -399,8 +399,8 @@ std::optional<Exemption> Judge::by_settings(const Failure& failure, const PathLo
                   failure.is_in_heavy_load && queue < queue_for_errors_min) {
         return Exemption::short_queue;
     }
-    if (failure.has_open_breaker && (code == "no-instance" || code == "overloaded" ||
-                                     (paths.is_disturbed && is_refused_duplicate(failure.error)))) {
+    if (failure.has_open_breaker &&
+        (code == "no-instance" || code == "overloaded" || is_refused_duplicate(failure.error))) {
         return Exemption::breaker;
     }
     return std::nullopt;
@@ -416,11 +416,9 @@ std::optional<Exemption> Judge::by_other_incidents(const Failure& failure,
         // A client that doesn't read still has its routes and links.
         const std::string& code = failure.error.code;
         const auto explains = [&](const Incident* one) {
-            const bool is_disturbed = std::ranges::count(incidents, Effect::service_fails,
-                                                         &Incident::effect) < std::ssize(incidents);
             return one->effect == Effect::service_fails && code != "overloaded" &&
-                   (is_disturbed ||
-                    (code != "link-lost" && (code != "no-route" || one->fault == Fault::flap)));
+                   (code != "link-lost" || is_refused_duplicate(failure.error)) &&
+                   (code != "no-route" || one->fault == Fault::flap);
         };
         if (std::ranges::any_of(incidents, explains)) {
             return Exemption::client_fails;

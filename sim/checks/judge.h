@@ -35,7 +35,7 @@ struct Failure {
     std::vector<Instance> instances{};  // that it may use. If there are none, it must be refused
     bool needs_every_instance = false;  // it is an event
     bool had_gone_instance = false;
-    bool has_open_breaker = false;      // or one that had a reason to be open
+    bool has_open_breaker = false;  // or one that had a reason to be open
     bool is_in_heavy_load = false;
     bool is_hairpin = false;
     bool is_job = false;      // of a pool
