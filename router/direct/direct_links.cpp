@@ -29,8 +29,17 @@ constexpr std::uint64_t route_probe_bit = std::uint64_t{1} << 62U;  // PathRace 
 // TCP's backoff can double the time of an interruption. A longer wait could deliver an envelope whose
 // copy DuplicateWatch has forgotten.
 constexpr base::Duration suspended_timeout = std::chrono::seconds(55);
+
 constexpr std::string_view retired_code = "retired";
 constexpr std::string_view slower_than_routed = "the direct link is slower than the routed path";
+
+// A large envelope would have to start again on the other path. The tunnel crosses the direct link.
+bool has_transfer(const Neighbour& direct, const Neighbour* tunnel) {
+    return direct.reassembly.bytes() > 0 ||
+           (tunnel != nullptr &&
+            (tunnel->reassembly.bytes() > 0 ||
+             (tunnel->fair_queue.envelopes() > 0 && tunnel->kept_bytes() > 0)));
+}
 
 }  // namespace
 
@@ -388,7 +397,7 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
     const bool has_backlog = !link.has_marker_arrived && link.doubtful_since != base::never &&
                              now - link.doubtful_since >= backlog_timeout;
     if (neighbour.is_draining
-            ? now - link.phase_at >= heavy_backlog_timeout
+            ? now - link.phase_at >= heavy_backlog_timeout && !has_transfer(neighbour, tunnel)
             : has_backlog || now - link.phase_at >= of_.options.terminal.dead_after) {
         return retire(machine, Ending::useless, "earlier envelopes still wait at a relay", now);
     }
@@ -428,11 +437,11 @@ void DirectLinks::watch(Link& link, const Neighbour& neighbour, const Connection
         const std::uint64_t bytes = counters.bytes_in + counters.bytes_out;
         const bool is_loaded =
             bytes - std::exchange(link.period_bytes, bytes) > loaded_period_bytes;
-        // A large envelope makes the link look slow, and would have to start again on the other path.
-        const bool has_transfer =
-            neighbour.fair_queue.envelopes() > 0 || neighbour.reassembly.bytes() > 0;
+        // A large envelope makes the link look slow.
+        const bool is_busy = neighbour.fair_queue.envelopes() > 0 ||
+                             has_transfer(neighbour, peering_.neighbours().tunnel_to(machine));
         const bool has_lost =
-            !has_transfer && link.race.direct() && !link.race.is_direct_ahead(is_loaded, now);
+            !is_busy && link.race.direct() && !link.race.is_direct_ahead(is_loaded, now);
         link.lost_periods = has_lost ? link.lost_periods + 1 : 0;
         link.period_at = now;
         link.race.begin_period();

@@ -11,6 +11,8 @@ constexpr base::Duration progress_check_interval = std::chrono::milliseconds(250
 constexpr base::Duration blocked_writer_timeout = std::chrono::seconds(2);
 constexpr base::Duration slow_reader_timeout = std::chrono::seconds(60);
 
+constexpr base::Duration congested_round_trip = std::chrono::seconds(1);
+
 std::size_t undelivered(const Stream& stream) {
     if (stream.broken) {
         return stream.end.in().unread();
@@ -52,8 +54,9 @@ void Streams::settle_pending_reset(Stream& stream) {
     // On a congested path, the stream's turn may come only after a round trip for each other stream.
     const base::Duration round_trip = stream.peer->budget.round_trip();
     // Two ends that both reset answer each other without progress, so the long timeout of tunnels doesn't apply.
-    const bool may_be_mutual =
-        stream.unanswered_since == base::never && (reader_sends || stream.end.out().kept() == 0);
+    const bool may_be_mutual = stream.unanswered_since == base::never &&
+                               round_trip < congested_round_trip &&
+                               (reader_sends || stream.end.out().kept() == 0);
     const base::Duration path_timeout = stream.has_outage_timeout() || !may_be_mutual
                                             ? timeout_for(stream)
                                             : std::min(timeout_for(stream), 4 * options_.patience);

@@ -71,6 +71,12 @@ bool has_effect_at_an_end(const std::vector<const Incident*>& incidents, Effect 
            });
 }
 
+// The caller was told that its request has found no way. Nothing at the answer's receiver explains that.
+bool is_lost_request(const base::Error& error) {
+    return (error.code == "link-lost" || error.code == "no-route") &&
+           error.detail != "its answer was refused";
+}
+
 // The refusal of a possible duplicate has the code `link-lost`, whatever its reason was.
 bool is_refused_duplicate(const base::Error& error) {
     return error.code == "link-lost" &&
@@ -91,7 +97,8 @@ bool has_no_instance_left(const Failure& failure, const std::vector<const Incide
         });
     };
     // The answers to a hairpin, and to a client without a session, go to a service.
-    if ((failure.client == Client::without_session || failure.is_hairpin) &&
+    if (((failure.client == Client::without_session && !is_lost_request(failure.error)) ||
+         failure.is_hairpin) &&
         has_left({.host = failure.receiver})) {
         return true;
     }
@@ -118,6 +125,16 @@ bool has_dead_route(const Failure& failure, const Timeline& timeline) {
 bool is_an_end(const Failure& call, std::optional<HostId> host) {
     return host == call.caller || host == call.receiver ||
            std::ranges::count(call.instances, host, &Instance::host) > 0;
+}
+
+bool has_link_on_path(const Incident& incident, const Failure& call, const PathLog::Summary& paths,
+                      const Topology& topology) {
+    const auto is_on_path = [&](HostId host) {
+        return paths.crosses(host) || is_an_end(call, host);
+    };
+    return std::ranges::any_of(incident.links, [&](std::size_t link) {
+        return is_on_path(topology.links[link].a) && is_on_path(topology.links[link].b);
+    });
 }
 
 // A crash takes the jobs that the worker has, or is just being given.
@@ -258,12 +275,6 @@ Judge::Incidents Judge::incidents_touching(const Failure& failure,
     const auto is_on_path = [&](HostId host) {
         return paths.crosses(host) || is_an_end(failure, host);
     };
-    const auto has_link_on_path = [&](const Incident* one) {
-        return std::ranges::any_of(one->links, [&](std::size_t link) {
-            return is_on_path(world_.topology().links[link].a) &&
-                   is_on_path(world_.topology().links[link].b);
-        });
-    };
     const auto has_touched = [&](const Incident* one) {
         const base::Duration aftermath =
             one->fault == Fault::slow || one->fault == Fault::pause || plan_.is_wide_area
@@ -281,7 +292,8 @@ Judge::Incidents Judge::incidents_touching(const Failure& failure,
             return false;
         }
         return one->host ? is_on_path(*one->host) || *one->host < plan_.topology.seeds.size()
-                         : one->links.empty() || has_link_on_path(one);
+                         : one->links.empty() ||
+                               has_link_on_path(*one, failure, paths, world_.topology());
     };
     std::erase_if(incidents, std::not_fn(has_touched));
     return incidents;
@@ -300,8 +312,14 @@ std::optional<Exemption> Judge::exemption_for(Failure failure) const {
     const bool is_owned = failure.is_job && failure.client == Client::library;
     const bool lacks_one_outcome =
         is_owned && (failure.error.code.empty() || failure.error.code == Failure::second_outcome);
-    if (plan_.corrupts_bytes() && std::ranges::count(timeline_.during({}, failure.ended),
-                                                     Fault::corrupt, &Incident::fault) > 0) {
+    // A damaged announcement can hide an instance anywhere, but not from a call that has found it.
+    const auto may_have_damaged = [&](const Incident* one) {
+        return one->fault == Fault::corrupt &&
+               (paths.is_disturbed || !failure.only_instance || !is_lost_request(failure.error) ||
+                has_link_on_path(*one, failure, paths, world_.topology()));
+    };
+    if (plan_.corrupts_bytes() &&
+        std::ranges::any_of(timeline_.during({}, failure.ended), may_have_damaged)) {
         return Exemption::corrupted_bytes;
     }
     if (timeline_.is_starting(failure.sent) && !lacks_one_outcome &&
