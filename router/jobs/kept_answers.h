@@ -15,7 +15,7 @@
 
 namespace jetway::router {
 
-struct KeptAnswer {
+struct KeptAnswer {  // NOLINT(clang-analyzer-optin.performance.Padding): grouped by purpose
     enum class Release : std::uint8_t {
         not_needed,
         if_several,  // if this router sees several machines that could take it

@@ -317,9 +317,9 @@ void OwnedJobs::lose(JobId id, const std::string& why, LossKind kind, base::Inst
     job.lost_workers.push_back(attempt.worker.empty()
                                    ? attempt.machine
                                    : envelope::make_address(attempt.worker, attempt.machine));
-    // A machine rarely falls silent because of a job, so its jobs get one more chance together.
-    job.runs_apart = job.runs_apart || kind == LossKind::worker_ended ||
-                     (is_silent && job.lost_workers.size() >= std::min(job.reruns, 2U));
+    // Most workers are lost for another reason than a job, so their jobs get one more chance together.
+    job.runs_apart = job.runs_apart || ((is_silent || kind == LossKind::worker_ended) &&
+                                        job.lost_workers.size() >= std::min(job.reruns, 2U));
     const std::string reporter = is_silent ? "" : attempt.machine;
     end_attempt(job, is_silent, now);
     requeued_.insert(id);

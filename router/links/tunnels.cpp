@@ -270,6 +270,10 @@ const Neighbour* Tunnels::on_stream_frame(const Connection& from) {
 void Tunnels::review(const RouteTable& table, const std::function<void(Neighbour&)>& reroute,
                      base::Instant now) {
     next_review_ = base::never;
+    for (auto& [name, failure] : failures_) {  // a route that returns deserves a new try at once
+        const MachineEntry* machine = table.machine(name);
+        failure.retry_at = machine != nullptr && machine->reachable() ? failure.retry_at : now;
+    }
     for (const LinkId id : neighbours_.tunnels()) {
         Neighbour* tunnel = neighbours_.find(id);
         if (tunnel == nullptr) {

@@ -20,17 +20,25 @@ std::pair<bool, std::ptrdiff_t> rank_of(const OwnedJob& job, const MachineEntry&
                                                    std::ranges::count_if(job.unreached, is_there)};
 }
 
-// Returns the workers that the reruns at this machine have lost before.
-std::set<std::string> losses_of_reruns(const OwnedJobs& owned, const std::string& machine) {
-    std::set<std::string> workers;
+// The workers that the reruns at one machine have lost before.
+struct Losses {
+    std::set<std::string> of_all;
+    std::set<std::string> of_those_apart;
+};
+
+Losses losses_of_reruns(const OwnedJobs& owned, const std::string& machine) {
+    Losses losses;
     for (const auto& [id, attempt] : owned.attempts()) {
         if (attempt.ticket.number > 1 && !attempt.is_presumed_lost && !attempt.has_finished &&
             attempt.machine == machine) {
             const OwnedJob& job = owned.jobs().at(attempt.ticket.job);
-            workers.insert(job.lost_workers.begin(), job.lost_workers.end());
+            losses.of_all.insert(job.lost_workers.begin(), job.lost_workers.end());
+            if (job.runs_apart) {
+                losses.of_those_apart.insert(job.lost_workers.begin(), job.lost_workers.end());
+            }
         }
     }
-    return workers;
+    return losses;
 }
 
 // If a job was lost before its worker was known, only its machine is.
@@ -47,7 +55,7 @@ bool was_lost_with(const OwnedJob& job, const std::set<std::string>& workers) {
 std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEntry& machine,
                                       const PoolWorkers& workers, const OwnedJobs& owned,
                                       const std::function<bool(const std::string&)>& is_closed) {
-    std::optional<std::set<std::string>> losses;
+    std::optional<Losses> losses;
     for (std::size_t i = 0; i < queue.size(); ++i) {
         const auto known = owned.jobs().find(queue.entries()[i].transit.job);
         if (known == owned.jobs().end()) {
@@ -61,7 +69,7 @@ std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEn
                                 rank = rank_of(job, machine, workers)](const MachineEntry* other) {
             return rank_of(job, *other, workers) < rank && !is_closed(other->name);
         };
-        if (!(job.runs_apart && was_lost_with(job, *losses)) &&
+        if (!was_lost_with(job, job.runs_apart ? losses->of_all : losses->of_those_apart) &&
             std::ranges::none_of(workers.machines(), is_better)) {
             return i;
         }

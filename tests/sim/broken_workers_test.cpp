@@ -122,12 +122,16 @@ TEST_SUITE("sim.broken_workers") {
     }
 
     TEST_CASE("a fatal input fails alone") {
-        Batch batch("reruns=1");
-        batch.does = [](HostId, std::uint64_t job) { return job == 2 ? Does::crash : Does::work; };
-        batch.serve(first, 4);
-        batch.submit(12);
-        batch.pass(seconds(30));
-        CHECK(batch.outcomes == std::map<std::string, int>{{"", 11}, {"link-lost", 1}});
+        for (const char* options : {"reruns=1", "reruns=2"}) {
+            Batch batch(options);
+            batch.does = [](HostId, std::uint64_t job) {
+                return job == 2 ? Does::crash : Does::work;
+            };
+            batch.serve(first, 4);
+            batch.submit(12);
+            batch.pass(seconds(30));
+            CHECK(batch.outcomes == std::map<std::string, int>{{"", 11}, {"link-lost", 1}});
+        }
     }
 
     TEST_CASE("run_timeout ends an attempt, spares the time in the queue, and frees no slot") {
