@@ -161,7 +161,11 @@ bool JobKeeper::absorbs(const Transit& transit, Refusal refusal, std::string_vie
         if (transit.trust == Trust::link && sender.machine != peers_.options().machine) {
             peers_.post(sender, {JobNote::Verb::absent, ticket->attempt}, now);
         }
-        return is_temporary;
+        // A job that was let out before has lost its tunnel, as when its worker's machine is revoked.
+        const auto own = owned_.jobs().find(ticket->job);
+        return is_temporary ||
+               (refusal == Refusal::forbidden && own != owned_.jobs().end() &&
+                own->second.sent_at < now && own->second.lost_workers.size() < own->second.reruns);
     }
     const std::optional<OutcomeTag> tag = read_outcome_tag(transit.body, transit.view);
     const bool is_own = sender.machine == peers_.options().machine;
