@@ -19,6 +19,22 @@ struct ShownPool {
     std::size_t busy = 0;
 };
 
+bool was_just_sent_a_job(const World& world, HostId worker) {
+    for (HostId host = 0; host < world.hosts(); ++host) {
+        if (!world.runs(host)) {
+            continue;
+        }
+        const router::OwnedJobs& owned = world.host(host).router->calls().jobs().owned();
+        for (const auto& [id, job] : owned.jobs()) {
+            if (job.attempt != 0 && world.now() - job.sent_at <= WasteWatch::interval &&
+                owned.attempts().at(job.attempt).machine == world.host(worker).name) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 // Such a worker waits for its next trial job.
 bool has_failing_worker(const router::Router& router) {
     const router::ServiceEntry* pool = router.forwarder().table().service(service_name::pool);
@@ -110,7 +126,9 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
             !has_failing_worker(*world.host(host).router);
         sent += coming;
         note(here.jobs + coming > here.slots, name + " is given more jobs than it has slots");
-        note(here.jobs + coming < here.slots && queued > 0 && has_room,
+        // On a full line, a grant takes seconds, so one slot or another is always free.
+        const bool is_served = stage_.plan.has_thin_lines && was_just_sent_a_job(world, host);
+        note(here.jobs + coming < here.slots && queued > 0 && has_room && !is_served,
              "a slot of " + name + " is idle while jobs wait");
         note(shown[host].busy != here.jobs, "`pools` miscounts the jobs of " + name);
     }

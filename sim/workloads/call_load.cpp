@@ -178,7 +178,16 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
     const Failure& call = entry.call;
     const std::vector<const Incident*> incidents =
         stage_.timeline.during(call.sent, stage_.world.now());
-    const auto is_elsewhere = [&role](const Instance& one) { return one.host != role.host; };
+    // A rerun also avoids a worker that has not yet proved that it is mended.
+    const auto is_elsewhere = [&](const Instance& one) {
+        const router::Router* router = stage_.world.host(one.host).router.get();
+        const auto* pool =
+            router != nullptr ? router->forwarder().table().service(service_name::pool) : nullptr;
+        return one.host != role.host && pool != nullptr &&
+               std::ranges::any_of(pool->offers, [](const router::Offer& offer) {
+                   return offer.here != 0 && !offer.is_failing;
+               });
+    };
     const auto is_own_defect = [&role](const Incident* one) {
         return one->effect == Effect::worker_broken && one->host == role.host;
     };
