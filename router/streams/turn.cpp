@@ -77,7 +77,7 @@ base::Duration Streams::timeout_for(const Stream& stream) const {
     return is_congested ? factor * options_.patience : options_.patience;
 }
 
-// Behind a sound route, a stream asks less often the longer its answer takes. Otherwise the questions
+// Behind a sound route, a stream asks less often the longer its peer is silent. Otherwise the questions
 // of many streams would fill a thin link by themselves.
 base::Instant Streams::ask_at(const Stream& stream) const {
     const Peer& peer = *stream.peer;
@@ -88,7 +88,8 @@ base::Instant Streams::ask_at(const Stream& stream) const {
     }
     const base::Instant tried = stream.end.tried_at();
     const base::Duration waited =
-        tried - std::min(tried, std::max(stream.unanswered_since, peer.sound_since));
+        tried -
+        std::min(tried, std::max({stream.unanswered_since, peer.sound_since, peer.silent_since}));
     return std::max(usual, tried + std::min(std::min(options_.patience, timeout_for(stream) / 4),
                                             std::max(waited, peer.budget.round_trip())));
 }

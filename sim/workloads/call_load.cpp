@@ -103,6 +103,7 @@ void CallLoad::add_roles(const std::string& name, std::uint64_t count, int slots
 
 void CallLoad::start(Role& role) {
     if (stage_.world.host(role.host).is_gone) {
+        role.defect = nullptr;
         role.host = any_host_for(role.service);
     }
     Program::Events events{
