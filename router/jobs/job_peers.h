@@ -63,7 +63,7 @@ struct JobPeer {
 class JobPeers {
 public:
     static constexpr base::Duration beat_interval = std::chrono::seconds(1);
-    // Nothing tells the router that a client's queue has room again.
+    // The router polls a client's queue, because it gets no event when that has room again.
     static constexpr base::Duration room_check_interval = std::chrono::milliseconds(5);
 
     // The longest time for which a router remembers a job for an absent machine, by default.

@@ -1,7 +1,7 @@
 // UnownedJobs: the protocol for jobs that no router owns (docs/protocol.md, "Jobs without an owner").
 // These are the jobs to and from routers of 0.2.0, and hairpins whose owner stops.
 //
-// Nobody sends notes about such a job. So this class watches the route to its other end, keeps a copy
+// Routers send no notes about such a job. This class watches the route to its other end, keeps a copy
 // in case the job is returned, and drops a job that a link has repeated.
 #pragma once
 

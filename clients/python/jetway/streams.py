@@ -18,6 +18,7 @@ from .restart import REDIAL_PAUSE
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
 STOPPING = ("shutdown", "restarting")  # codes of a GOODBYE in place of the HELLO: the router will be back
+TICKET_USED = "the caller no longer waits"  # stays for programs that import it
 
 closing: set[asyncio.Task[Any]] = set()  # the loop itself doesn't keep tasks alive
 
