@@ -50,7 +50,7 @@ public:
 
     // All of these must outlive this object. `calls` may be constructed after it.
     Forwarder(const Options& options, ConnectionTable& connections, NeighbourTable& neighbours,
-              const RouteTable& table, Paths& paths, Calls& calls, const Availability& returning,
+              const RouteTable& table, Paths& paths, Calls& calls, const Availability& availability,
               const services::Attachments& attachments, OnRequest on_request);
 
     // Handles an ENVELOPE frame from a terminal that is up.
