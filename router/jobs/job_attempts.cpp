@@ -21,6 +21,12 @@ bool is_given_up(const envelope::ErrorFields& error, bool is_attached) {
                                   : error.code == "no-instance" && !is_attached;
 }
 
+// A worker that is stopping attaches nothing to a new router, so it answers from its own address.
+bool may_be_same_service(std::string_view one, std::string_view other) {
+    return one == other || one.starts_with(envelope::client_prefix) ||
+           other.starts_with(envelope::client_prefix);
+}
+
 bool is_in_progress(const JobAttempt& attempt) {
     using enum JobNote::Verb;
     return attempt.state == queued || attempt.state == running || attempt.state == finished;
@@ -38,7 +44,7 @@ void JobAttempts::add_to(std::deque<Unmatched>& list, Unmatched one) {
 JobId JobAttempts::take_from(std::deque<Unmatched>& list, const envelope::RequestKey& request,
                              std::string_view service, base::Instant now) {
     const auto found = std::ranges::find_if(list, [&, hash = request.hash()](const Unmatched& one) {
-        return one.request == hash && one.service == service &&
+        return one.request == hash && may_be_same_service(one.service, service) &&
                now - one.since < JobPeers::absence_max;
     });
     if (found == list.end()) {

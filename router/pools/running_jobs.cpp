@@ -29,7 +29,8 @@ base::Instant expiry_of(std::optional<std::uint64_t> timeout_ms, base::Instant n
 bool may_lack_policy(const RouteTable& table, std::string_view name, std::string_view receiver) {
     const ServiceEntry* service = table.service(name);
     const envelope::Address to = envelope::split_address(receiver);
-    return service != nullptr && service->policy_revision == 0 &&
+    return (service != nullptr ? service->policy_revision == 0
+                               : !name.starts_with(envelope::client_prefix)) &&
            (to.machine.empty() ? table.service(to.service) == nullptr
                                : table.machine(to.machine) == nullptr);
 }
@@ -117,7 +118,8 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         answer.job_role = JobRole::attempt;
         answer.job = job->attempt;
     } else if (job ? job->is_unclaimed : may_be_unclaimed(answer)) {
-        const std::string_view name = envelope::split_address(view.source).service;
+        const std::string_view name =
+            job ? job->service : envelope::split_address(view.source).service;
         const bool has_handover = restore_deadline_ != base::never || has_settled_callers_;
         if (pool_policy(table_, availability_.machines(), name) != nullptr ||
             (!has_handover && may_lack_policy(table_, name, view.destination))) {

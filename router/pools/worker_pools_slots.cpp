@@ -231,10 +231,15 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
         });
     }
 
+    if (here.size() > 1) {
+        std::ranges::stable_sort(here, {}, [&](const Offer* one) {
+            return running_.records().of({one->here, workers.service()->name}).last_start;
+        });
+    }
     std::vector<std::pair<std::size_t, const Offer*>> slots;  // with the worker's load by then
     for (std::size_t i = 0; !is_stopping_ && i < here.size(); ++i) {
         const ServiceEntry& service = *workers.service();
-        const Offer& offer = *here[(slots_given_ + i) % here.size()];
+        const Offer& offer = *here[i];
         std::size_t taken = running_.jobs().running(offer.here, service.name);
         std::size_t most = taken + leftover_batch;
         if (workers.is_pool()) {
@@ -325,7 +330,6 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
     bool has_slot = false;
     for (const Offer* worker : free_slots(workers, pool.arrived.size() + pool.bound.size(), now)) {
         WaitingQueue& queue = pool.arrived.size() > 0 ? pool.arrived : pool.bound;
-        ++slots_given_;
         if (takes_now(*worker, queue.entries().front(), now)) {
             send(queue.take_at(0), workers, table().self(), worker, now);
         } else {

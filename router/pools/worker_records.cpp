@@ -41,6 +41,7 @@ void WorkerRecords::on_attached(const Worker& worker, base::Instant now) {
 
 void WorkerRecords::on_start(const Worker& worker, bool is_trial, base::Instant now) {
     Record& record = records_[worker];
+    record.last_start = ++starts_;
     record.trials = is_trial ? record.trials + 1 : 0;
     record.trial_at =
         now + first_trial_delay * (1U << std::min(record.trials, trial_doublings_max));
@@ -51,7 +52,10 @@ void WorkerRecords::on_success(const Worker& worker, base::Instant now) {
     if (record.is_failing) {
         changes_[worker] = false;
     }
-    record = {.finished = record.finished + 1, .failed = record.failed, .success_at = now};
+    record = {.finished = record.finished + 1,
+              .failed = record.failed,
+              .last_start = record.last_start,
+              .success_at = now};
 }
 
 void WorkerRecords::on_failure(const Worker& worker, bool hangs, base::Instant now) {

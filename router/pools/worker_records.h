@@ -20,6 +20,7 @@ public:
     struct Record {
         std::uint64_t finished = 0;  // without a failure
         std::uint64_t failed = 0;
+        std::uint64_t last_start = 0;  // its number among the starts of all workers
         std::uint64_t failures_in_row = 0;
         std::uint32_t trials = 0;
         bool is_failing = false;
@@ -46,6 +47,7 @@ private:
     std::map<Worker, Record> records_;
     std::map<std::string, std::pair<Record, base::Instant>> crashed_;  // by service
     std::map<Worker, bool> changes_;
+    std::uint64_t starts_ = 0;
 };
 
 }  // namespace jetway::router

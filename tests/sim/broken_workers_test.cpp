@@ -228,6 +228,41 @@ TEST_SUITE("sim.broken_workers") {
             CHECK(batch.runs[first].size() == 4);
         }
     }
+
+    TEST_CASE("the idle workers of one machine take turns") {
+        for (const std::size_t count : {2U, 3U, 4U}) {
+            Batch batch("");
+            std::set<const Program*> used;
+            for (std::size_t i = 0; i < count; ++i) {
+                batch.serve(first, 1);
+            }
+            for (std::size_t i = 0; i < count; ++i) {
+                batch.submit(1);
+                batch.pass(milliseconds(800));
+                for (const std::optional<Program>& worker : batch.programs) {
+                    if (worker && worker->jobs() > 0) {
+                        used.insert(&*worker);
+                    }
+                }
+            }
+            CHECK(used.size() == count);
+        }
+    }
+
+    TEST_CASE("a hairpin has one outcome if its stopping worker outlives a killed router") {
+        Batch batch("lost_after=1m");
+        batch.length = seconds(8);
+        Program& worker = batch.serve(first, 1);
+        batch.serve(second, 2, "collect");
+        batch.submit_hairpins(1);
+        batch.pass(seconds(1));
+        batch.world.crash(first, false);
+        worker.terminate();
+        batch.pass(seconds(9));
+        batch.world.start(first, 7);
+        batch.pass(seconds(90));
+        CHECK(batch.runs[app] == std::vector<std::uint64_t>{1});
+    }
 }
 
 }  // namespace broken_workers_test
