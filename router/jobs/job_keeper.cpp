@@ -43,6 +43,11 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
         peers_.outlet().refuse_job(transit, Refusal::bad_envelope, "`jetway:job` is malformed",
                                    now);
     } else if (tag) {
+        // The worker's router has restarted, and no longer knows that it was told to forget the job.
+        if (tag->owner.empty() &&
+            owned_.has_lost({transit.view.destination, transit.view.in_reply_to})) {
+            gate_.concluded().add(tag->job);
+        }
         gate_.deliver(transit, *tag, 0, now);
     } else if (attempts_.admit(transit, *ticket, now)) {
         return true;

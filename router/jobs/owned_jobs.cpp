@@ -320,6 +320,9 @@ void OwnedJobs::lose(JobId id, const std::string& why, LossKind kind, base::Inst
     // Most workers are lost for another reason than a job, so their jobs get one more chance together.
     job.runs_apart = job.runs_apart || ((is_silent || kind == LossKind::worker_ended) &&
                                         job.lost_workers.size() >= std::min(job.reruns, 2U));
+    if (!job.request.is_hairpin()) {
+        lost_requests_.add(job.request.key().hash());
+    }
     const std::string reporter = is_silent ? "" : attempt.machine;
     end_attempt(job, is_silent, now);
     requeued_.insert(id);

@@ -14,6 +14,7 @@
 
 #include "base/report.h"
 #include "router/jobs/kept_answers.h"
+#include "router/jobs/recent_ids.h"
 
 namespace jetway::router {
 
@@ -100,6 +101,10 @@ public:
 
     // Returns 0 if no such job is with a worker.
     JobId find_running(const envelope::RequestKey& request) const;
+    // True if an attempt at this request was given up lately, so that its answer is unwanted.
+    bool has_lost(const envelope::RequestKey& request) const {
+        return lost_requests_.contains(request.hash());
+    }
     void cancel(JobId job, base::Instant now);
     void on_timed_out(JobId job) { jobs_.at(job).has_timed_out = true; }
 
@@ -147,6 +152,7 @@ private:
     std::map<JobId, SentAttempt> attempts_;
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key
     ByteCounts bytes_;                  // of the bodies whose job has an attempt, by pool
+    RecentIds lost_requests_;
     std::set<std::string> overdue_at_;  // machines, at the last review
     std::set<JobId> requeued_;
     std::set<JobId> withdrawn_;

@@ -7,12 +7,21 @@ namespace jetway::router {
 namespace {
 constexpr base::Duration route_spread_timeout = std::chrono::seconds(3);
 constexpr base::Duration reroute_timeout = std::chrono::seconds(6);
+// A call outlasts a stall of this length, whether or not the stalled route is still selected.
+constexpr base::Duration stalled_route_timeout = std::chrono::seconds(10);
 constexpr base::Duration fast_round_trip_max = std::chrono::milliseconds(50);
 constexpr base::Duration slow_link_delay_max = std::chrono::seconds(5);
 constexpr std::size_t quick_relink_machines_max = 32;
 // A router that has just started expects every destination, until shortly after its first route.
 constexpr std::string_view every_name = "*";
 constexpr base::Duration first_routes_timeout = std::chrono::milliseconds(500);
+
+base::Duration recovery_timeout_of(const gossip::Gossip::MachineView& lost) {
+    const auto is_stalled = [](const gossip::LearnedRoute& route) {
+        return route.cost != envelope::infinity && gossip::is_suspect(route.cost);
+    };
+    return std::ranges::any_of(lost.routes, is_stalled) ? stalled_route_timeout : reroute_timeout;
+}
 
 // A route to a failed machine becomes suspect before it goes, so a sound one has gone with a spare
 // link. A large mesh drops many of those together, and then needs seconds for its new routes.
@@ -68,9 +77,10 @@ void Returning::note_changes(const RouteTable& table, const gossip::Gossip& goss
                 const bool is_stalled = after && before->cost > gossip::backup_cost;
                 const base::Instant since = machines_.unreachable_since({}, name).value_or(now);
                 note(*before->catalog, now,
-                     is_stalled ? std::max(relink_timeout, since + reroute_timeout - now)
-                                : std::max(relink_timeout_of(*before, gossip),
-                                           relink_timeout + slow_route_delay_));
+                     is_stalled
+                         ? std::max(relink_timeout, since + recovery_timeout_of(*after) - now)
+                         : std::max(relink_timeout_of(*before, gossip),
+                                    relink_timeout + slow_route_delay_));
             }
         } else if (after && after->catalog != nullptr && after->catalog->stopping &&
                    !after->catalog->ephemeral) {
