@@ -413,7 +413,8 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
 void DirectLinks::watch(Link& link, const Neighbour& neighbour, const Connection& connection,
                         base::Instant now) {
     const std::string& machine = neighbour.machine;
-    const std::uint64_t carried = neighbour.forwarded + neighbour.envelopes_in;
+    const std::uint64_t carried =
+        neighbour.forwarded + neighbour.envelopes_in + neighbour.reassembly.bytes();
     if (std::exchange(link.carried, carried) != carried || neighbour.kept_bytes() > 0) {
         link.used_at = now;
     }

@@ -172,8 +172,10 @@ bool LinkChoice::stays(const std::string& machine, Link& link, const MeshView& m
     }
     const bool are_too_many = links_.size() > 2 * neighbours + anchors_max;
     // The envelopes that are under way on a dropped link would be sent again, and could run twice.
+    // A suspect link may hold the last route to a machine that has stalled.
     if (now - link.needed_at < spare_hold_time ||
-        ((now - incomplete_at_ < spare_hold_time || mesh.busy.contains(machine)) &&
+        ((now - incomplete_at_ < spare_hold_time || mesh.busy.contains(machine) ||
+          mesh.suspects.contains(machine)) &&
          !are_too_many)) {
         return true;
     }

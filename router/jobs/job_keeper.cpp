@@ -22,7 +22,7 @@ JobKeeper::JobKeeper(JobPeers peers, const ConnectionTable& connections, PoolJob
                      Counters& counters, JobAttempts::Cancel cancel, base::Instant now)
     : peers_(std::move(peers)),
       answers_(peers_, gate_, counters, std::bind_front(&JobAttempts::on_ended, &attempts_)),
-      owned_(peers_, answers_, connections),
+      owned_(peers_, answers_, connections, gate_.concluded()),
       attempts_(peers_, answers_, running, std::move(cancel), now) {}
 
 bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, base::Instant now) {
@@ -45,7 +45,8 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
     } else if (tag) {
         // The worker's router has restarted, and no longer knows that it was told to forget the job.
         if (tag->owner.empty() &&
-            owned_.has_lost({transit.view.destination, transit.view.in_reply_to})) {
+            gate_.concluded().contains(
+                envelope::RequestKey(transit.view.destination, transit.view.in_reply_to).hash())) {
             gate_.concluded().add(tag->job);
         }
         gate_.deliver(transit, *tag, 0, now);

@@ -76,8 +76,13 @@ public:
     };
 
     // All of these must outlive this object.
-    OwnedJobs(JobPeers& peers, KeptAnswers& answers, const ConnectionTable& connections)
-        : peers_(peers), answers_(answers), connections_(connections) {}
+    // `lost_requests` gets the hash of each request that has lost an attempt.
+    OwnedJobs(JobPeers& peers, KeptAnswers& answers, const ConnectionTable& connections,
+              RecentIds& lost_requests)
+        : peers_(peers),
+          answers_(answers),
+          connections_(connections),
+          lost_requests_(lost_requests) {}
 
     // False while no further job shall leave its queue.
     bool has_room(const ServiceEntry* pool) const;
@@ -101,10 +106,7 @@ public:
 
     // Returns 0 if no such job is with a worker.
     JobId find_running(const envelope::RequestKey& request) const;
-    // True if an attempt at this request was given up lately, so that its answer is unwanted.
-    bool has_lost(const envelope::RequestKey& request) const {
-        return lost_requests_.contains(request.hash());
-    }
+
     void cancel(JobId job, base::Instant now);
     void on_timed_out(JobId job) { jobs_.at(job).has_timed_out = true; }
 
@@ -148,11 +150,12 @@ private:
     JobPeers& peers_;
     KeptAnswers& answers_;
     const ConnectionTable& connections_;
+    RecentIds& lost_requests_;
     std::map<JobId, OwnedJob> jobs_;
     std::map<JobId, SentAttempt> attempts_;
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key
     ByteCounts bytes_;                  // of the bodies whose job has an attempt, by pool
-    RecentIds lost_requests_;
+
     std::set<std::string> overdue_at_;  // machines, at the last review
     std::set<JobId> requeued_;
     std::set<JobId> withdrawn_;

@@ -224,8 +224,8 @@ void Tunnels::on_deadline(base::Instant now) {
         if (tunnel == nullptr) {
             continue;
         }
-        const std::uint64_t carried =
-            tunnel->forwarded + tunnel->envelopes_in + tunnel->stream_frames;
+        const std::uint64_t carried = tunnel->forwarded + tunnel->envelopes_in +
+                                      tunnel->stream_frames + tunnel->reassembly.bytes();
         const auto [before, is_new] = swept_.try_emplace(id, carried);
         if (!is_new && std::exchange(before->second, carried) == carried &&
             tunnel->kept_bytes() == 0) {

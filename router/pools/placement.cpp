@@ -10,14 +10,15 @@ std::string_view machine_of(std::string_view worker) {
     return worker.substr(worker.find('@') + 1);
 }
 
-// The lowest rank is the best.
+// The lowest rank is the best. One failed transfer doesn't count, because a change of paths can cause it.
 std::pair<bool, std::ptrdiff_t> rank_of(const OwnedJob& job, const MachineEntry& machine,
                                         const PoolWorkers& workers) {
     const auto is_there = [&machine](std::string_view worker) {
         return machine_of(worker) == machine.name;
     };
-    return {!workers.has_good_worker(machine), std::ranges::count_if(job.lost_workers, is_there) +
-                                                   std::ranges::count_if(job.unreached, is_there)};
+    return {!workers.has_good_worker(machine),
+            std::ranges::count_if(job.lost_workers, is_there) +
+                std::ranges::count_if(job.unreached, is_there) / 2};
 }
 
 // The workers that the reruns at one machine have lost before.

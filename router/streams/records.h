@@ -98,6 +98,10 @@ struct Stream {
     // Its part of Peer::under_way, and of the memory of all streams.
     std::size_t under_way = 0;
     std::size_t held = 0;
+    // The other end answers, but acknowledges nothing, because its program has reset the connection.
+    // These bytes are in no queue, so they must not hold the other streams up.
+    bool is_discarded = false;
+    base::Instant acknowledged_at{};  // or when nothing was last under way
 
     // True if it is in the list of this name.
     bool in_answers = false;

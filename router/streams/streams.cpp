@@ -310,6 +310,13 @@ void Streams::on_data(Stream& stream, Message message) {
         peer.budget.end_round(peer.under_way - std::min(peer.under_way, news->received), now_);
         peer.measure = {};
     }
+    stream.acknowledged_at = news->received > 0 ? now_ : stream.acknowledged_at;
+    stream.is_discarded =
+        now_ - stream.acknowledged_at > End::longest_wait + 4 * peer.budget.round_trip() &&
+        stream.end.out().under_way() > 0;
+    if (stream.is_discarded && peer.measure.stream == stream.end.number()) {
+        peer.cancel_measure();
+    }
     counters_.bytes_sent += news->received;
     counters_.bytes_received += news->fresh.bytes.size();
     counters_.bytes_dropped += news->fresh.dropped;
@@ -417,7 +424,9 @@ std::vector<Streams::View> Streams::list() const {
                  .received = end.in().size(),
                  .kept = end.out().kept(),
                  .unread = end.in().unread(),
-                 .label = stream.label.get()});
+                 .label = stream.label.get(),
+                 .has_ended = end.out().ended() || stream.pending_reset != nullptr,
+                 .is_delivered = end.out().is_done()});
         }
     }
     return views;

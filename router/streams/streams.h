@@ -197,6 +197,12 @@ public:
                gone_.empty() && leaving_.empty();
     }
 
+    // The sending side of a stream that has just broken; null for any other one.
+    const Outgoing* rest_of(StreamId stream) const {
+        return !gone_.empty() && gone_.back()->end.number() == stream ? &gone_.back()->end.out()
+                                                                      : nullptr;
+    }
+
     struct View {
         StreamId id = 0;
         std::uint64_t name = 0;    // the same at both ends: the id at the end that opened it
@@ -209,6 +215,8 @@ public:
         std::size_t kept = 0;        // bytes that the other end has not received yet
         std::size_t unread = 0;      // bytes that this program has not taken yet
         const Stream::Label* label = nullptr;
+        bool has_ended = false;     // this program sends no more
+        bool is_delivered = false;  // the other end has all bytes, and their end
     };
     // All streams, in the order of their machines.
     std::vector<View> list() const;

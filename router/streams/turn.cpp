@@ -214,6 +214,7 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
         counters_.bytes_repeated +=
             std::min<std::uint64_t>(sent_before - message.sequence, message.bytes.size());
     }
+    stream.acknowledged_at = stream.end.out().under_way() == 0 ? now_ : stream.acknowledged_at;
     stream.end.on_sent(message, now_);
     peer.no_way = sent == Carrier::Sent::no_way;
     if (stream.end.expects()) {
@@ -282,7 +283,8 @@ void Streams::settle(Stream& stream) {
     const End& end = stream.end;
     Peer& peer = *stream.peer;
     const bool is_over = stream.broken && !stream.pending_reset;
-    const std::size_t under_way = stream.broken ? 0 : end.out().under_way();
+    stream.is_discarded = stream.is_discarded && end.out().under_way() > 0;
+    const std::size_t under_way = stream.broken || stream.is_discarded ? 0 : end.out().under_way();
     const std::size_t held = is_over ? 0 : end.out().kept() + end.in().unread();
     peer.under_way += under_way - stream.under_way;
     held_ += held - stream.held;
@@ -302,7 +304,7 @@ void Streams::settle(Stream& stream) {
         if (end.owes(now_)) {
             enlist(answers_, &Stream::in_answers, stream);
         }
-        if (end.can_send()) {
+        if (end.can_send() && !stream.is_discarded) {
             enlist(end.out().kept() <= End::few ? peer.few : peer.many, &Stream::in_turns, stream);
         }
         set_deadline(stream);

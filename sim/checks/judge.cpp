@@ -323,8 +323,8 @@ std::optional<Exemption> Judge::exemption_for(Failure failure) const {
         return Exemption::corrupted_bytes;
     }
     if (timeline_.is_starting(failure.sent) && !lacks_one_outcome &&
-        (paths.is_disturbed ||
-         (!failure.only_instance && failure.sent < began_at_ + 2 * reattach_time_max))) {
+        (paths.is_disturbed || ((!failure.only_instance || failure.is_hairpin) &&
+                                failure.sent < began_at_ + 2 * reattach_time_max))) {
         return Exemption::mesh_starts;
     }
     if (has_effect(incidents, Effect::false_routes)) {
@@ -431,12 +431,19 @@ std::optional<Exemption> Judge::by_other_incidents(const Failure& failure,
     }
     const bool has_own_restart = has_effect_at_an_end(incidents, Effect::handover, failure);
     if (failure.client == Client::without_session) {
-        // A client that doesn't read still has its routes and links.
+        // A client that doesn't read still has its routes and links, unless it has missed a restart.
         const std::string& code = failure.error.code;
+        const auto has_missed_restart = [&](const Incident* slow) {
+            return std::ranges::any_of(timeline_.incidents(), [&](const Incident& one) {
+                return (one.effect == Effect::kill || one.effect == Effect::handover) &&
+                       one.host == slow->host && slow->begin <= one.end &&
+                       one.begin <= std::min(slow->end, failure.ended);
+            });
+        };
         const auto explains = [&](const Incident* one) {
             return one->effect == Effect::service_fails && code != "overloaded" &&
                    (code != "link-lost" || is_refused_duplicate(failure.error)) &&
-                   (code != "no-route" || one->fault == Fault::flap);
+                   (code != "no-route" || one->fault == Fault::flap || has_missed_restart(one));
         };
         if (std::ranges::any_of(incidents, explains)) {
             return Exemption::client_fails;

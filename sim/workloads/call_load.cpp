@@ -103,6 +103,7 @@ void CallLoad::add_roles(const std::string& name, std::uint64_t count, int slots
 
 void CallLoad::start(Role& role) {
     if (stage_.world.host(role.host).is_gone) {
+        with_gone_instance_.insert(role.service);
         role.defect = nullptr;
         role.host = any_host_for(role.service);
     }
@@ -246,6 +247,8 @@ JobLedger::Entry CallLoad::entry_for(Work work, const std::string& destination, 
     const std::string_view name = envelope::split_address(destination).service;
     JobLedger::Entry entry{.work = work, .destination = destination, .length = length};
     entry.call.caller = entry.call.receiver = caller.host;
+    entry.call.had_gone_instance =
+        name == service_name::plain && with_gone_instance_.contains(service_name::plain);
     for (const Role& role : roles_) {
         if (role.service == name &&
             stage_.plan.access.promises(name, stage_.name(caller.host), stage_.name(role.host))) {

@@ -71,6 +71,7 @@ private:
     StreamLoad& streams_;
     base::Random random_;
     JobLedger ledger_;
+    std::set<std::string> with_gone_instance_;  // services
     WasteWatch waste_{stage_};
     std::vector<Work> works_;
     std::deque<Role> roles_;

@@ -97,6 +97,19 @@ TEST_SUITE("streams.resets") {
         pair.mesh.run(16s);
         CHECK(pair.b.streams().size() == 0);
     }
+
+    TEST_CASE("a stream that both programs have reset holds no other one up") {
+        OpenPair pair;
+        for (Program* program : {&pair.a, &pair.b}) {
+            program->send(std::string(100'000, 'x'));
+            program->streams().reset_after_sent(program->id, reset_by_program());
+        }
+        pair.mesh.run(1s);
+        pair.open();
+        pair.a.send(std::string(200'000, 'y'));
+        pair.mesh.run(8s);
+        CHECK(pair.b.received.size() == 200'000);
+    }
 }
 
 }  // namespace jetway::streams::testing
