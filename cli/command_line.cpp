@@ -85,6 +85,7 @@ void read_numbers_as_decimal(CLI::App& app) {
 int run_command_line(int argc, char** argv, const char* commit) {
     open_standard_descriptors();
     Context context = make_context();
+    context.commit = commit;
     CLI::App app("Jetway carries messages and TCP connections to services on any machine, by name.",
                  "jetway");
     app.formatter(help_formatter());

@@ -20,6 +20,7 @@ enum ExitCode : int {
     exit_timeout = 5,        // no answer came in time
     exit_not_permitted = 6,  // the router or the system forbids it
     exit_some_missing = 7,   // only some answered
+    exit_by_signal = 128,    // plus its number, as in a shell
 };
 
 // For an error code of docs/protocol.md or runtime/client/client.h. An empty one is success.
@@ -30,6 +31,7 @@ struct Context {
     bool to_terminal = false;  // stdout is a terminal
     int exit_code = exit_yes;  // set by the verb
     std::vector<std::string> command{};  // the words after `jetway agent … --`
+    std::string commit{};                // of this build
 };
 
 Context make_context();

@@ -18,6 +18,7 @@
     ROW(join, "join", deploy, "Join this machine to a mesh")                               \
     ROW(agent, "agent", deploy, "Join a mesh, and run a router and a command")             \
     ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
+    ROW(dismiss, "dismiss", deploy, "Ask agents to finish their work and leave")           \
     ROW(tokens, "tokens", deploy, "List and cancel the tokens for joining")                \
     ROW(roles, "roles", deploy, "Show and change the roles of a member")                   \
     ROW(apply, "apply", deploy, "Give all machines one configuration")                     \

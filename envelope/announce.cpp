@@ -205,6 +205,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
+            : key == "farewell"    ? read_printable(cursor, catalog.farewell, max_farewell, true)
             : key == "roleProof"   ? read_role_proof(cursor, catalog.role_proof)
             : key == "continues"   ? cursor.read_unsigned(catalog.continues)
             : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
@@ -401,7 +402,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
                (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
-               (catalog.ephemeral ? 1U : 0U) + (catalog.role_proof.empty() ? 0U : 1U));
+               (catalog.ephemeral ? 1U : 0U) + (catalog.role_proof.empty() ? 0U : 1U) +
+               (catalog.farewell.empty() ? 0U : 1U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -429,6 +431,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (!catalog.role_proof.empty()) {
         packer.text("roleProof").binary(catalog.role_proof);
+    }
+    if (!catalog.farewell.empty()) {
+        packer.text("farewell").text(catalog.farewell);
     }
     if (catalog.direct) {
         packer.text("direct").boolean(true);

@@ -38,6 +38,8 @@ enum class Health : std::uint8_t { up, detached, unhealthy, draining, standby };
 
 std::string_view health_name(Health health);
 
+inline constexpr std::size_t max_farewell = 512;  // of printable ASCII
+
 // `address`, `reason` and `policy` of a service are printable ASCII. The last two may contain blanks:
 // single ones between words.
 inline constexpr std::size_t max_policy = 2'048;
@@ -88,6 +90,7 @@ struct Catalog {
     bool ephemeral = false;    // its own word, so no permission may depend on it
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
     bool transfers = false;    // its router reports the jobs and answers that it carries
+    std::string farewell{};    // why an agent leaves, in its own words
 };
 
 // A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part

@@ -2,6 +2,7 @@
 // Each one is a URI among the certificate's alternative names, such as `jetway:role:gpu`.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -34,5 +35,8 @@ inline constexpr std::string_view claims_subject = "ca";
 std::string role_key(std::string_view machine, std::string_view role);
 // The same certificates are outdated, so the machine renews at once.
 std::string renewal_key(std::string_view machine);
+
+// The CA signs this to make an agent leave. The incarnation keeps it from being replayed.
+std::string dismissal_statement(std::string_view machine, std::uint64_t incarnation);
 
 }  // namespace jetway::envelope

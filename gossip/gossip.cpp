@@ -238,6 +238,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->services = std::move(services);
     catalog->addresses = own_addresses_;
     catalog->stopping = stopping_;
+    catalog->farewell = farewell_;
     catalog->calls = catalog->jobs = catalog->owns_jobs = catalog->transfers = true;
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;

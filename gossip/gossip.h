@@ -127,6 +127,10 @@ public:
     void set_transit(bool carries, base::Instant now, bool is_drained = false);
     // For shutdown: our catalog says from now on that this router stops.
     void set_stopping(base::Instant now);
+    // Call it before set_stopping().
+    void set_farewell(std::string_view why) {
+        farewell_ = envelope::as_printable(why, envelope::max_farewell);
+    }
     // Our catalog says from now on that this router has taken over the jobs of that incarnation.
     void set_continues(std::uint64_t incarnation, base::Instant now);
     // For shutdown: retracts this machine and every route that we announced.
@@ -330,6 +334,7 @@ private:
     std::uint64_t version_ = 1;
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
+    std::string farewell_;
     bool makes_direct_links_ = false;
     bool is_ephemeral_ = false;
     base::Bytes role_proof_;

@@ -11,7 +11,7 @@ namespace jetway::router {
 
 void GracefulRestart::begin_stop(base::Instant now) {
     stopping_since_ = now;
-    was_drained_ = of_.services.drains().all() != nullptr;
+    was_drained_ = of_.services.drains().all() != nullptr && !of_.services.drains().is_ending();
     of_.connections.for_each([&](const Connection& connection) {
         if (!connection.terminal.is_router() && connection.terminal.up()) {
             of_.forwarder.flow().hold_all(connection.terminal.id(), now);

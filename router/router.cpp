@@ -551,6 +551,11 @@ void Router::record(const Cause& cause) {
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view =
             gossip_.find(machine, gossip::RouteOrder::selected_first);
+        if (view && view->selected != nullptr && view->catalog != nullptr &&
+            !view->catalog->farewell.empty() && machine != options_.machine &&
+            !availability_.machines().has_said_farewell(machine)) {
+            say(Level::info, "agent left", {{"peer", machine}, {"why", view->catalog->farewell}});
+        }
         availability_.on_machine_changed(
             machine, view,
             [&] {

@@ -220,6 +220,10 @@ public:
     void announce_stop(base::Instant now);
     const Availability& availability() const { return availability_; }
     bool is_stopping() const { return restart_.is_stopping(); }
+    // These three are for `jetway agent`. The farewell goes out with announce_stop().
+    void set_farewell(std::string_view why) { gossip_.set_farewell(why); }
+    void on_all_signalled(base::Instant now) { calls_.jobs().attempts().on_all_signalled(now); }
+    bool is_dismissed() const { return is_dismissed_; }
     // True if no client waits for an answer, or has sent or received an envelope for so long.
     bool is_quiet(base::Duration quiet, base::Instant now) const;
     // For these five, see GracefulRestart. Call hand_over_clients() just before the first step of a
@@ -409,6 +413,7 @@ private:
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
     base::Result<void> revoke(std::string_view encoded) override;
     base::Result<void> upload_document(const ControlRequest& request) override;
+    base::Result<void> dismiss(std::string_view signature) override;
     std::set<std::string> drained_programs() const override { return services_.drained_programs(); }
 
     Options options_;
@@ -441,6 +446,7 @@ private:
     bool has_new_roles_ = false;
     bool has_news_ = true;  // see has_only_forwarded()
     bool has_streamed_ = false;
+    bool is_dismissed_ = false;
 };
 
 }  // namespace jetway::router

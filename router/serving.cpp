@@ -244,6 +244,20 @@ base::Result<void> Router::revoke(std::string_view encoded) {
     return revoke(*revocation, now_);
 }
 
+base::Result<void> Router::dismiss(std::string_view signature) {
+    envelope::Revocation order;
+    base::append(order.statement, base::as_bytes(envelope::dismissal_statement(
+                                      options_.machine, options_.incarnation)));
+    order.signature = envelope::from_base64(signature).value_or(base::Bytes());
+    if (!revocations().is_signed(order)) {
+        const std::string why = "the mesh's CA has not signed a dismissal of this router";
+        note_limit("dismissals", "other machines", why, now_);
+        return base::Error{"forbidden", why};
+    }
+    is_dismissed_ = true;
+    return {};
+}
+
 base::Result<void> Router::upload_document(const ControlRequest& request) {
     const std::optional<base::Bytes> part = envelope::from_base64(request.text("mesh"));
     if (!part) {

@@ -16,11 +16,10 @@ Shutdown::Shutdown(Router& router, base::Duration grace, std::function<void()> t
     router_.announce_stop(now);
 }
 
-std::optional<Handover> Shutdown::step(bool has_http_requests, base::Instant now) {
+std::optional<Handover> Shutdown::step(bool is_busy, base::Instant now) {
     const auto is_over = [&](bool is_done) { return is_done || now >= phase_ends_; };
     turn_();
-    if (phase_ == Phase::answers &&
-        is_over(!has_http_requests && router_.is_quiet(quiet_time, now))) {
+    if (phase_ == Phase::answers && is_over(!is_busy && router_.is_quiet(quiet_time, now))) {
         phase_ = Phase::drain;
         phase_ends_ = now + grace_ / 4;
         router_.drain_all(std::min(grace_ / 8, quiet_time), true, now);

@@ -18,8 +18,8 @@ public:
     Shutdown(Router& router, base::Duration grace, std::function<void()> turn, base::Instant now);
 
     // Call it every `step_interval`, until it returns what the next router needs. The router has
-    // said GOODBYE by then. `has_http_requests` is true while the daemon still passes some.
-    std::optional<Handover> step(bool has_http_requests, base::Instant now);
+    // said GOODBYE by then. `is_busy` is true while HTTP requests or uploads still pass.
+    std::optional<Handover> step(bool is_busy, base::Instant now);
 
 private:
     enum class Phase : std::uint8_t { answers, drain, handover, queues };

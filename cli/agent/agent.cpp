@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <climits>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -17,8 +18,11 @@
 #include "cli/verbs.h"
 #include "config/joined_file.h"
 #include "config/settings.h"
+#include "envelope/announce.h"
 #include "envelope/json.h"
+#include "faces/console/text.h"
 #include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 
@@ -37,8 +41,11 @@ struct AgentOptions {
     std::vector<std::string> stray_words;
     std::string monitor;
     base::Duration timeout{};
-    base::Duration drain_delay{};
-    base::Duration drain_timeout{};
+    std::vector<std::string> own_checks;  // SERVICE=CHECK
+    std::string label;
+    std::string stop_signal = "TERM";
+    bool is_strict = false;
+    AgentStop::Options stop;
     daemon::RunOptions router;
 };
 
@@ -74,6 +81,11 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
     envelope::Json services = envelope::Json::array();
     for (const auto& [name, addresses] : servers) {
         services.push_back({{"name", name}, {"address", addresses}});
+        for (const std::string& pair : options.own_checks) {
+            if (pair.starts_with(name + "=")) {
+                services.back()["check"] = check_setting(pair.substr(name.size() + 1));
+            }
+        }
     }
     envelope::Json forwards = envelope::Json::array();
     for (const std::string& pair : options.forwards) {
@@ -125,7 +137,42 @@ base::Result<AgentFolder> folder_of_agent(const AgentOptions& options,
                                                       " " + (name != nullptr ? name : ""));
 }
 
+// Returns 0 for a signal that the agent doesn't pass on.
+int stop_signal_named(const std::string& name) {
+    static const std::map<std::string, int> numbers{
+        {"TERM", SIGTERM}, {"INT", SIGINT},   {"QUIT", SIGQUIT},  {"HUP", SIGHUP},
+        {"USR1", SIGUSR1}, {"USR2", SIGUSR2}, {"WINCH", SIGWINCH}};
+    const auto found = numbers.find(name.substr(name.starts_with("SIG") ? 3 : 0));
+    return found != numbers.end() ? found->second : 0;
+}
+
+std::set<std::string> services_before_equals(const std::vector<std::string>& pairs) {
+    std::set<std::string> services;
+    for (const std::string& pair : pairs) {
+        services.insert(pair.substr(0, pair.find('=')));
+    }
+    return services;
+}
+
+std::set<std::string> forwarded_services(const AgentOptions& options) {
+    std::set<std::string> services;
+    for (const std::string& pair : options.forwards) {
+        const std::string to = pair.substr(pair.rfind('=') + 1);
+        services.insert(to.substr(0, to.find_first_of("@:#")));
+    }
+    return services;
+}
+
 int run_agent(const AgentOptions& options, const std::vector<std::string>& command) {
+    if (options.stop.restarts && command.empty()) {
+        complain("--restart needs a command after `--`");
+        return exit_usage;
+    }
+    if (!std::ranges::includes(services_before_equals(options.servers),
+                               services_before_equals(options.own_checks))) {
+        complain("--check-of: expected a service that --register names");
+        return exit_usage;
+    }
     if (!options.stray_words.empty()) {
         complain(
             "expected `--` before the command, and the token in JETWAY_JOIN_TOKEN or --token-file");
@@ -147,8 +194,13 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
                        .deployment = std::bind_front(agent_deployment, options, *token),
                        .router = options.router,
                        .monitor = monitor_address(options.monitor),
-                       .drain_delay = options.drain_delay,
-                       .has_command = !command.empty()};
+                       .stop = options.stop,
+                       .is_strict = options.is_strict,
+                       .has_proxy = !options.proxies.empty(),
+                       .registered = services_before_equals(options.servers),
+                       .forwarded = forwarded_services(options),
+                       .board = AgentBoard::create()};
+    folder->keep_socket_local();
     std::string& socket = member.router.socket;
     std::error_code ignored;
     socket =
@@ -159,7 +211,9 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
                          .check = std::bind_front(&AgentMember::check, &member),
                          .command = command,
                          .start_timeout = options.timeout,
-                         .drain_time_max = options.drain_delay + options.drain_timeout});
+                         .stop = options.stop,
+                         .stop_signal = stop_signal_named(options.stop_signal)},
+                        member.board);
     // With its folder, a revoked member stays out when it is restarted.
     if (!end.is_revoked && folder->remove_if_disposable() && !options.router.socket.empty()) {
         remove_handover_files(socket);
@@ -177,6 +231,30 @@ void add_agent_pairs(CLI::App& verb, const char* name, const std::string& form,
         });
 }
 
+void add_operating_options(CLI::App& verb, AgentOptions& options) {
+    constexpr std::size_t label_bytes_max = 128;
+    verb.add_option("--label", options.label,
+                    "a text that `jetway members` and `jetway pools` show")
+        ->type_name("TEXT")
+        ->check([](const std::string& text) {
+            return text.size() <= label_bytes_max && console::is_utf8(text)
+                       ? ""
+                       : "expected at most 128 bytes of UTF-8";
+        });
+    verb.add_flag("--restart", options.stop.restarts, "start the command again if it fails");
+    verb.add_option("--stop-signal", options.stop_signal,
+                    "the signal that stops the command; it stops the agent as SIGTERM does")
+        ->type_name("NAME")
+        ->check([](const std::string& name) {
+            return stop_signal_named(name) != 0
+                       ? ""
+                       : "expected TERM, INT, QUIT, HUP, USR1, USR2 or WINCH";
+        });
+    verb.add_flag(
+        "--strict-ready", options.is_strict,
+        "let /readyz fail until the command serves, and while any server or forward is forbidden");
+}
+
 void add_gateway_options(CLI::App& verb, AgentOptions& options) {
     verb.add_option("--proxy", options.proxies,
                     "serve a SOCKS5 and HTTP proxy that leads to the mesh's services")
@@ -192,11 +270,11 @@ void add_gateway_options(CLI::App& verb, AgentOptions& options) {
         ->check([](const std::string& text) {
             return monitor_address(text) ? "" : "expected PORT or HOST:PORT, not " + text;
         });
-    add_duration(verb, "--drain-delay", options.drain_delay,
+    add_duration(verb, "--drain-delay", options.stop.drain_delay,
                  "how long to keep serving after SIGTERM, while callers move to other instances")
         ->default_str("");
-    add_duration(verb, "--drain-timeout", options.drain_timeout,
-                 "how long to wait for open connections after that delay")
+    add_duration(verb, "--drain-timeout", options.stop.drain_timeout,
+                 "how long to wait for open connections and sent jobs after that delay")
         ->default_str("");
 }
 
@@ -223,6 +301,8 @@ void add_agent(CLI::App& verb, Context& context) {
     verb.add_option("--check", options->check,
                     "the health check of those servers, such as `http=/health interval=2s`")
         ->type_name("CHECK");
+    add_agent_pairs(verb, "--check-of", "SERVICE=CHECK", options->own_checks,
+                    "another check for one of those services; repeat it for more");
     add_agent_pairs(verb, "--forward", "LISTEN=SERVICE", options->forwards,
                     "forward a local port, as `jetway forward` does; repeat it for more");
     verb.add_option("--state", options->state,
@@ -241,9 +321,15 @@ void add_agent(CLI::App& verb, Context& context) {
                  "how long to wait for the mesh at the start; by default without end")
         ->default_str("");
     add_gateway_options(verb, *options);
+    add_operating_options(verb, *options);
     add_log_options(verb, options->router.log_format, options->router.log_level);
-    verb.callback(
-        [options, &context] { context.exit_code = run_agent(*options, context.command); });
+    verb.callback([options, &context] {
+        options->stop.has_command = !context.command.empty();
+        options->router.agent = {{"host", envelope::as_printable(io::host_name(), HOST_NAME_MAX)},
+                                 {"label", options->label},
+                                 {"build", context.commit}};
+        context.exit_code = run_agent(*options, context.command);
+    });
 }
 
 }  // namespace jetway::cli

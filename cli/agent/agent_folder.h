@@ -4,10 +4,13 @@
 // agent takes over the identity of an earlier one only if both have the same rights.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "runtime/io/files/file_lock.h"
+#include "runtime/io/processes/claim.h"
 
 namespace jetway::cli {
 
@@ -15,6 +18,7 @@ class AgentFolder {
 public:
     // A folder with this file holds nothing that must outlive its agent.
     static constexpr const char* ephemeral_mark = "ephemeral";
+    static constexpr const char* socket_in_folder = "/run/agent.sock";
 
     // Takes the folder `agent` in `state`. It is never removed.
     static base::Result<AgentFolder> take_in(const std::string& state);
@@ -22,7 +26,11 @@ public:
     static base::Result<AgentFolder> find(const std::string& key);
 
     const std::string& path() const { return path_; }
-    std::string socket() const { return path_ + "/run/agent.sock"; }
+    std::string socket() const {
+        return (socket_folder_ ? socket_folder_->path_ : path_) + socket_in_folder;
+    }
+    // If this folder is on a file server, the socket gets a local one. Programs then connect while that server stalls.
+    void keep_socket_local();
     // For a child process: makes the folder its working directory, so that nobody can put another
     // one in its place. The lock stays with the parent.
     base::Result<void> enter();
@@ -34,10 +42,20 @@ private:
         : path_(std::move(path)), lock_(std::move(lock)) {}
     static base::Result<AgentFolder> take(const std::string& path);
     static base::Result<AgentFolder> find_in(const std::string& place, const std::string& key);
+    static base::Result<AgentFolder> make_in(const std::string& place, const std::string& key);
 
     std::string path_;
     io::FileLock lock_;
+    std::unique_ptr<io::Claim> claim_;  // in place of the lock, if the file system has none
+    std::unique_ptr<AgentFolder> socket_folder_;
     bool is_kept_ = false;
 };
+
+struct RunningAgent {
+    std::string socket;
+    bool is_own = false;  // it is this user's, and has a folder in one of the default places
+};
+// The agents of this host whose sockets have the default name.
+std::vector<RunningAgent> running_agents();
 
 }  // namespace jetway::cli

@@ -1,16 +1,18 @@
 #include "cli/agent/agent_member.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <random>
 #include <set>
 #include <thread>
 
-#include "base/backoff.h"
+#include "base/hex.h"
 #include "cli/agent/agent_supervisor.h"
+#include "cli/agent/agent_watch.h"
 #include "cli/membership/join_client.h"
 #include "cli/output.h"
 #include "envelope/claims.h"
-#include "router/router.h"
+#include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/listeners.h"
 #include "runtime/io/files/file.h"
@@ -25,156 +27,6 @@ namespace {
 // Paths start at the agent's folder. The router's file also has the options of this start.
 constexpr const char* agent_joined_file = "./deployment.yml";
 constexpr const char* agent_router_file = "./router.yml";
-
-// Looks at the running router, and tells the supervisor what it must do.
-class AgentWatch {
-public:
-    AgentWatch(const AgentMember& member, const io::Certificate& certificate)
-        : member_(member), name_(certificate.subject()), expires_(certificate.not_after) {}
-
-    base::Duration operator()(const router::Router& router, base::Instant now) {
-        started_at_ = std::min(started_at_, now);
-        if (!is_ready_ && knows_mesh(router.gossip(), now)) {
-            is_ready_ = true;
-            if (member_.router.log_level != "error") {
-                complain("connected as " + name_ + ", with JETWAY_SOCKET=" + member_.router.socket);
-            }
-            for (const router::ConfiguredService& service : router.options().services) {
-                if (const auto why = router.options().access.why_not_offer(service.name, name_)) {
-                    complain("warning: the server of --register gets no calls, because " + *why);
-                }
-            }
-            notify_supervisor(member_.supervisor, AgentNotice::ready);
-        }
-        if (now == started_at_ || (!router.gossip().links().empty() && !has_expired())) {
-            check_delay_ = interval_max;
-            check_at_ = now + 2 * interval_max;
-        } else if (now >= check_at_) {
-            check_delay_ = base::next_backoff(check_delay_, interval_max, check_delay_max);
-            check_at_ = now + check_delay_;
-            notify_supervisor(member_.supervisor, AgentNotice::needs_check);
-        }
-        why_not_ready_ = find_why_not_ready(router);
-        if (is_drained(router, now)) {
-            notify_supervisor(member_.supervisor, AgentNotice::drained);
-        }
-        return is_ready_ ? interval_max
-                         : std::clamp((now - started_at_) / 10, interval_min, interval_max);
-    }
-
-    // Empty if the agent can carry calls.
-    std::string why_not_ready() const { return why_not_ready_; }
-
-private:
-    static constexpr base::Duration interval_min = std::chrono::milliseconds(5);
-    static constexpr base::Duration interval_max = std::chrono::seconds(1);
-    static constexpr base::Duration check_delay_max = std::chrono::seconds(30);
-    static constexpr base::Duration catalog_timeout = std::chrono::seconds(5);
-
-    // Catalogs follow the routes. The timeout is for one that never comes.
-    bool knows_mesh(const gossip::Gossip& gossip, base::Instant now) {
-        if (std::ranges::none_of(gossip.links(), [&gossip](const auto& one) {
-                return gossip.heard_whole(one.link);
-            })) {
-            heard_at_ = base::never;
-            return false;
-        }
-        heard_at_ = std::min(heard_at_, now);
-        bool has_all = true;
-        gossip.for_each_selected([&](std::string_view machine, const auto&) {
-            has_all = has_all && gossip.has_catalog(machine);
-        });
-        return has_all || now >= heard_at_ + catalog_timeout;
-    }
-
-    // An unhealthy server doesn't count, because the other servers and the forwards still work.
-    const char* find_why_not_ready(const router::Router& router) {
-        bool has_route = false;
-        router.gossip().for_each_selected([&has_route](std::string_view, const auto& route) {
-            has_route = has_route || !gossip::is_suspect(route.cost);
-        });
-        if (!is_ready_ || !has_route) {
-            return "no route to the mesh";
-        }
-        has_checked_servers_ = has_checked_servers_ || !awaits_first_check(router);
-        if (!has_checked_servers_) {
-            return "checking the servers";
-        }
-        return has_expired() ? "the certificate has expired" : "";
-    }
-
-    static bool awaits_first_check(const router::Router& router) {
-        using services::Registration;
-        return std::ranges::any_of(
-            router.services().registrations().services(), [](const auto& service) {
-                return std::ranges::count(service.second, Registration::not_checked,
-                                          &Registration::reason) > 0;
-            });
-    }
-
-    // A command closes its own connections only when it gets the signal.
-    bool is_drained(const router::Router& router, base::Instant now) const {
-        const auto* drain = router.services().drains().all();
-        const auto is_awaited = [this](const router::StreamUse* use) {
-            return use->purpose != router::StreamUse::Purpose::router &&
-                   (use->is_server() || !member_.has_command);
-        };
-        return drain != nullptr && drain->ending && now >= drain->since + member_.drain_delay &&
-               std::ranges::none_of(router.stream_ends().uses(), is_awaited);
-    }
-
-    bool has_expired() {
-        if (daemon::unix_seconds() > expires_) {
-            const auto renewed = io::read_certificate(
-                NewMachine{agent_joined_file}.certificates_folder() + "/" + name_ + ".pem");
-            expires_ = renewed ? renewed->not_after : expires_;
-        }
-        return daemon::unix_seconds() > expires_;
-    }
-
-    const AgentMember& member_;
-    std::string name_;
-    std::int64_t expires_;
-    bool is_ready_ = false;
-    bool has_checked_servers_ = false;
-    const char* why_not_ready_ = "starting";
-    base::Instant started_at_ = base::never;
-    base::Instant heard_at_ = base::never;
-    base::Instant check_at_ = base::never;
-    base::Duration check_delay_{};
-};
-
-// After the command's end, the router is still the owner of the jobs that the command has sent, and
-// may keep answers through an outage.
-class UnfinishedJobs {
-public:
-    bool operator()(const router::Router& router, bool is_urgent, base::Instant now) {
-        since_ = std::min(since_, now);
-        const router::JobKeeper& keeper = router.calls().jobs();
-        const auto is_awaited = [](const auto& job) {
-            return !job.second.is_cancelled && job.second.request.is_hairpin();
-        };
-        const bool has_jobs =
-            keeper.answers().is_sending_large() ||
-            (!is_urgent &&
-             (router.calls().pools().waiting() > 0 ||
-              std::ranges::any_of(keeper.owned().jobs(), is_awaited) ||
-              (keeper.answers().has_one_under_way() && now < since_ + answer_timeout)));
-        if (has_jobs && now >= since_ + notice_delay && !std::exchange(has_said_, true)) {
-            complain(
-                "the command has ended, and the agent waits for the outcomes of its jobs. "
-                "SIGTERM or Ctrl-C gives them up");
-        }
-        return has_jobs;
-    }
-
-private:
-    static constexpr base::Duration notice_delay = std::chrono::seconds(2);
-    static constexpr base::Duration answer_timeout = std::chrono::minutes(1);
-
-    base::Instant since_ = base::never;
-    bool has_said_ = false;
-};
 
 // A host name can have addresses that this machine lacks.
 base::Result<std::unique_ptr<io::Listener>> open_trial_listener(io::Loop& loop,
@@ -298,6 +150,49 @@ base::Result<io::Certificate> wait_to_join(const AgentMember& member, JoinReques
     }
 }
 
+// Does what join_machine() does for a member, but without its files.
+base::Result<JoinOutcome> check_in_memory(const enrollment::Token& token, AgentBoard& board) {
+    const std::string pem = board.certificate.get();
+    const base::Result<io::Certificate> own = io::parse_certificate(pem);
+    auto answer =
+        own ? ask_to_join(token, {.request = "check", .certificate = pem}, {}) : own.error();
+    if (!own || (!answer && answer.error().cause.code == base::cause::revoked)) {
+        return answer.error();
+    }
+    if (!enrollment::Validity{own->not_before, own->not_after}.includes(daemon::unix_seconds())) {
+        answer = ask_to_join(token,
+                             {.request = "join",
+                              .secret = base::to_hex(token.secret),
+                              .host = own_machine_name({}),
+                              .csr = board.signing_request.get(),
+                              .certificate = pem},
+                             {});
+        if (!answer) {
+            return answer.error();
+        }
+        board.new_certificate.set(answer->certificate);
+        board.has_new_certificate = true;
+    }
+    return JoinOutcome{.certificate = *own};
+}
+
+// The folder is a copy of that of a member which runs elsewhere.
+void forget_identity(const std::string& socket) {
+    std::error_code ignored;
+    for (const char* path : {agent_joined_file, "./state"}) {
+        std::filesystem::remove_all(path, ignored);
+    }
+    std::filesystem::remove(io::folder_of(config::ninep_socket(socket)) + "/handover", ignored);
+}
+
+// A router that starts again needs no free space.
+base::Result<void> write_router_file(const std::string& text) {
+    const base::Result<std::string> present = io::read_regular_file(agent_router_file, text.size());
+    return present && *present == text
+               ? base::Result<void>()
+               : io::write_file(agent_router_file, text, 0600, io::Durable::no);
+}
+
 int fail_as_agent(const AgentMember& member, const base::Error& error) {
     if (error.cause.code == base::cause::revoked) {
         complain(error.detail +
@@ -318,35 +213,50 @@ int fail_as_agent(const AgentMember& member, const base::Error& error) {
 int AgentMember::run_router(bool is_restart) const {
     using Rejoin = JoinRequest::Rejoin;
     base::Result<void> done = folder.enter();
+    if (done && board.is_clone.exchange(false)) {
+        forget_identity(router.socket);
+    }
     done = done && !is_restart ? check_agent_router(*this) : done;
     const base::Result<io::Certificate> certificate =
         done ? wait_to_join(*this, is_restart ? Rejoin::never : Rejoin::with_another_token)
              : done.error();
-    done = certificate ? io::write_file(agent_router_file, deployment(certificate->subject()), 0600,
-                                        io::Durable::no)
-                       : certificate.error();
+    done =
+        certificate ? write_router_file(deployment(certificate->subject())) : certificate.error();
     if (!done) {
         return fail_as_agent(*this, done.error());
     }
     daemon::RunOptions options = router;
     options.file = agent_router_file;
-    AgentWatch watch(*this, *certificate);
-    options.watch = std::ref(watch);
+    options.agent["token"] = envelope::read_claims(certificate->uris).token;
+    std::weak_ptr<AgentWatch> watch;
+    options.companion = [&](io::Loop& loop, daemon::Server& server) {
+        auto made = std::make_shared<AgentWatch>(*this, loop, server);
+        watch = made;
+        return made;
+    };
     std::optional<daemon::WantedListener> listener;
     if (monitor) {
-        listener = monitor_listener(*monitor, [&watch] { return watch.why_not_ready(); });
+        listener = monitor_listener(*monitor, [&watch] {
+            return watch.expired() ? "starting" : watch.lock()->why_not_ready();
+        });
         options.monitor = &*listener;
     }
-    options.drains_on_signal = true;
-    options.is_needed = UnfinishedJobs();
-    options.level_of = level_for_agent;
+    options.level_of = [&watch](const base::Report& report) {
+        if (const auto running = watch.lock()) {
+            running->on_report(report);
+        }
+        return level_for_agent(report);
+    };
     return daemon::run(options);
 }
 
 int AgentMember::check() const {
-    const base::Result<void> entered = folder.enter();
-    const base::Result<JoinOutcome> joined =
-        entered ? join_as_agent(*this, JoinRequest::Rejoin::never) : entered.error();
+    const bool is_ephemeral = !board.certificate.get().empty();
+    const base::Result<void> entered = is_ephemeral ? base::Result<void>() : folder.enter();
+    const base::Result<JoinOutcome> joined = is_ephemeral ? check_in_memory(token, board)
+                                             : entered
+                                                 ? join_as_agent(*this, JoinRequest::Rejoin::never)
+                                                 : entered.error();
     if (joined) {
         return joined->journal ? agent_exit_renewed : exit_yes;
     }

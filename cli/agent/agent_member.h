@@ -2,13 +2,12 @@
 // join_machine(), and runs the router with daemon::run().
 #pragma once
 
-#include <unistd.h>
-
 #include <functional>
 #include <optional>
 #include <string>
 
 #include "base/address.h"
+#include "cli/agent/agent_board.h"
 #include "cli/agent/agent_folder.h"
 #include "cli/membership/join_machine.h"
 #include "runtime/daemon/run.h"
@@ -27,9 +26,12 @@ struct AgentMember {
     std::function<std::string(const std::string& machine)> deployment;
     daemon::RunOptions router;
     std::optional<base::Address> monitor;
-    base::Duration drain_delay;
-    bool has_command;
-    pid_t supervisor = ::getpid();
+    AgentStop::Options stop;
+    bool is_strict;  // --strict-ready
+    bool has_proxy;
+    std::set<std::string> registered;  // services
+    std::set<std::string> forwarded;   // services
+    AgentBoard& board;
 };
 
 }  // namespace jetway::cli

@@ -2,7 +2,8 @@
 //
 //   supervisor ──► router    joins, and runs the router; it is restarted if it dies
 //              ├─► check     asks the issuer when the router is alone, or its certificate has expired
-//              └─► command   starts when the router knows the mesh
+//              ├─► command   starts when the router knows the mesh
+//              └─► guard     stops the command's processes if the supervisor is killed
 //
 // The supervisor has no threads and no event loop, so its children can go on after fork(2) without
 // exec. That keeps the token out of their arguments and their environment. They all end with it.
@@ -14,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "base/time.h"
+#include "cli/agent/agent_board.h"
 
 namespace jetway::cli {
 
@@ -28,8 +29,8 @@ struct AgentPlan {
     std::function<int()> check;
     std::vector<std::string> command;  // may be empty
     base::Duration start_timeout;      // 0: none
-    // The first SIGTERM drains the router, and takes effect after this time at the latest.
-    base::Duration drain_time_max;
+    AgentStop::Options stop;
+    int stop_signal = SIGTERM;  // it stops the agent, as SIGTERM always does
 };
 
 struct AgentEnd {
@@ -39,11 +40,7 @@ struct AgentEnd {
 
 // Returns 0 if the program can be started. Otherwise it prints why, and returns 126 or 127.
 int check_agent_command(const std::string& program);
-// Returns when all three processes have ended. Signals stay blocked.
-AgentEnd supervise_agent(const AgentPlan& plan);
-
-// The router's process calls this.
-enum class AgentNotice { ready, needs_check, drained };
-void notify_supervisor(pid_t supervisor, AgentNotice notice);
+// Returns when all processes have ended. Signals stay blocked.
+AgentEnd supervise_agent(const AgentPlan& plan, AgentBoard& board);
 
 }  // namespace jetway::cli

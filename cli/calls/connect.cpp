@@ -11,6 +11,7 @@
 #include <string>
 
 #include "base/listen_address.h"
+#include "base/progress_watch.h"
 #include "cli/calls/piping.h"
 #include "cli/find_router.h"
 #include "cli/output.h"
@@ -86,6 +87,36 @@ base::Result<io::Endpoint> listen_at(const std::string& text) {
     return endpoints ? endpoints->front() : base::Result<io::Endpoint>(endpoints.error());
 }
 
+// A program may have written its last bytes long before the router takes them.
+int finish_uploads(client::Runtime& runtime, const client::Forwards& forwards,
+                   const base::Instant& signalled_at) {
+    constexpr base::Duration poll_interval = std::chrono::milliseconds(50);
+    constexpr base::Duration notice_delay =
+        std::chrono::milliseconds(250);  // one Ctrl-C can arrive twice
+    const base::Instant notice_at = signalled_at + notice_delay;
+    const client::Forwards::Uploads first = forwards.uploads();
+    client::Forwards::Uploads last = first;
+    base::ProgressWatch progress(first.sent_bytes, 0, first.unfinished, runtime.now());
+    for (bool has_said = false; !forwards.empty();) {
+        runtime.wait_until([&] { return forwards.empty(); }, runtime.now() + poll_interval);
+        last = forwards.uploads();
+        progress.on_sent(last.sent_bytes, runtime.now());
+        if (signalled_at >= notice_at ||
+            progress.stalled_for(runtime.now()) >=
+                (last.unfinished > 0 ? base::ProgressWatch::stall_timeout : poll_interval)) {
+            break;
+        }
+        if (runtime.now() >= notice_at && !std::exchange(has_said, true)) {
+            complain("delivering what was sent. Another signal drops it");
+        }
+    }
+    if (const std::size_t cut = last.unfinished + last.broken - first.broken; cut > 0) {
+        complain("dropped unsent bytes of " + console::format_plural(cut, "connection"));
+        return exit_some_missing;
+    }
+    return exit_yes;
+}
+
 int run_forward(const ForwardOptions& options) {
     const base::Result<io::Endpoint> at = listen_at(options.listen);
     if (!at) {
@@ -99,21 +130,23 @@ int run_forward(const ForwardOptions& options) {
     }
     client::Runtime runtime;
     QueuedOutput output(runtime.loop());
-    bool signalled = false;
-    const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM}, [&](int) { signalled = true; });
+    base::Instant signalled_at = base::never;
+    const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM},
+                              [&](int) { signalled_at = runtime.now(); });
     io::raise_most_open_files();
     client::Forwards forwards(
         runtime.loop(), *access, options.service,
         [&](const base::Error& why) { fail("connection to " + options.service, why); });
-    const auto listener = io::Listener::open(
+    auto listener = io::Listener::open(
         runtime.loop(), *at,
         [&forwards](std::unique_ptr<io::Stream> program) { forwards.add(std::move(program)); });
     if (!listener) {
         return fail("forward to " + options.service, listener.error());
     }
     print("listening on " + (*listener)->bound().text() + " for " + options.service + "\n");
-    runtime.wait_until([&signalled] { return signalled; }, base::never);
-    return exit_yes;
+    runtime.wait_until([&signalled_at] { return signalled_at != base::never; }, base::never);
+    listener->reset();
+    return finish_uploads(runtime, forwards, signalled_at);
 }
 
 }  // namespace

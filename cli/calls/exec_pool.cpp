@@ -7,6 +7,13 @@ namespace jetway::cli {
 
 namespace {
 constexpr base::Duration kill_timeout = std::chrono::seconds(2);
+// A platform that signals all processes may reach the command before this process.
+constexpr base::Duration own_signal_timeout = std::chrono::milliseconds(250);
+
+bool is_terminated(int status, int signal) {
+    constexpr int shell_status_of_signal = 128;
+    return signal == SIGTERM || status == shell_status_of_signal + SIGTERM;
+}
 }  // namespace
 
 ExecPool::ExecPool(io::Loop& loop, ExecOptions options)
@@ -28,7 +35,7 @@ void ExecPool::start(std::uint64_t number, Job job) {
     spawn.output_limit = options_.output_limit;
     auto process = io::Process::spawn(
         loop_, std::move(spawn),
-        [this, number](int status, int signal) { finished(number, status, signal); });
+        [this, number](int status, int signal) { on_exit(number, status, signal); });
     if (!process) {
         job.on_done(base::Error{"failed", "cannot start the command: " + process.error().code +
                                               ": " + process.error().detail});
@@ -58,6 +65,19 @@ void ExecPool::cancel(std::uint64_t number, const base::Error& why) {
         found->second.process->terminate();
         found->second.limit->set(loop_.now() + kill_timeout);
     }
+}
+
+void ExecPool::on_exit(std::uint64_t number, int status, int signal) {
+    Running& job = running_.at(number);
+    if (job.ended_by || !options_.is_stopping || !is_terminated(status, signal)) {
+        return finished(number, status, signal);
+    }
+    job.ended_by = outcome(job, status, signal).error();
+    job.limit = std::make_unique<io::Timer>(loop_, [=, this, &job] {
+        job.ended_by->cause.code = options_.is_stopping() ? base::cause::given_up : "";
+        finished(number, status, signal);
+    });
+    job.limit->set(loop_.now() + own_signal_timeout);
 }
 
 void ExecPool::finished(std::uint64_t number, int status, int signal) {

@@ -25,6 +25,8 @@ struct ExecOptions {
     base::Duration time_limit = std::chrono::seconds(30);
     bool limits_streams = false;                        // `time_limit` is for streamed calls, too
     std::size_t output_limit = std::size_t{15} << 20U;  // bytes; a frame is 16 MiB
+    // While this returns true, a command that SIGTERM has ended counts as given up.
+    std::function<bool()> is_stopping{};
 };
 
 class ExecPool {
@@ -61,6 +63,7 @@ private:
         std::unique_ptr<io::Timer> limit;
     };
 
+    void on_exit(std::uint64_t number, int status, int signal);
     void finished(std::uint64_t number, int status, int signal);
     base::Result<base::Bytes> outcome(const Running& job, int status, int signal) const;
 

@@ -51,6 +51,7 @@ public:
 
     io::Loop& loop() { return runtime_.loop(); }
     client::Client& client() { return *client_; }
+    bool is_stopping() const { return stopping_; }
 
     void on_cancelled(std::function<void(std::uint64_t job)> callback) {
         on_cancelled_ = std::move(callback);
@@ -367,7 +368,9 @@ int run_serve(const ServeOptions& options) {
                      .shutdown_timeout = options.shutdown_timeout});
     QueuedOutput output(service.loop());
     std::map<std::uint64_t, StreamedCommand> streams;  // their commands end before they do
-    ExecPool pool(service.loop(), options.exec);
+    ExecOptions exec = options.exec;
+    exec.is_stopping = [&service] { return service.is_stopping(); };
+    ExecPool pool(service.loop(), std::move(exec));
     service.on_cancelled([&](std::uint64_t job) {
         const auto stream = streams.find(job);
         if (stream != streams.end()) {

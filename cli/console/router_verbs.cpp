@@ -5,6 +5,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "cli/agent/agent_folder.h"
 #include "cli/console/client_host.h"
 #include "cli/find_router.h"
 #include "cli/help/usage.h"
@@ -34,6 +35,28 @@ struct Typed {
     std::string folder = default_ingress_folder();
 };
 
+// An agent's socket is private. Other commands don't take it, since they would act with its roles.
+RouterOptions with_running_agent(RouterOptions options) {
+    constexpr std::size_t listed_max = 16;
+    const Environment here = read_environment();
+    if (!options.socket.empty() || !here.socket_variable.empty()) {
+        return options;
+    }
+    std::vector<RunningAgent> agents = running_agents();
+    std::ranges::stable_partition(agents, &RunningAgent::is_own);
+    if (here.sockets.empty() && std::ranges::count_if(agents, &RunningAgent::is_own) == 1) {
+        options.socket = agents.front().socket;
+        return options;
+    }
+    // The package starts a router of its own beside an agent's unit.
+    for (std::size_t i = 0; i < std::min(agents.size(), listed_max); ++i) {
+        if (here.sockets.empty() || agents[i].is_own || agents[i].socket.starts_with("/run/")) {
+            complain("an agent runs here: add --socket " + agents[i].socket);
+        }
+    }
+    return options;
+}
+
 int run(const Verb& verb, const Typed& typed, const Context& context) {
     const base::Result<console::CommandPtr> command = console::make_command(verb, typed.words);
     if (!command) {
@@ -41,7 +64,9 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(runtime, typed.router, exit_code);
+    const auto client = reach_router(
+        runtime, verb.name == "status" ? with_running_agent(typed.router) : typed.router,
+        exit_code);
     if (!client) {
         return exit_code;
     }

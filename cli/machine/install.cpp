@@ -193,7 +193,9 @@ base::Result<void> stop_installed_units() {
 
 base::Result<void> purge_installed_state() {
     std::error_code failed;
-    for (const char* path : {packaged_deployment, packaged_proxy_file, packaged_state}) {
+    for (const char* path :
+         {packaged_deployment, packaged_proxy_file, packaged_state, "/etc/jetway/agent.env",
+          "/var/lib/jetway-agent", "/var/lib/private/jetway-agent"}) {
         std::filesystem::remove_all(path, failed);
         if (failed) {
             return base::Error{"failed",

@@ -1,7 +1,10 @@
 #include "cli/membership/issuer_folder.h"
 
+#include "base/hex.h"
 #include "cli/deployment_file.h"
 #include "config/state_files.h"
+#include "envelope/digest.h"
+#include "protocols/enrollment/token.h"
 #include "runtime/daemon/state_folders.h"
 #include "runtime/io/files/file.h"
 
@@ -78,6 +81,33 @@ enrollment::Facts IssuerFolder::facts() {
     enrollment::Facts known = members_.facts();
     known.lifetime = machine_.security.lifetime;
     return known;
+}
+
+base::Result<std::string> find_token_id(const std::string& given, IssuerFolder& folder) {
+    constexpr std::size_t digits_min = 4;
+    if (const base::Result<enrollment::Token> token = enrollment::parse_token(given)) {
+        return enrollment::token_id(base::to_hex(token->secret));
+    }
+    if (given.size() < digits_min ||
+        given.find_first_not_of("0123456789abcdef") != std::string::npos) {
+        return base::Error{"usage",
+                           "expected a token, or at least 4 digits of its ID from `jetway tokens`"};
+    }
+    if (envelope::is_sha256_hex(given)) {
+        return given;
+    }
+    const std::vector<std::string> stored = folder.files().tokens();
+    std::set<std::string> found(stored.begin(), stored.end());
+    for (const auto& [machine, entry] : folder.members().entries()) {
+        found.insert(entry.member.claims.token);
+    }
+    std::erase_if(found, [&given](const std::string& token) { return !token.starts_with(given); });
+    if (found.size() == 1) {
+        return *found.begin();
+    }
+    return found.empty()
+               ? base::Error{"no-route", "no token has the ID " + given + ": see `jetway tokens`"}
+               : base::Error{"usage", "several IDs begin with " + given + ": give more digits"};
 }
 
 }  // namespace jetway::cli

@@ -38,4 +38,7 @@ private:
     daemon::MemberIndex members_;
 };
 
+// The token itself and its whole ID need no invitation, which may have been removed.
+base::Result<std::string> find_token_id(const std::string& given, IssuerFolder& folder);
+
 }  // namespace jetway::cli

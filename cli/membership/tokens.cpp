@@ -3,14 +3,12 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "base/hex.h"
 #include "cli/find_router.h"
 #include "cli/membership/issuer_folder.h"
 #include "cli/membership/revoking.h"
 #include "cli/membership/token_warnings.h"
 #include "cli/mesh_facts.h"
 #include "cli/verbs.h"
-#include "envelope/digest.h"
 #include "envelope/pattern.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -83,35 +81,6 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
                             : table.text(colour));
     }
     return exit_code;
-}
-
-// The token itself and its whole ID need no invitation, which may have been removed.
-base::Result<std::string> find_token_id(const std::string& given, IssuerFolder& folder) {
-    constexpr std::size_t digits_min = 4;
-    if (const base::Result<enrollment::Token> token = enrollment::parse_token(given)) {
-        return enrollment::token_id(base::to_hex(token->secret));
-    }
-    if (given.size() < digits_min ||
-        given.find_first_not_of("0123456789abcdef") != std::string::npos) {
-        return base::Error{
-            "usage",
-            "--cancel: expected a token, or at least 4 digits of its ID from `jetway tokens`"};
-    }
-    if (envelope::is_sha256_hex(given)) {
-        return given;
-    }
-    const std::vector<std::string> stored = folder.files().tokens();
-    std::set<std::string> found(stored.begin(), stored.end());
-    for (const auto& [machine, entry] : folder.members().entries()) {
-        found.insert(entry.member.claims.token);
-    }
-    std::erase_if(found, [&given](const std::string& token) { return !token.starts_with(given); });
-    if (found.size() == 1) {
-        return *found.begin();
-    }
-    return found.empty()
-               ? base::Error{"no-route", "no token has the ID " + given + ": see `jetway tokens`"}
-               : base::Error{"usage", "several IDs begin with " + given + ": give more digits"};
 }
 
 // The invitation stays, so that its machines can be locked out later.

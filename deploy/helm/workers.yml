@@ -5,6 +5,8 @@ metadata:
   name: workers
 spec:
   replicas: 0
+  strategy:
+    rollingUpdate: {maxUnavailable: 0}  # an old worker stops only when a new one serves
   selector:
     matchLabels: {app: workers}
   template:
@@ -13,7 +15,7 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7931"}
     spec:
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 120  # longer than a job
+      terminationGracePeriodSeconds: 120  # longer than a job and the upload of its answer
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
@@ -21,7 +23,7 @@ spec:
         - name: worker
           image: jetway-worker  # your own, such as deploy/compose/agents/Dockerfile makes
           imagePullPolicy: IfNotPresent
-          command: [jetway, agent, --state=/state, "--monitor=0.0.0.0:7931", --]
+          command: [jetway, agent, --state=/state, "--monitor=0.0.0.0:7931", --strict-ready, --]
           args: [jetway, serve, upper, --exec, "sleep 0.5; tr a-z A-Z"]
           env:
             - name: JETWAY_JOIN_TOKEN

@@ -7,7 +7,7 @@ else()
 endif()
 
 file(READ ${sources}/hardening.txt hardening)
-foreach(unit jetway.service jetway-ingress.service jetway-haproxy.service jetway-names.service)
+foreach(unit jetway.service jetway-ingress.service jetway-haproxy.service jetway-names.service jetway-agent.service)
   configure_file(${sources}/${unit}.in ${built}/${unit} @ONLY)
   file(INSTALL ${built}/${unit} DESTINATION ${CMAKE_INSTALL_PREFIX}/lib/systemd/system)
 endforeach()

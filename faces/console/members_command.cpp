@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "envelope/claims.h"
+#include "faces/console/agent_claims.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/revocation_count.h"
@@ -60,6 +61,7 @@ private:
         envelope::Json roles = envelope::Json::array();
         std::string roles_text;
         std::string version;
+        AgentClaims agent;
         std::uint64_t expires_unix_ms = 0;
         std::uint64_t revocations = 0;
 
@@ -91,6 +93,7 @@ private:
     static void read_status(Member& member, const envelope::Json& status) {
         member.is_up = true;
         member.version = text_at(status, "version");
+        member.agent = AgentClaims(object_at(status, "agent"));
         member.expires_unix_ms = number_at(object_at(status, "certificate"), "expiresUnixMs");
         member.revocations = number_at(status, "revocations");
     }
@@ -141,6 +144,7 @@ private:
                             {"expiresUnixMs", member.expires_unix_ms},
                             {"formerCa", member.is_from_former_ca},
                             {"revocations", member.revocations}});
+            member.agent.add_to(rows.back());
             if (!member.roles.empty() || !member.pattern.empty()) {
                 rows.back()["roles"] = member.roles;
                 rows.back()["ephemeral"] = !member.pattern.empty();
@@ -164,6 +168,7 @@ private:
         std::string name;
         Member member;  // the one whose certificate expires first
         std::size_t count = 0;
+        AgentClaims agent;
     };
 
     // Ephemeral members share a row if only their names and certificates differ.
@@ -173,6 +178,8 @@ private:
             Row& row =
                 all[{lists_each_ || member.pattern.empty() ? name : member.pattern, member.state(),
                      member.version, member.roles_text, note_of(name, member).text}];
+            row.agent = row.count == 0 ? member.agent : row.agent;
+            row.agent.keep_common(member.agent);
             if (row.count++ == 0 || member.expires_unix_ms < row.member.expires_unix_ms) {
                 row.name = name;
                 row.member = member;
@@ -191,6 +198,11 @@ private:
         if (has_roles) {
             columns.emplace_back("ROLES");
         }
+        const bool has_agents = std::ranges::any_of(
+            members_, [](const auto& one) { return !one.second.agent.empty(); });
+        if (has_agents) {
+            AgentClaims::add_columns(columns);
+        }
         Table table(std::move(columns));
         for (const auto& [key, row] : rows()) {
             const Member& member = row.member;
@@ -206,6 +218,9 @@ private:
                 note_of(row.name, member)};
             if (has_roles) {
                 cells.emplace_back(member.roles_text);
+            }
+            if (has_agents) {
+                row.agent.add_to(cells);
             }
             table.add(std::move(cells));
         }

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "faces/console/agent_claims.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/pool_troubles.h"
@@ -144,6 +145,7 @@ private:
         for (Json worker : list_at(answer, "workers")) {
             if (worker.is_object()) {
                 worker["machineId"] = machine;
+                AgentClaims(object_at(answer, "agent")).add_to(worker);
                 const std::pair place(text_at(worker, "service"), machine);
                 workers_.emplace(place, std::move(worker));
             }
@@ -209,15 +211,30 @@ private:
             pools.add({name, count(row, "waiting"), age(row, "waiting", "oldestWaitingMs"),
                        count(row, "busy"), count(row, "slots")});
         }
-        Table workers({"POOL", "MACHINE", "WORKER", "VERSION", "STATE", "BUSY", "SLOTS",
-                       "OLDEST JOB", "FINISHED", "FAILED"});
+        std::vector<Column> columns{"POOL", "MACHINE", "WORKER",     "VERSION",  "STATE",
+                                    "BUSY", "SLOTS",   "OLDEST JOB", "FINISHED", "FAILED"};
+        const bool has_agents = std::ranges::any_of(
+            workers_, [](const auto& one) { return one.second.contains("host"); });
+        if (has_agents) {
+            AgentClaims::add_columns(columns);
+        }
+        Table workers(std::move(columns));
         for (const auto& [place, row] : workers_) {
             const std::string state = text_at(row, "state");
-            workers.add({place.first, place.second, text_at(row, "terminal"),
-                         text_at(row, "version"),
-                         Cell(state, state == "up" ? Tone::good : Tone::bad), count(row, "busy"),
-                         count(row, "slots"), age(row, "busy", "oldestJobMs"),
-                         count(row, "finished"), count(row, "failed")});
+            std::vector<Cell> cells{place.first,
+                                    place.second,
+                                    text_at(row, "terminal"),
+                                    text_at(row, "version"),
+                                    Cell(state, state == "up" ? Tone::good : Tone::bad),
+                                    count(row, "busy"),
+                                    count(row, "slots"),
+                                    age(row, "busy", "oldestJobMs"),
+                                    count(row, "finished"),
+                                    count(row, "failed")};
+            if (has_agents) {
+                AgentClaims(row).add_to(cells);
+            }
+            workers.add(std::move(cells));
         }
         std::string text =
             pools.text(colour) + (workers_.empty() ? "" : "\n" + workers.text(colour));

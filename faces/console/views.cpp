@@ -174,6 +174,11 @@ std::string status_text(const Json& answer, bool colour) {
     const Json& counters = object_at(answer, "counters");
     line("machine", text_at(answer, "machineId"));
     line("version", text_at(answer, "version"));
+    for (const char* key : {"host", "label", "build"}) {
+        if (const std::string claim = text_at(object_at(answer, "agent"), key); !claim.empty()) {
+            line(key, claim);
+        }
+    }
     line("up", format_age(number_at(answer, "uptimeMs")));
     line("terminals", std::to_string(number_at(terminals, "up")) + " up of " +
                           std::to_string(number_at(terminals, "all")));

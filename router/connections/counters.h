@@ -54,6 +54,8 @@ struct Counters {
         0;  // error envelopes and reports that the rate limit suppressed
     Refusals refused{};
     std::uint64_t missed_events = 0;  // the part of `refused` that stalled listeners have lost
+    std::uint64_t dropped_own =
+        0;  // the part that were answers and one-way envelopes of programs here
     std::uint64_t by_router = 0;    // the part of `delivered` that was for this router
     std::uint64_t by_loopback = 0;  // the part of `delivered` that was for `echo`
 

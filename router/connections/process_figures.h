@@ -85,6 +85,9 @@ struct ProcessFigures {
         std::uint64_t received_bytes = 0;
         std::uint64_t repeated_bytes = 0;
     } streams{};
+    // What an agent says about itself: `host`, `label`, `build` and `token`. Empty for other routers.
+    std::map<std::string, std::string> agent{};
+
     // Who may connect, and where: {"neighbours", "10.0.0.1:9001"}.
     std::vector<std::pair<std::string, std::string>> listening{};
 };

@@ -38,6 +38,10 @@ public:
     virtual base::Result<void> revoke(std::string_view encoded) = 0;
     // Takes a part of a signed mesh configuration.
     virtual base::Result<void> upload_document(const ControlRequest& request) = 0;
+    // Takes the CA's signature of envelope::dismissal_statement(), in Base64.
+    virtual base::Result<void> dismiss(std::string_view /*signature*/) {
+        return base::Error{"forbidden", "no CA is trusted"};
+    }
     virtual std::set<std::string> drained_programs() const { return {}; }  // see LocalServices
     // Updates the route table, if something has changed since it was built.
     virtual void refresh() = 0;

@@ -27,6 +27,9 @@ Answer answer_certificates(const RouterState& router, const ControlRequest& requ
     if (done && request.texts.contains("mesh")) {
         done = router.services.upload_document(request);
     }
+    if (done && request.texts.contains("dismiss")) {
+        done = router.services.dismiss(request.text("dismiss"));
+    }
     if (!done) {
         return done.error();
     }

@@ -162,6 +162,11 @@ Json pools_json(const RouterState& router, std::string_view service) {
 Answer answer_pools(const RouterState& router, const ControlRequest& request) {
     Json answer = router.begin("jetway.pools/1");
     answer.update(pools_json(router, request.text("service")));
+    if (const ProcessFigures figures =
+            answer["workers"].empty() ? ProcessFigures() : router.figures();
+        !figures.agent.empty()) {
+        answer["agent"] = figures.agent;
+    }
     if (request.flag("jobs")) {
         answer.update(jobs_json(router, request.text("service")));
     }

@@ -426,6 +426,9 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["drainedPrograms"] = router.services.drained_programs();
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
     answer["severalPrimaries"] = several_primaries_json(router);
+    if (!figures.agent.empty()) {
+        answer["agent"] = figures.agent;
+    }
     return packed(answer);
 }
 

@@ -78,6 +78,12 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
     }
     const envelope::EnvelopeView& view = transit.view;
     record_.count(view.destination, refusal);
+    if (const envelope::Address sender = envelope::split_address(view.source);
+        sender.machine == options_.machine && sender.service != "router" &&
+        sender.service != "echo" && view.error.empty() && !transit.dry() &&
+        (view.timeout_at == 0 || view.answer_to() != view.source)) {
+        ++counters_.dropped_own;
+    }
     if (!transit.span.empty()) {
         calls_.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), message), now);
     }

@@ -13,7 +13,10 @@ constexpr std::size_t unmatched_max = 8'192;
 constexpr base::Duration claim_timeout = 2 * Availability::reunion_timeout;
 constexpr base::Duration unasked_report_delay = 3 * JobPeers::beat_interval;
 
-bool is_given_up(const envelope::ErrorFields& error, bool is_attached) {
+bool is_given_up(const envelope::ErrorFields& error, bool is_attached, bool is_signalled) {
+    if (is_signalled && error.code == "failed") {
+        return true;
+    }
     if (error.has_begun) {
         return error.cause == base::cause::given_up;
     }
@@ -171,6 +174,11 @@ void JobAttempts::drop(Transit& answer, base::Instant now) {
     peers_.outlet().refuse_job(answer, Refusal::link_lost, "the job counts as lost", now);
 }
 
+void JobAttempts::on_all_signalled(base::Instant now) {
+    constexpr base::Duration clean_up_time_max = std::chrono::seconds(30);
+    signal_fails_until_ = now + clean_up_time_max;
+}
+
 void JobAttempts::on_answer(Transit& answer, base::Instant now) {
     JobAttempt* attempt = find(answer.job);
     if (attempt == nullptr || attempt->state != JobNote::Verb::running) {
@@ -179,7 +187,8 @@ void JobAttempts::on_answer(Transit& answer, base::Instant now) {
     KeptAnswer kept = outcome_of(*attempt);
     if (!answer.view.error.empty() && attempt->ticket.has_reruns && !attempt->is_disowned &&
         is_given_up(envelope::read_error(answer.view.error),
-                    peers_.table().attached(kept.service, answer.from))) {
+                    peers_.table().attached(kept.service, answer.from),
+                    now < signal_fails_until_)) {
         kept.release = KeptAnswer::Release::never;
         report(*attempt, now);  // so the owner knows the worker's name
         set_state(*attempt, JobNote::Verb::lost, "its worker gave it up at shutdown", now);

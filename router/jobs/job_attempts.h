@@ -67,6 +67,8 @@ public:
     std::optional<KeptAnswer> on_refused(JobId attempt);
     void on_answer(Transit& answer, base::Instant now);
     void on_unclaimed(Transit& answer, base::Instant now);
+    // Every process of this machine has got a signal to stop. Jobs that fail of it count as given up.
+    void on_all_signalled(base::Instant now);
     // Returns false if the job has no owner. `error` goes to the receiver if the owner is gone.
     bool on_lost(const PoolJob& job, const envelope::ErrorFields& error, base::Instant now);
     // The attempt's answer has been delivered or given up, or its time is long over.
@@ -103,6 +105,7 @@ private:
     PoolJobs& running_;
     Cancel cancel_;
     base::Instant started_at_;
+    base::Instant signal_fails_until_ = base::Instant::min();
 
     std::map<JobId, JobAttempt> attempts_;
     RecentIds seen_;

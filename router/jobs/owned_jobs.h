@@ -154,7 +154,7 @@ private:
     std::map<JobId, OwnedJob> jobs_;
     std::map<JobId, SentAttempt> attempts_;
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key
-    ByteCounts bytes_;                  // of the bodies whose job has an attempt, by pool
+    ByteCounts bytes_;  // of the bodies whose job has an attempt, by pool
 
     std::set<std::string> overdue_at_;  // machines, at the last review
     std::set<JobId> requeued_;

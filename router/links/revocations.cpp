@@ -47,7 +47,7 @@ base::Result<bool> Revocations::add(const envelope::Revocation& revocation) {
     if (!is_news(revocation)) {
         return false;
     }
-    if (!verify_ || !verify_(revocation)) {
+    if (!is_signed(revocation)) {
         return base::Error{"forbidden", "the revocation of " + revocation.machine +
                                             " is not signed by a CA that this router trusts"};
     }

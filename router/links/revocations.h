@@ -38,6 +38,7 @@ public:
     // Sets who checks that a trusted CA has signed a revocation. Without it, none is taken.
     using Verify = std::function<bool(const envelope::Revocation&)>;
     void set_verify(Verify verify) { verify_ = std::move(verify); }
+    bool is_signed(const envelope::Revocation& one) const { return verify_ && verify_(one); }
 
     // Returns false if it is known already, or has expired.
     bool is_news(const envelope::Revocation& revocation) const;

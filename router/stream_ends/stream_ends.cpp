@@ -447,8 +447,10 @@ bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repe
         attempts->target.first.clear();
         attempts->tried.pop_back();  // no instance has failed, so this is no retry
     }
+    const std::uint64_t dropped_before = dropped_bytes_;
     on_gone(end, &why, of_.now);
     if (attempts && choose(end, std::move(*attempts))) {
+        dropped_bytes_ = dropped_before;  // the next instance gets them
         return true;
     }
     // Programs break their connections all the time. Anything else is worth a report.
@@ -469,6 +471,16 @@ base::Error StreamEnds::explain(const StreamEnd& end, base::Error why) const {
 void StreamEnds::on_gone(StreamEnd& end, const base::Error* why, base::Instant now) {
     const StreamUse& use = end.use();
     log_.note_finished(end, why, now);
+    if (const streams::Outgoing* rest = why != nullptr && use.purpose != Purpose::router
+                                            ? of_.transport.of(use.is_protected).rest_of(end.id())
+                                            : nullptr) {
+        // A client may hang up on a download, and a server on a last goodbye. A program that still
+        // talks sees the reset itself.
+        const bool is_hang_up = why->code.starts_with('E');
+        const bool is_loss = rest->kept() >= streams::least_window ? !is_hang_up || !use.is_server()
+                                                                   : !is_hang_up && rest->ended();
+        dropped_bytes_ += is_loss ? rest->kept() : 0;
+    }
     end.record.meter.finish(of_.calls.tracer(), use, why, now);
     end.record.attempts.reset();
     if (use.opened_here && use.purpose != Purpose::router) {

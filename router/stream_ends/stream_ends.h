@@ -102,6 +102,8 @@ public:
     std::vector<std::uint64_t> substitutes() const;
     std::vector<streams::Streams::View> list() const;
     ProcessFigures::Streams figures() const;
+    // The bytes that programs here have written to streams which then broke.
+    std::uint64_t dropped_bytes() const { return dropped_bytes_; }
     // True if something has happened that the next turn must see.
     bool has_news() const { return has_news_ || of_.transport.has_news(); }
 
@@ -168,6 +170,7 @@ private:
     std::vector<std::pair<std::shared_ptr<StreamEnd>, base::Error>> cut_;  // until the next turn
     Effects effects_;
     std::uint64_t refusals_noted_ = 0;
+    std::uint64_t dropped_bytes_ = 0;
     bool has_news_ = false;
     bool has_new_table_ = false;
     bool is_stopped_ = false;

@@ -65,6 +65,13 @@ public:
     std::optional<base::Instant> unreachable_since(std::string_view service,
                                                    std::string_view machine) const;
 
+    // True if the last catalog of a reachable machine has had a farewell.
+    bool has_said_farewell(std::string_view machine) const {
+        const auto found = machines_.find(machine);
+        return found != machines_.end() && found->second.catalog != nullptr &&
+               !found->second.catalog->farewell.empty();
+    }
+
     // A machine that offered a service is back after an outage or a crash. Its programs follow later.
     struct Return {
         std::string machine;

@@ -384,8 +384,9 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
     if (data) {
         add_field(call, "data", *data);
     } else {
-        const JetwayError error =
-            detail::from_handler(JetwayError(data.error().code, data.error().detail));
+        const JetwayError error = detail::from_handler(
+            JetwayError(data.error().code, data.error().detail),
+            data.error().cause.code == base::cause::given_up ? base::cause::given_up : "");
         detail::pack_fields(call, {}, &error, {});
     }
     core_->services.answer(job, std::move(call), core_->now());

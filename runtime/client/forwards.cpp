@@ -35,6 +35,7 @@ void Forwards::on_dialled(std::uint64_t id, base::Result<std::unique_ptr<io::Str
         std::move(connection.program), std::move(*service), [this, id](const base::Error* why) {
             // A program may break its connection: that is no error.
             if (why != nullptr && !why->code.starts_with("E")) {
+                ++of_ended_.broken;
                 complain_once(*why);
             }
             end(id);
@@ -49,9 +50,19 @@ void Forwards::complain_once(const base::Error& why) {
 
 void Forwards::end(std::uint64_t id) {
     const auto found = connections_.find(id);
+    of_ended_.sent_bytes += found->second.relay ? found->second.relay->sent() : 0;
     ended_.push_back(std::move(found->second));  // it may be the caller
     connections_.erase(found);
     reaper_.set(loop_.now());
+}
+
+Forwards::Uploads Forwards::uploads() const {
+    Uploads all = of_ended_;
+    for (const auto& [id, connection] : connections_) {
+        all.unfinished += !connection.relay || connection.relay->has_backlog() ? 1U : 0U;
+        all.sent_bytes += connection.relay ? connection.relay->sent() : 0;
+    }
+    return all;
 }
 
 }  // namespace jetway::client

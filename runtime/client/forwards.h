@@ -25,6 +25,12 @@ public:
     // For new connections.
     void set_service(std::string service) { service_ = std::move(service); }
     bool empty() const { return connections_.empty(); }
+    struct Uploads {
+        std::size_t unfinished = 0;    // connections whose bytes the router has not taken yet
+        std::size_t broken = 0;        // so far, by the mesh
+        std::uint64_t sent_bytes = 0;  // so far
+    };
+    Uploads uploads() const;
 
 private:
     struct Connection {
@@ -42,6 +48,7 @@ private:
     std::string service_;
     OnError on_error_;
     std::uint64_t last_ = 0;
+    Uploads of_ended_;
     std::string last_complaint_;
     std::unordered_map<std::uint64_t, Connection> connections_;
     std::vector<Connection> ended_;

@@ -30,6 +30,8 @@ public:
     // Bytes that the first stream has sent and received.
     std::uint64_t sent() const { return one_.read; }
     std::uint64_t received() const { return other_.read; }
+    // True while bytes of the first stream wait for the second one.
+    bool has_backlog() const { return other_.stream->busy() || !other_.waiting.empty(); }
 
 private:
     struct Side final : io::StreamHandler {

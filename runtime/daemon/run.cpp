@@ -241,36 +241,6 @@ private:
     io::Timer timer_;
 };
 
-// See RunOptions::is_needed.
-class DeferredStop {
-public:
-    DeferredStop(io::Loop& loop, Server& server, const RunOptions& options)
-        : timer_(loop,
-                 [this, &loop, &server, &options] {
-                     options.is_needed(server.router(), is_urgent_, loop.now())
-                         ? timer_.set(loop.now() + interval)
-                         : void(::raise(SIGTERM));
-                 }),
-          signals_(loop, {SIGUSR1, SIGALRM}, [this, &loop](int number) {
-              is_urgent_ = number == SIGALRM;
-              timer_.set(loop.now() + interval);
-          }) {}
-
-private:
-    static constexpr base::Duration interval = std::chrono::milliseconds(20);
-
-    bool is_urgent_ = false;
-    io::Timer timer_;
-    io::Signals signals_;
-};
-
-struct DrainSignal {
-    DrainSignal(io::Loop& loop, Server& server)
-        : signals(loop, {SIGUSR2}, [&server](int) { server.drain(); }) {}
-
-    io::Signals signals;
-};
-
 }  // namespace
 
 int run(const RunOptions& options) {
@@ -298,6 +268,7 @@ int run(const RunOptions& options) {
     wanted.folder = std::filesystem::path(options.file).parent_path().string();
     wanted.insecure = options.insecure;
     wanted.admin = true;
+    wanted.agent = options.agent;
     if (options.monitor != nullptr) {
         wanted.monitor = *options.monitor;
     }
@@ -312,6 +283,7 @@ int run(const RunOptions& options) {
     std::unique_ptr<Server> server;
     std::unique_ptr<PendingReload> reload;
     std::optional<Heartbeat> heartbeat;
+    std::shared_ptr<Companion> companion;
     // Handles signals before a socket is open. So a program that sees the socket can stop us
     // cleanly.
     const io::Signals signals(loop, {SIGTERM, SIGINT, SIGHUP, SIGURG}, [&](int number) {
@@ -327,6 +299,8 @@ int run(const RunOptions& options) {
             server->report({Level::error,
                             "reload refused, nothing changed",
                             {{"why", "`jetway check " + options.file + "` has failed"}}});
+        } else if (companion) {
+            companion->on_stop_signal();
         } else {
             reload = nullptr;
             io::notify_manager("STOPPING=1");
@@ -359,13 +333,7 @@ int run(const RunOptions& options) {
         {Level::info, "router started", {{"machine", machine}, {"version", JETWAY_VERSION}}});
     io::notify_manager("READY=1");
     heartbeat.emplace(loop);
-    io::Timer watch(loop,
-                    [&] { watch.set(loop.now() + options.watch(server->router(), loop.now())); });
-    watch.set(options.watch ? loop.now() : base::never);
-    const auto deferred_stop =
-        options.is_needed ? std::make_unique<DeferredStop>(loop, *server, options) : nullptr;
-    const auto drain =
-        options.drains_on_signal ? std::make_unique<DrainSignal>(loop, *server) : nullptr;
+    companion = options.companion ? options.companion(loop, *server) : nullptr;
     loop.run();
     log.write({Level::info, "router ended", {}}, loop.now());
     return 0;

@@ -4,18 +4,29 @@
 #include <sys/types.h>
 
 #include <functional>
+#include <map>
+#include <memory>
 #include <string>
 
 #include "base/report.h"
 #include "base/time.h"
 
-namespace jetway::router {
-class Router;
-}  // namespace jetway::router
+namespace jetway::io {
+class Loop;
+}  // namespace jetway::io
 
 namespace jetway::daemon {
 
 struct WantedListener;
+class Server;
+
+// The part of a program that runs in the router's event loop, and alone decides when the router stops.
+class Companion {
+public:
+    virtual ~Companion() = default;
+    // SIGTERM or SIGINT has come.
+    virtual void on_stop_signal() = 0;
+};
 
 struct RunOptions {
     std::string file;              // deployment.yml
@@ -28,14 +39,11 @@ struct RunOptions {
     std::string log_format = "auto";  // text, json, or auto: text on a terminal, otherwise JSON
     std::string log_level = "info";
     pid_t parent = 0;  // if it isn't 0, the router ends with this process, which has started it
-    // It is called when the router has started, and again after each delay that it returns.
-    std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
+    // It is called when the router has started.
+    std::function<std::shared_ptr<Companion>(io::Loop&, Server&)> companion{};
     // It may give an event another level in the log.
     std::function<base::Report::Level(const base::Report&)> level_of{};
-    // With this function, SIGUSR1 stops the router as soon as the function returns false.
-    // SIGALRM does the same, and sets `is_urgent`.
-    std::function<bool(const router::Router&, bool is_urgent, base::Instant now)> is_needed{};
-    bool drains_on_signal = false;            // SIGUSR2 calls Server::drain()
+    std::map<std::string, std::string> agent{};  // see Server::Options
     const WantedListener* monitor = nullptr;  // borrowed: see Server::Options
 };
 

@@ -133,7 +133,7 @@ Server::Server(io::Loop& loop, Options options)
       end_to_end_(
           carriers_, streams_,
           [this](std::unique_ptr<io::Stream> client) { issuing_.accept(std::move(client)); }),
-      renewal_(carriers_, end_to_end_, issuing_, [this] { return reload_certificates(); }),
+      renewal_(carriers_, end_to_end_, issuing_, std::bind_front(&Server::use_certificates, this)),
       mesh_config_(carriers_, [this] { follow_mesh_config(); }),
       state_(carriers_, discovery_,
              [this](const services::InstanceKey& instance) { return containers_.has(instance); }),
@@ -298,7 +298,8 @@ void Server::expect_services() {
                 {{"why", taken.error().detail}}});
     }
     const StoredFile::Options file{.failure_event = "can't save the names of services",
-                                   .durable = io::Durable::no};
+                                   .durable = io::Durable::no,
+                                   .uses_thread = !options_.machine.security.issuer.empty()};
     expected_file_.emplace(carriers_, file).set_path(runtime_file("services"));
     keep_services();
 }
@@ -313,6 +314,7 @@ router::ProcessFigures Server::figures() {
     figures.started_unix_ms = started_unix_ms_;
     figures.log_lines_dropped = options_.log_lines_dropped ? options_.log_lines_dropped() : 0;
     figures.configuration = configuration_;
+    figures.agent = options_.agent;
     if (tls_) {
         const std::int64_t expires = tls_->own()->not_after;
         figures.certificate = {
@@ -570,6 +572,8 @@ void Server::shut_down(std::function<void()> done) {
         return;
     }
     on_shut_down_ = std::move(done);
+    stopping_since_ = loop_.now();
+    bytes_dropped_before_stop_ = dropped().stream_bytes;
     state_.freeze_decisions();
     // The HTTP listener stays open, so that /readyz says that this router isn't ready.
     // A neighbour whose connection breaks now must be able to resume its link.
@@ -586,7 +590,10 @@ void Server::shut_down(std::function<void()> done) {
 void Server::watch_shutdown() {
     if (goodbye_over_ == base::never) {
         std::optional<router::Handover> handover =
-            shutdown_->step(streams_.proxy().has_requests(), loop_.now());
+            shutdown_->step(streams_.proxy().has_requests() ||
+                                (options_.agent.empty() &&
+                                 router::Outbound::of(router_, stopping_since_).connections > 0),
+                            loop_.now());
         if (!handover) {
             shutdown_timer_.set(loop_.now() + router::Shutdown::step_interval);
             return;
@@ -598,6 +605,16 @@ void Server::watch_shutdown() {
                         "can't hand the clients over",
                         {{"why", saved.error().detail}}});
             }
+        }
+        dropped_ = dropped();
+        dropped_->add(*handover,
+                      !router_.gossip().find(router_.options().machine)->catalog->ephemeral);
+        if (const std::uint64_t bytes = dropped_->stream_bytes - bytes_dropped_before_stop_;
+            bytes > 0 && options_.agent.empty()) {
+            report({base::Report::Level::warning,
+                    "connections lose bytes",
+                    {{"bytes", std::to_string(bytes)},
+                     {"why", "they have not arrived within half of shutdown_grace"}}});
         }
         goodbye_over_ = loop_.now() + goodbye_time;
     }

@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "config/deployment.h"
 #include "config/reload.h"
+#include "router/outbound.h"
 #include "router/router.h"
 #include "router/shutdown.h"
 #include "runtime/daemon/admin/admin_server.h"
@@ -50,6 +51,7 @@ public:
         std::function<void(const base::Report&)> on_report;
         std::function<std::uint64_t()> log_lines_dropped{};  // for the metrics; may be empty
         std::optional<WantedListener> monitor{};             // besides the machine's listeners
+        std::map<std::string, std::string> agent{};          // see ProcessFigures
     };
 
     // Opens all listeners or none, but those whose address is not there yet follow later.
@@ -92,6 +94,12 @@ public:
     void report(const base::Report& what);
 
     const router::Router& router() const { return router_; }
+    router::Router& router() { return router_; }
+    const std::shared_ptr<const io::TlsContext>& tls() const { return tls_; }
+    // For a joined machine that has got a new certificate for its key in another way than by a renewal.
+    void take_certificate(const std::string& certificate) { renewal_.take(certificate); }
+    // The totals since the start. After shut_down(), they include what the router has left behind.
+    router::Dropped dropped() const { return dropped_.value_or(router::Dropped::of(router_)); }
     // How many connections finished their handshakes, and why the others did not.
     const transport::Admission::Counters& handshakes() const { return admission_.counters(); }
 
@@ -109,7 +117,7 @@ private:
     void configure_issuer();
     void reconfigure(config::MachineConfig fresh);
     void follow_mesh_config();
-    base::Result<void> reload_certificates();
+
     void carry_out(const router::Router::Effects& effects);
     void report_validity();
     std::string runtime_file(const std::string& name) const;
@@ -153,6 +161,9 @@ private:
     HeapTrimmer trimmer_;
     std::optional<router::Shutdown> shutdown_;
     base::Instant goodbye_over_ = base::never;
+    base::Instant stopping_since_ = base::never;
+    std::uint64_t bytes_dropped_before_stop_ = 0;
+    std::optional<router::Dropped> dropped_;
     std::string next_start_warning_;
     std::function<void()> on_shut_down_;
 };

@@ -46,22 +46,14 @@ void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
     report_validity();
 }
 
-base::Result<void> Server::reload_certificates() {
-    auto tls = load_certificates(options_.machine, options_.folder);
-    if (!tls) {
-        return tls.error();
-    }
-    use_certificates(std::move(*tls));
-    return {};
-}
-
 void Server::configure_issuer() {
     const config::MachineConfig& machine = options_.machine;
     std::optional<CaFolder> folder;
     if (machine.security.issuer == machine.name) {
         folder.emplace(io::folder_of(certificate_files(machine, options_.folder).ca));
     }
-    mesh_config_.configure(own_config_, options_.folder, folder);
+    mesh_config_.configure(own_config_, options_.folder, folder,
+                           tls_ && peer_certificate(*tls_->own()).claims.is_ephemeral);
     issuing_.configure(std::move(folder), machine.security.lifetime);
 }
 

@@ -13,6 +13,9 @@ bool StoredFile::set_path(const std::string& path) {
     path_ = path;
     text_.reset();
     has_copy_ = false;
+    if (!path.empty() && !io::is_missing(io::folder_of(path))) {
+        make_writer();  // it looks at the folder, which save() must not wait for
+    }
     return true;
 }
 
@@ -59,20 +62,26 @@ void StoredFile::set_aside(const std::string& path, const base::Error& why) {
     }
 }
 
+void StoredFile::make_writer() {
+    writer_ = std::make_unique<io::StateFile>(
+        carriers_.loop(),
+        io::StateFile::Options{.path = path_,
+                               .mode = options_.mode,
+                               .durable = options_.durable,
+                               .uses_thread = options_.uses_thread},
+        [this](const base::Error& why) {
+            carriers_.report(
+                {base::Report::Level::warning, options_.failure_event, {{"why", why.detail}}});
+        });
+}
+
 void StoredFile::save(std::string text, bool is_empty) {
     if (path_.empty() || (is_empty && !text_ && !has_copy_) || text == text_) {
         return;
     }
     if (!writer_) {
         static_cast<void>(io::make_folders(io::folder_of(path_)));  // the writer will report it
-        writer_ = std::make_unique<io::StateFile>(
-            carriers_.loop(),
-            io::StateFile::Options{
-                .path = path_, .mode = options_.mode, .durable = options_.durable},
-            [this](const base::Error& why) {
-                carriers_.report(
-                    {base::Report::Level::warning, options_.failure_event, {{"why", why.detail}}});
-            });
+        make_writer();
     }
     text_ = text;
     writer_->save(std::move(text));

@@ -22,6 +22,7 @@ public:
         const char* failure_event;  // reported when saving fails
         unsigned mode = 0600;
         io::Durable durable = io::Durable::yes;
+        bool uses_thread = false;  // see io::StateFile
     };
 
     // `carriers` is borrowed.
@@ -59,6 +60,7 @@ public:
     static std::string damaged_path(const std::string& path);
 
 private:
+    void make_writer();
     bool is_own(const std::string& path) const;
     void set_aside(const std::string& path, const base::Error& why);
 

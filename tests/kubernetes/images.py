@@ -12,6 +12,7 @@ EXAMPLE = ROOT / "deploy/compose/agents"
 BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 # A host's own engine may have images with the plain names.
 AGENT, BUSYBOX, WORKER, PSQL = (PREFIX + name for name in ("agent", "busybox", "worker", "psql"))
+RENDERER, BROKEN = PREFIX + "renderer", PREFIX + "broken"
 
 
 def with_test_images(text: str) -> str:
@@ -48,6 +49,10 @@ def engine_with_images() -> Engine:
     build(BUSYBOX, 'FROM scratch\nCOPY busybox /bin/\nRUN ["/bin/busybox", "--install", "-s", "/bin"]\n'
                    'CMD ["sleep", "86400"]', {"busybox": "/bin/busybox"})
     build(WORKER, with_test_images((EXAMPLE / "Dockerfile").read_text()), {})
+    for tag, script in ((RENDERER, "jetway serve upper --raw --exec 'sleep 2; head -c 15000000 /dev/zero'; exit\n"),
+                        (BROKEN, "sleep 86400\n")):
+        (release / "start.sh").write_text(script)
+        build(tag, f"FROM {WORKER}\nCOPY start.sh /", {"start.sh": release / "start.sh"})
     psql = postgres_program("psql")
     libraries = {f"root{path}": path for path in re.findall(r"/\S+", run(["ldd", psql]).stdout)}
     build(PSQL, f"FROM {BUSYBOX}\nCOPY root /", {"root/bin/psql": psql, **libraries})

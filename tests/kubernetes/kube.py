@@ -45,7 +45,7 @@ class Kubernetes:
         self.environment = {"PATH": f"{tools()}:/usr/sbin:/usr/bin", "HOME": str(self.folder),
                             "KUBECONFIG": str(self.folder / "kubeconfig")}
         engine.docker("save", "-o", self.folder / "images.tar",
-                      images.AGENT, images.BUSYBOX, images.WORKER, images.PSQL)
+                      images.AGENT, images.BUSYBOX, images.WORKER, images.PSQL, images.RENDERER, images.BROKEN)
         enter = "".join(f"echo $$ >'{group}/cgroup.procs'; " for group in self._make_groups(cleanup))
         process = subprocess.Popen(
             ["sh", "-ec", enter + 'exec "$@"', "-", "setpriv", "--pdeathsig=KILL", "unshare", "--net", "--uts", "--ipc",

@@ -44,6 +44,18 @@ class Chart(unittest.TestCase):
                          {"secretName": "007", "items": [{"key": "null", "path": "token"}]})
         self.assertEqual(made["Service"]["metadata"]["name"], "no")
 
+    def test_the_usual_values_reach_the_pod(self) -> None:
+        usual = {"affinity": {"podAntiAffinity": {}}, "priorityClassName": "high", "serviceAccountName": "no",
+                 "topologySpreadConstraints": [{"topologyKey": "zone"}]}
+        exports = {"db": {"address": "tcp://db:1", "check": False}, "web": {"address": "http://web", "check": "http=/"}}
+        made = self.objects(**usual, check=False, exports=exports, strictReady=True,
+                            podSecurityContext={"runAsUser": 7})
+        pod = made["Deployment"]["spec"]["template"]["spec"]
+        self.assertEqual({key: pod[key] for key in usual}, usual)
+        self.assertEqual((pod["securityContext"]["runAsUser"], pod["securityContext"]["runAsNonRoot"]), (7, True))
+        self.assertLessEqual({"--check=off", "--check-of=db=off", "--check-of=web=http=/", "--strict-ready"},
+                             set(pod["containers"][0]["args"]))
+
     def test_mistakes_are_refused(self) -> None:
         for values, words in (
             ({"image": ""}, "set `image`"),

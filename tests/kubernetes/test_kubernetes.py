@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import re
 import signal
 import threading
 from collections.abc import Callable
@@ -27,7 +28,8 @@ OFFICE = """    services: [{name: db, address: "tcp://127.0.0.1:5432", check: {i
 """
 VALUES = {
     "image": images.AGENT,
-    "exports": {"web": {"address": "http://web.shop.svc:80"}},
+    "strictReady": True,
+    "exports": {"web": {"address": "http://web.shop.svc:80", "check": "http=/hostname interval=5s"}},
     "imports": {"db": {"port": 5432, "from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}},
     "networkPolicy": {"enabled": True},  # the API server validates it, but this cluster's network doesn't enforce it
 }
@@ -214,3 +216,37 @@ class InKubernetes(AppliedMesh):
         print("jobs:", next(numbers), pool())
         self.assertGreater(pool()["reruns"], 0)
         eventually(lambda: not self.members(), "a mesh without pods")
+
+    def test_large_answers_outlast_a_rollout_and_a_broken_image_replaces_no_worker(self) -> None:
+        self.succeeds(self.apply(MESH.replace(", reruns: 2", "")))
+        self.store_token("worker-token", "worker")
+        manifest = images.with_test_images(CHART.with_name("workers.yml").read_text())
+        manifest = re.sub(r"args: .*", "args: [sh, /start.sh]", manifest).replace(images.WORKER, images.RENDERER)
+        self.kubectl("apply", "-f", self.cluster.file(manifest))
+        self.scale_workers(2)
+        is_over, sizes = threading.Event(), []
+
+        def call() -> None:
+            client = self.routers["office"].client(timeout=600)
+            while not is_over.is_set():
+                sizes.append(len(client.request("upper", "").data))
+
+        def ready_pods() -> set[str]:
+            return {pod["metadata"]["name"] for pod in self.cluster.pods(WORKERS) if container_of(pod).get("ready")}
+        self.addCleanup(is_over.set)
+        callers = [ThreadPoolExecutor(1).submit(call) for _ in range(4)]
+        first = ready_pods()
+        self.kubectl("rollout", "restart", "deployment/workers")
+        eventually(lambda: len(now := ready_pods()) == 2 and not now & first, "two new workers")
+        self.has_pods(WORKERS, 2, ready=True)
+        working = ready_pods()
+        self.kubectl("patch", "deployment/workers", "-p", '{"spec": {"progressDeadlineSeconds": 30}}')
+        self.kubectl("set", "image", "deployment/workers", f"worker={images.BROKEN}")
+        with self.assertRaisesRegex(RuntimeError, "exceeded its progress deadline"):
+            self.kubectl("rollout", "status", "deployment/workers", "--timeout=280s")
+        self.assertEqual((ready_pods(), len(self.members())), (working, 3))
+        is_over.set()
+        for caller in callers:
+            caller.result(240)
+        print("answers of 15 MB:", len(sizes))
+        self.assertEqual(set(sizes), {15_000_000})

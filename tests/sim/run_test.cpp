@@ -80,6 +80,18 @@ TEST_SUITE("sim.run") {
         CHECK(totals.forbidden > 100);
         CHECK(totals.direct_flows > 3);
     }
+
+    TEST_CASE("runs with rare meetings of faults pass") {
+        const std::map<std::uint64_t, std::string> meetings = {
+            {800'188, "a direct link ends while the only other path stalls"},
+            {804'394, "a spare link stalls"},
+            {805'670, "a lost job is answered after both routers have restarted"},
+            {809'942, "a tunnel that was idle receives large jobs"}};
+        for (const auto& meeting : meetings) {
+            INFO(meeting.second);
+            CHECK(run(meeting.first, {}).violation == "");
+        }
+    }
 }
 
 }  // namespace jetway::sim

@@ -32,7 +32,8 @@ services:
   worker:
     <<: *hardened
     build: .
-    command: jetway agent -- jetway serve upper --exec 'tr a-z A-Z'
+    command: jetway agent --restart --monitor 7931 --strict-ready -- jetway serve upper --exec 'tr a-z A-Z'
+    healthcheck: {test: "wget -qO- http://127.0.0.1:7931/readyz", interval: 5s}
     environment: {JETWAY_JOIN_TOKEN: "${WORKER_TOKEN:-}"}
     stop_grace_period: 1m  # longer than a job
     depends_on: [hub]

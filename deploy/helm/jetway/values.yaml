@@ -7,10 +7,12 @@ imagePullSecrets: []
 token: {secret: jetway-token, key: token}
 
 # The cluster's Services that the mesh may call, by their names in the mesh.
-#   web: {address: "http://web.shop.svc:80"}
+#   web: {address: "http://web.shop.svc:80", check: "http=/health"}
 exports: {}
-# Their health check, as for `jetway agent --check`.
+# The health check of those that have none of their own, as for `jetway agent --check`.
 check: interval=5s
+# A pod isn't ready while the rules forbid all of its exports and imports. With true, one of them is enough.
+strictReady: false
 
 # The mesh's services that appear in this namespace, by the names of their Services.
 #   db:
@@ -34,5 +36,10 @@ resources:
   requests: {cpu: 50m, memory: 64Mi}
 podLabels: {}
 podAnnotations: {}
+podSecurityContext: {}  # added to the restricted default
+serviceAccountName: ""
+priorityClassName: ""
+affinity: {}
+topologySpreadConstraints: []  # by default, pods prefer different nodes
 nodeSelector: {}
 tolerations: []

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "config/state_files.h"
 #include "runtime/daemon/stored_file.h"
 
 namespace jetway::daemon {
@@ -15,12 +16,13 @@ MeshConfigKeeper::MeshConfigKeeper(Carriers& carriers, std::function<void()> on_
       }) {}
 
 void MeshConfigKeeper::configure(const config::MachineConfig& machine, const std::string& folder,
-                                 const std::optional<CaFolder>& ca) {
+                                 const std::optional<CaFolder>& ca, bool is_ephemeral) {
     const MeshCopies copies = read_mesh_copies(machine, folder);
     router::MeshRecords& records = carriers_.router().records(carriers_.loop().now());
     // A router that runs with a document knows better than a file.
     records.restore(copies.documents, !copies.damaged.empty() && !records.document().held());
     path_ = copies.own_path;
+    ephemeral_file_.set_path(is_ephemeral ? path_ : "");
     damaged_ = copies.damaged;
     const base::Result<envelope::MeshDocument> own = read_mesh_copy(path_);
     stored_ = own ? std::optional(*own) : std::nullopt;
@@ -53,7 +55,7 @@ void MeshConfigKeeper::sign_again(const CaFolder& ca) {
                                          {{"why", done.error().detail}}});
 }
 
-// The router waits for the disk, so that what it reports as applied outlasts a power failure.
+// A permanent member waits for the disk, so that what it reports as applied outlasts a power failure.
 void MeshConfigKeeper::store() {
     constexpr base::Duration retry_interval = std::chrono::seconds(1);
     const router::NewestDocument& newest = carriers_.router().records().document();
@@ -70,7 +72,10 @@ void MeshConfigKeeper::store() {
     if (stored_ == newest.held()) {
         return;
     }
-    if (const base::Result<void> written = write_mesh_copy(path_, *newest.held()); !written) {
+    if (!ephemeral_file_.path().empty()) {
+        ephemeral_file_.save(config::mesh_document_text(*newest.held()));
+    } else if (const base::Result<void> written = write_mesh_copy(path_, *newest.held());
+               !written) {
         why_not_stored_ = written.error().detail;
         timer_.set(carriers_.loop().now() + retry_interval);
         return;

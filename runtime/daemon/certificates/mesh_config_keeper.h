@@ -12,6 +12,7 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
+#include "runtime/daemon/stored_file.h"
 
 namespace jetway::daemon {
 
@@ -23,7 +24,7 @@ public:
 
     // Follows the deployment. Call it when the router has its keys. `ca` is set at the issuer.
     void configure(const config::MachineConfig& machine, const std::string& folder,
-                   const std::optional<CaFolder>& ca);
+                   const std::optional<CaFolder>& ca, bool is_ephemeral);
     // Call it when the router has taken a document.
     void on_new_document() { timer_.set(carriers_.loop().now()); }
 
@@ -43,6 +44,8 @@ private:
     std::string why_not_stored_;
     config::SharedConfig in_force_;
     io::Timer timer_;
+    StoredFile ephemeral_file_{
+        carriers_, {.failure_event = "can't save the mesh configuration", .mode = 0644}};
 };
 
 }  // namespace jetway::daemon

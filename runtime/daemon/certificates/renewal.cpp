@@ -1,6 +1,7 @@
 #include "runtime/daemon/certificates/renewal.h"
 
 #include "base/backoff.h"
+#include "base/plain_text.h"
 #include "protocols/enrollment/admission.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/io/files/file.h"
@@ -18,8 +19,7 @@ enrollment::Validity validity_of(const io::TlsContext& tls) {
 
 }  // namespace
 
-Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing,
-                 std::function<base::Result<void>()> on_renewed)
+Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, OnRenewed on_renewed)
     : carriers_(carriers),
       end_to_end_(end_to_end),
       issuing_(issuing),
@@ -31,6 +31,8 @@ void Renewal::configure(std::string issuer, io::TlsFiles files,
     issuer_ = std::move(issuer);
     files_ = std::move(files);
     tls_ = issuer_.empty() ? nullptr : std::move(tls);
+    ephemeral_file_.set_path(
+        tls_ && peer_certificate(*tls_->own()).claims.is_ephemeral ? files_.certificate : "");
     is_from_newest_ca_ = tls_ && tls_->is_from_newest_ca();
     timer_.set(tls_ ? carriers_.loop().now() : base::never);
 }
@@ -55,16 +57,14 @@ bool Renewal::is_due() const {
 }
 
 void Renewal::on_time() {
-    constexpr std::size_t key_bytes_max = std::size_t{1} << 20U;
-    if (is_asking_) {
+    if (is_asking_ || storing_) {
         return;
     }
     if (!is_due()) {
         timer_.set_next_poll(renewal_check_interval);
         return;
     }
-    const base::Result<std::string> key = io::read_regular_file(files_.key, key_bytes_max);
-    const base::Result<std::string> csr = key ? io::signing_request(*key) : key;
+    const base::Result<std::string> csr = io::signing_request(tls_->key_text());
     if (!csr) {
         finish(csr);
     } else if (issuing_.is_on()) {
@@ -90,7 +90,7 @@ void Renewal::ask_issuer(const std::string& csr) {
     });
 }
 
-base::Result<void> Renewal::install(const std::string& certificate) {
+base::Result<void> Renewal::check(const std::string& certificate) const {
     const base::Result<io::Certificate> parsed = io::parse_certificate(certificate);
     if (!parsed || parsed->key != tls_->own()->key || parsed->names != tls_->own()->names ||
         !tls_->has_issuer_of(certificate)) {
@@ -105,12 +105,44 @@ base::Result<void> Renewal::install(const std::string& certificate) {
             "certificate",
             "the new certificate would make this ephemeral machine permanent: upgrade " + issuer_};
     }
-    const base::Result<void> written = io::write_file(files_.certificate, certificate, 0644);
-    return written ? on_renewed_() : written;
+    return {};
+}
+
+void Renewal::store(const std::string& certificate) {
+    const auto
+        write_and_read_cas = [certificate, files = files_,
+                              key =
+                                  tls_->key_text()]() -> base::
+                                                          Result<std::string> {
+                                                              constexpr std::size_t bytes_max =
+                                                                  std::size_t{1} << 20U;
+                                                              if (const auto stored =
+                                                                      io::read_regular_file(
+                                                                          files.key, bytes_max);
+                                                                  !stored ||
+                                                                  base::plain_text(*stored) !=
+                                                                      base::plain_text(key)) {
+                                                                  return stored ? base::Error{"certificate", files.key + " has changed: reload the router"} : stored.error();
+                                                              }
+                                                              const base::Result<void> written =
+                                                                  io::write_file(files.certificate,
+                                                                                 certificate, 0644);
+                                                              return written
+                                                                         ? io::read_regular_file(
+                                                                               files.ca, bytes_max)
+                                                                         : written.error();
+                                                          };
+    storing_.emplace(
+        carriers_.loop(), write_and_read_cas,
+        [this, certificate, before = tls_](const base::Result<std::string>& cas) {
+            storing_.reset();
+            if (tls_) {  // a reload may have read newer CAs meanwhile
+                install(cas ? tls_->renewed(certificate, tls_ == before ? *cas : "") : cas.error());
+            }
+        });
 }
 
 void Renewal::finish(const base::Result<std::string>& certificate) {
-    using Level = base::Report::Level;
     const std::unique_ptr<EnrollChannel> ended = std::move(channel_);  // it may own `certificate`
     is_asking_ = false;
     if (!tls_) {
@@ -120,9 +152,26 @@ void Renewal::finish(const base::Result<std::string>& certificate) {
         timer_.set(carriers_.loop().now() + renewal_check_interval);
         return;
     }
-    const base::Result<void> installed = certificate ? install(*certificate) : certificate.error();
+    take(certificate);
+}
+
+void Renewal::take(const base::Result<std::string>& certificate) {
+    if (const base::Result<void> fits = certificate ? check(*certificate) : certificate.error();
+        !fits) {
+        install(fits.error());
+    } else if (ephemeral_file_.path().empty()) {
+        store(*certificate);
+    } else {
+        ephemeral_file_.save(*certificate);
+        install(tls_->renewed(*certificate));
+    }
+}
+
+void Renewal::install(const base::Result<std::shared_ptr<const io::TlsContext>>& installed) {
+    using Level = base::Report::Level;
     const base::Instant now = carriers_.loop().now();
     if (installed) {
+        on_renewed_(*installed);
         carriers_.report({Level::info,
                           "certificate renewed",
                           {{"valid_until", io::date_of(tls_->own()->not_after)}}});

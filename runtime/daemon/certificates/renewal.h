@@ -1,5 +1,6 @@
 // Renewal: gets this machine a new certificate from the issuer, long before the old one expires.
 // The key stays, so one file is replaced, in one step. Open connections stay open.
+// A permanent member uses the certificate once it is stored. An ephemeral one doesn't wait for its disk.
 #pragma once
 
 #include <functional>
@@ -8,19 +9,23 @@
 
 #include "runtime/daemon/certificates/end_to_end.h"
 #include "runtime/daemon/certificates/issuing.h"
+#include "runtime/daemon/stored_file.h"
+#include "runtime/io/loop/background.h"
 
 namespace jetway::daemon {
 
 class Renewal {
 public:
-    // `on_renewed` loads the new file, and calls configure(). The references are borrowed.
-    Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing,
-            std::function<base::Result<void>()> on_renewed);
+    using OnRenewed = std::function<void(std::shared_ptr<const io::TlsContext>)>;
+    // `on_renewed` calls configure(). The references are borrowed.
+    Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, OnRenewed on_renewed);
 
     // Without an issuer or a certificate, nothing is renewed.
     void configure(std::string issuer, io::TlsFiles files,
                    std::shared_ptr<const io::TlsContext> tls);
     bool is_overdue() const;
+    // Checks, uses and stores a certificate of the issuer.
+    void take(const base::Result<std::string>& certificate);
 
 private:
     bool is_outdated() const;
@@ -28,12 +33,14 @@ private:
     void on_time();
     void ask_issuer(const std::string& csr);
     void finish(const base::Result<std::string>& certificate);
-    base::Result<void> install(const std::string& certificate);
+    base::Result<void> check(const std::string& certificate) const;
+    void store(const std::string& certificate);
+    void install(const base::Result<std::shared_ptr<const io::TlsContext>>& installed);
 
     Carriers& carriers_;
     EndToEnd& end_to_end_;
     Issuing& issuing_;
-    std::function<base::Result<void>()> on_renewed_;
+    OnRenewed on_renewed_;
     std::string issuer_;
     io::TlsFiles files_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if nothing is renewed
@@ -43,6 +50,9 @@ private:
     base::Duration backoff_{};
     base::FailureLog failures_;
     io::Timer timer_;
+    std::optional<io::Background<std::string>> storing_;
+    StoredFile ephemeral_file_{carriers_,
+                               {.failure_event = "can't save the certificate", .mode = 0644}};
 };
 
 }  // namespace jetway::daemon

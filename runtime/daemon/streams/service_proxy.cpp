@@ -89,7 +89,14 @@ std::string ServiceProxy::problem() const {
     const auto note = [](std::string& first, const std::string& name) {
         first = first.empty() ? name : std::min(first, name);
     };
+    const router::Options& options = carriers_.router().options();
+    // Most workers have no HAProxy, and never connect to anything.
+    const bool is_ephemeral = carriers_.router().gossip().find(options.machine)->catalog->ephemeral;
     carriers_.router().table().for_each_service([&](const router::ServiceEntry& service) {
+        if (!options.access.may_call(service.name, options.machine) ||
+            (is_ephemeral && !active_.contains(service.name))) {
+            return;
+        }
         if (needs_proxy(service)) {
             note(with_rules, service.name);
         } else if (service.streams && !service.envelopes && service.policy->needs_http()) {

@@ -70,18 +70,21 @@ void StateFile::write_if_needed() {
     if (writing_ && loop_.now() >= writing_since_ + wait_max) {
         give_up_waiting();
     }
-    if (writing_ || (!dirty_ && !is_missing(options_.path))) {
+    if (writing_ || (!dirty_ && !watch_->is_missing())) {
         return;
     }
     dirty_ = false;
     writing_since_ = loop_.now();
     after_this_write_ = std::exchange(after_next_write_, {});
-    const auto write = [folder = folder_, file = options_, text = text_] {
+    const auto write = [folder = folder_, file = options_, text = text_, watch = watch_] {
         const base::Result<void> made =
             is_missing(file.path) ? folder.restore() : base::Result<void>();
-        return made ? write_file(file.path, text, file.mode, file.durable) : made;
+        base::Result<void> written =
+            made ? write_file(file.path, text, file.mode, file.durable) : made;
+        watch->watch(file.path);
+        return written;
     };
-    if (options_.durable == Durable::no) {
+    if (options_.durable == Durable::no && !options_.uses_thread) {
         on_written(write());
         return;
     }

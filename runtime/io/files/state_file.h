@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/io/files/deletion_watch.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/files/folder_rights.h"
 #include "runtime/io/loop/timer.h"
@@ -23,6 +24,7 @@ public:
         std::string path;
         unsigned mode = 0600;
         Durable durable = Durable::no;
+        bool uses_thread = false;  // also if the file is not durable
     };
     using OnError = std::function<void(const base::Error&)>;
     using OnWritten = std::function<void(const base::Result<void>&)>;
@@ -50,6 +52,8 @@ private:
     Options options_;
     OnError on_error_;
     FolderRights folder_;
+    std::shared_ptr<DeletionWatch> watch_ =
+        std::make_shared<DeletionWatch>();  // the writer has it while it runs
     std::string text_;
     bool dirty_ = false;
     base::Instant report_at_{};

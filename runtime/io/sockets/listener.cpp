@@ -198,6 +198,7 @@ base::Result<std::unique_ptr<Listener>> Listener::open(
         made->device_ = file->device;
         made->inode_ = file->inode;
         made->folder_.emplace(folder_of(at.path));
+        made->file_watch_.watch(at.path);
         made->keep_socket_file();
         return made;
     }
@@ -247,7 +248,7 @@ Listener::~Listener() {
 void Listener::keep_socket_file() {
     constexpr auto check_interval = std::chrono::seconds(1);
     file_timer_.set_next_poll(check_interval);
-    if (!is_missing(bound_.path) || !folder_->restore()) {
+    if (!file_watch_.is_missing() || !folder_->restore()) {
         return;
     }
     if (const auto file = listen_unix(bound_.path)) {

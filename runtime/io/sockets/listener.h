@@ -21,6 +21,7 @@
 #include <optional>
 
 #include "base/result.h"
+#include "runtime/io/files/deletion_watch.h"
 #include "runtime/io/files/folder_rights.h"
 #include "runtime/io/loop/handle.h"
 #include "runtime/io/loop/loop.h"
@@ -80,6 +81,7 @@ private:
     Timer resume_;
     std::optional<FolderRights> folder_;  // of our own socket file
     Timer file_timer_;
+    DeletionWatch file_watch_;
 };
 
 }  // namespace jetway::io

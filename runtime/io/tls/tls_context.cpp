@@ -184,6 +184,7 @@ base::Result<void> TlsContext::trust_text(const std::string& text, const std::st
     if (!all) {
         return wrong(path + " " + all.error().detail);
     }
+    ca_text_ = text;
     X509_STORE* store = SSL_CTX_get_cert_store(native_);
     for (const OwnedX509& ca : *all) {
         // Clients learn which CAs we trust, so that they can choose a certificate.
@@ -211,11 +212,31 @@ base::Result<void> TlsContext::show(const TlsFiles& files) {
     if (!key_text) {
         return key_text.error();
     }
-    auto chain = parse_certificates(*text);
+    key_text_ = *key_text;
+    return show_text(*text, files);
+}
+
+base::Result<std::shared_ptr<const TlsContext>> TlsContext::renewed(const std::string& certificate,
+                                                                    const std::string& cas) const {
+    std::shared_ptr<TlsContext> made(new TlsContext());
+    made->key_text_ = key_text_;
+    const TlsFiles names{"the CA's file", "the issuer's answer", "this machine's key"};
+    base::Result<void> done = made->trust_text(cas.empty() ? ca_text_ : cas, names.ca);
+    done = done ? made->show_text(certificate, names) : done;
+    ERR_clear_error();
+    if (!done) {
+        return done.error();
+    }
+    return std::shared_ptr<const TlsContext>(std::move(made));
+}
+
+base::Result<void> TlsContext::show_text(const std::string& text, const TlsFiles& files) {
+    auto chain = parse_certificates(text);
+    certificate_text_ = text;
     if (!chain) {
         return wrong(files.certificate + " " + chain.error().detail);
     }
-    const base::Result<OwnedKey> key = parse_private_key(*key_text);
+    const base::Result<OwnedKey> key = parse_private_key(key_text_);
     if (!key) {
         return wrong(files.key + " " + key.error().detail);
     }

@@ -32,6 +32,11 @@ public:
     // Error `certificate`: a file can't be used. Blocking, so only for start, reload and the
     // command line.
     static base::Result<std::shared_ptr<const TlsContext>> load(const TlsFiles& files);
+    // The same key with another certificate, which is PEM. It reads no file. Without `cas`, it trusts the same CAs.
+    base::Result<std::shared_ptr<const TlsContext>> renewed(const std::string& certificate,
+                                                            const std::string& cas = {}) const;
+    const std::string& key_text() const { return key_text_; }
+    const std::string& certificate_text() const { return certificate_text_; }
     // For clients that accept any certificate, and have none.
     static std::shared_ptr<const TlsContext> without_trust();
     // For clients that trust these CAs, which are PEM, and have no certificate.
@@ -66,9 +71,13 @@ private:
     base::Result<void> trust(const std::string& path);
     base::Result<void> trust_text(const std::string& text, const std::string& path);
     base::Result<void> show(const TlsFiles& files);
+    base::Result<void> show_text(const std::string& text, const TlsFiles& files);
 
     ssl_ctx_st* native_;
     std::optional<Certificate> own_;
+    std::string ca_text_;
+    std::string key_text_;
+    std::string certificate_text_;
     std::vector<x509_st*> cas_;  // in the order of their file, and owned
 };
 

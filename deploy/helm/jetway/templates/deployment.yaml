@@ -27,15 +27,21 @@ spec:
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
+      {{- range $key := list "affinity" "priorityClassName" "serviceAccountName" "topologySpreadConstraints" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{ $labels }}
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: {type: RuntimeDefault}
+      {{- end }}
+      {{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+      securityContext: {{ mergeOverwrite $restricted (default dict .Values.podSecurityContext) | toJson }}
       containers:
         - name: agent
           image: {{ required "set `image` to the image from deploy/docker/agent.Dockerfile" .Values.image | quote }}
@@ -50,9 +56,15 @@ spec:
             - --drain-delay={{ int .Values.drain.delaySeconds }}s
             - --drain-timeout={{ int .Values.drain.timeoutSeconds }}s
             - {{ include "jetway.argument" (print "--log-level=" .Values.logLevel) }}
-            - {{ include "jetway.argument" (print "--check=" .Values.check) }}
+            - {{ include "jetway.argument" (print "--check=" (default "off" .Values.check)) }}
+            {{- if .Values.strictReady }}
+            - --strict-ready
+            {{- end }}
             {{- range $name, $export := .Values.exports }}
             - {{ include "jetway.argument" (printf "--register=%s=%s" $name $export.address) }}
+            {{- if hasKey $export "check" }}
+            - {{ include "jetway.argument" (printf "--check-of=%s=%s" $name (default "off" $export.check)) }}
+            {{- end }}
             {{- end }}
             {{- range $index, $name := $imports }}
             {{- $service := (get $.Values.imports $name).service | default $name }}

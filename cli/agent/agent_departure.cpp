@@ -1,0 +1,164 @@
+#include "cli/agent/agent_departure.h"
+
+#include <algorithm>
+
+#include "cli/output.h"
+
+namespace jetway::cli {
+
+AgentDeparture::AgentDeparture(const AgentMember& member, io::Loop& loop, daemon::Server& server)
+    : member_(member), loop_(loop), server_(server) {
+    ++member_.board.heartbeats;
+    timer_.set(loop.now());
+}
+
+void AgentDeparture::step() {
+    constexpr base::Duration stop_interval = std::chrono::milliseconds(20);
+    AgentBoard& board = member_.board;
+    const RouterOrder order = board.order;
+    ++board.heartbeats;
+    order.phase >= AgentPhase::draining ? timer_.set(loop_.now() + stop_interval)
+                                        : timer_.set_next_poll(std::chrono::seconds(1));
+    if (is_leaving_) {
+        return;
+    }
+    if (member_.stop.has_command) {
+        publish_work();
+    }
+    if (server_.router().is_dismissed()) {
+        board.raise(board.is_dismissed);
+    }
+    if (order.drains) {
+        drain();
+        if (is_drained(order)) {
+            board.raise(board.is_drained);
+        }
+    }
+    if (order.phase >= AgentPhase::finishing && !std::exchange(is_finishing_, true)) {
+        dropped_before_ = server_.dropped();
+    }
+    if (order.phase >= AgentPhase::delivering) {
+        deliver(order);
+    }
+}
+
+void AgentDeparture::publish_work() const {
+    const router::Router& router = server_.router();
+    std::map<pid_t, bool> serves;
+    std::set<pid_t> busy;
+    router.connections().for_each([&](const router::Connection& client) {
+        const pid_t pid = client.arrival.user && client.terminal.up()
+                              ? static_cast<pid_t>(client.arrival.user->pid)
+                              : 0;
+        const bool is_attached =
+            !router.services().attachments().names(client.terminal.id()).empty();
+        const router::ClientWork& work = client.forwarding.work;
+        const bool has_jobs =
+            router.calls().pools().running().jobs().is_busy(client.terminal.id()) ||
+            work.owed(loop_.now()) > 0 ||
+            (draining_since_ != base::never && !work.reported().empty());
+        if (pid > 0 && (is_attached || has_jobs || !client.forwarding.detached.empty())) {
+            serves[pid] = serves[pid] || is_attached;
+            if (has_jobs) {
+                busy.insert(pid);
+            }
+        }
+    });
+    std::vector<WorkerProcess> workers;
+    workers.reserve(serves.size());
+    for (const auto& [pid, is_attached] : serves) {
+        workers.push_back({pid, !is_attached && busy.contains(pid)});
+    }
+    member_.board.set_workers(workers);
+    member_.board.is_busy = !busy.empty() || has_connections(true);
+}
+
+bool AgentDeparture::runs_jobs() const {
+    bool has_one = false;
+    server_.router().calls().pools().running().jobs().for_each(
+        [&has_one](const router::PoolJob& job) { has_one = has_one || job.client != 0; });
+    return has_one;
+}
+
+bool AgentDeparture::has_connections(bool only_incoming) const {
+    return std::ranges::any_of(server_.router().stream_ends().uses(),
+                               [only_incoming](const router::StreamUse* use) {
+                                   return use->purpose != router::StreamUse::Purpose::router &&
+                                          (use->is_server() || !only_incoming);
+                               });
+}
+
+// A command closes its own connections only when it gets the signal.
+bool AgentDeparture::is_drained(const RouterOrder& order) const {
+    // A server must accept the connections that were on their way before it closes its listener.
+    constexpr base::Duration accept_time = std::chrono::milliseconds(500);
+    const AgentStop::Options& stop = member_.stop;
+    const bool has_servers = !server_.router().services().registrations().services().empty();
+    const bool awaits_connections = stop.drain_timeout > base::Duration{} || !stop.has_command;
+    return !order.is_asked ||
+           (loop_.now() - draining_since_ >=
+                std::max(stop.drain_delay, has_servers ? accept_time : base::Duration{}) &&
+            !(awaits_connections && has_connections(stop.has_command)));
+}
+
+void AgentDeparture::drain() {
+    if (draining_since_ == base::never) {
+        draining_since_ = loop_.now();
+        server_.drain();
+    }
+}
+
+void AgentDeparture::deliver(const RouterOrder& order) {
+    using enum FinalDelivery::Verdict;
+    constexpr base::Duration notice_delay = std::chrono::seconds(2);
+    constexpr base::Duration accept_time = std::chrono::milliseconds(100);
+    const base::Instant now = loop_.now();
+    delivering_since_ = std::min(delivering_since_, now);
+    const router::Outbound outbound =
+        router::Outbound::of(server_.router(), delivering_since_ + accept_time);
+    FinalDelivery& delivery =
+        delivery_ ? *delivery_ : delivery_.emplace(outbound, member_.stop.drain_timeout, now);
+    const FinalDelivery::Verdict verdict = delivery.step(order, outbound, runs_jobs(), now);
+    if (verdict == done || verdict == stalled) {
+        return leave(member_.board.reason.get() +
+                     (verdict == stalled ? "; its last data has stalled" : ""));
+    }
+    if (verdict == settles) {
+        return;
+    }
+    if (verdict == awaits_bytes ||
+        !outbound.has_owned_jobs) {  // the jobs may need a service of this machine
+        drain();
+    }
+    if (now - delivering_since_ >= notice_delay && std::exchange(announced_, verdict) != verdict) {
+        complain(
+            std::string(member_.stop.has_command ? "the command has ended, and " : "") +
+            (verdict == awaits_jobs
+                 ? "the agent waits for the outcomes of its jobs. SIGTERM or Ctrl-C gives them up"
+                 : "the agent delivers what is under way. A second signal drops it"));
+    }
+}
+
+void AgentDeparture::leave(const std::string& reason) {
+    is_leaving_ = true;
+    server_.report({base::Report::Level::info, "shutting down", {{"why", reason}}});
+    server_.router().set_farewell(reason + " (host " + member_.router.agent.at("host") + ")");
+    server_.shut_down([this] {
+        report_dropped();
+        member_.board.has_left = true;
+        loop_.stop();
+    });
+}
+
+void AgentDeparture::report_dropped() const {
+    router::Dropped dropped = server_.dropped();
+    dropped.stream_bytes -= dropped_before_.stream_bytes;
+    dropped.messages -= dropped_before_.messages;
+    if (!dropped.text().empty()) {
+        complain("the agent has dropped " + dropped.text());
+    }
+    dropped.unsent_jobs = member_.board.order.load().spares_exit_code ? 0 : dropped.unsent_jobs;
+    member_.board.has_dropped = !dropped.text().empty();
+}
+
+}  // namespace jetway::cli
