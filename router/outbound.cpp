@@ -37,9 +37,7 @@ void add_outbound_links(Outbound& all, const Router& router) {
     const auto add = [&all](const Neighbour& link) {
         const std::size_t kept = link.kept_bytes();
         all.pending_bytes += kept;
-        all.has_envelopes = all.has_envelopes || kept >= base::ProgressWatch::backlog_bytes_min ||
-                            (kept > 0 && (link.is_opening || link.is_suspect || link.suspended()));
-        all.awaits_reply = all.awaits_reply || kept > 0;
+        all.has_envelopes = all.has_envelopes || kept >= base::ProgressWatch::backlog_bytes_min;
     };
     router.neighbours().for_each(add);
     for (const LinkId id : router.neighbours().without_routes()) {
@@ -75,7 +73,7 @@ void add_outbound_jobs(Outbound& all, const Calls& calls) {
 }  // namespace
 
 Outbound Outbound::of(const Router& router, base::Instant opened_until) {
-    Outbound all{.has_envelopes = router.forwarder().has_envelopes_under_way()};
+    Outbound all{.has_envelopes = router.forwarder().flow().waiting() > 0};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
     add_outbound_jobs(all, router.calls());

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cli/output.h"
+#include "faces/console/text.h"
 
 namespace jetway::cli {
 
@@ -24,7 +25,10 @@ void AgentDeparture::step() {
     }
     if (member_.stop.has_command) {
         publish_work();
+    } else if (order.phase >= AgentPhase::draining) {
+        note_incoming();
     }
+    has_worked_in_stop_ = has_worked_in_stop_ || (order.drains && board.is_busy);
     if (server_.router().is_dismissed()) {
         board.raise(board.is_dismissed);
     }
@@ -73,6 +77,31 @@ void AgentDeparture::publish_work() const {
     member_.board.is_busy = !busy.empty() || has_connections(true);
 }
 
+void AgentDeparture::note_incoming() {
+    constexpr base::Duration pause_max = std::chrono::seconds(1);
+    constexpr std::uint64_t upload_bytes_min = base::ProgressWatch::backlog_bytes_min;
+    const router::StreamEnds& ends = server_.router().stream_ends();
+    std::map<streams::StreamId, Incoming> before = std::exchange(incoming_, {});
+    active_requests_ = 0;
+    for (const streams::Streams::View& stream : ends.list()) {
+        const router::StreamUse* use = ends.use_of(stream.id);
+        if (use == nullptr || use->purpose != router::StreamUse::Purpose::instance ||
+            !use->is_server()) {
+            continue;
+        }
+        Incoming& seen = incoming_[stream.id] = before[stream.id];
+        if (stream.received >= seen.received + upload_bytes_min) {
+            seen = {stream.received, loop_.now()};
+        }
+        const bool uploads =
+            stream.unread >= upload_bytes_min ||
+            (stream.received > 2 * stream.sent && loop_.now() < seen.moved_at + pause_max);
+        const bool awaits_response =
+            use->address.starts_with("http:") && stream.received > 0 && stream.sent == 0;
+        active_requests_ += uploads || awaits_response ? 1U : 0U;
+    }
+}
+
 bool AgentDeparture::runs_jobs() const {
     bool has_one = false;
     server_.router().calls().pools().running().jobs().for_each(
@@ -108,14 +137,36 @@ void AgentDeparture::drain() {
     }
 }
 
+void AgentDeparture::add_small_envelopes(router::Outbound& outbound) const {
+    const router::NeighbourTable& links = server_.router().neighbours();
+    const auto add = [&outbound](const router::Neighbour& link) {
+        const bool is_held_up = link.is_opening || link.is_suspect || link.suspended();
+        (is_held_up ? outbound.has_envelopes : outbound.awaits_reply) |= link.kept_bytes() > 0;
+    };
+    links.for_each(add);
+    for (const router::LinkId id : links.without_routes()) {
+        add(*links.find(id));
+    }
+    outbound.has_envelopes |= server_.router().forwarder().has_envelopes_under_way();
+}
+
 void AgentDeparture::deliver(const RouterOrder& order) {
     using enum FinalDelivery::Verdict;
     constexpr base::Duration notice_delay = std::chrono::seconds(2);
     constexpr base::Duration accept_time = std::chrono::milliseconds(100);
     const base::Instant now = loop_.now();
     delivering_since_ = std::min(delivering_since_, now);
-    const router::Outbound outbound =
+    router::Outbound outbound =
         router::Outbound::of(server_.router(), delivering_since_ + accept_time);
+    if (member_.stop.drain_timeout == base::Duration{} &&
+        !member_.stop.has_command) {  // or else the drain has waited
+        outbound.connections += active_requests_;
+        outbound.sent_bytes += server_.router().stream_ends().figures().received_bytes;
+    }
+    // Those of an idle agent are the router's own, and must not delay a stop during an outage.
+    if (!order.is_asked || has_worked_in_stop_) {
+        add_small_envelopes(outbound);
+    }
     FinalDelivery& delivery =
         delivery_ ? *delivery_ : delivery_.emplace(outbound, member_.stop.drain_timeout, now);
     const FinalDelivery::Verdict verdict = delivery.step(order, outbound, runs_jobs(), now);
@@ -135,7 +186,9 @@ void AgentDeparture::deliver(const RouterOrder& order) {
             std::string(member_.stop.has_command ? "the command has ended, and " : "") +
             (verdict == awaits_jobs
                  ? "the agent waits for the outcomes of its jobs. SIGTERM or Ctrl-C gives them up"
-                 : "the agent delivers what is under way. A second signal drops it"));
+             : order.is_asked
+                 ? "the agent delivers what is under way. Another signal drops it"
+                 : "the agent delivers what is under way. Pressing Ctrl-C twice drops it"));
     }
 }
 
@@ -158,7 +211,15 @@ void AgentDeparture::report_dropped() const {
         complain("the agent has dropped " + dropped.text());
     }
     dropped.unsent_jobs = member_.board.order.load().spares_exit_code ? 0 : dropped.unsent_jobs;
-    member_.board.has_dropped = !dropped.text().empty();
+    if (active_requests_ > 0) {
+        complain("the agent has dropped " + console::format_plural(active_requests_, "request") +
+                 " to its servers");
+    } else if (!incoming_.empty()) {
+        complain("the agent has closed " +
+                 console::format_plural(incoming_.size(), "open connection") +
+                 " to its servers: see --drain-timeout");
+    }
+    member_.board.has_dropped = !dropped.text().empty() || active_requests_ > 0;
 }
 
 }  // namespace jetway::cli

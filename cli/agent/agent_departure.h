@@ -22,6 +22,8 @@ private:
     bool has_connections(bool only_incoming) const;
     bool is_drained(const RouterOrder& order) const;
     void drain();
+    void note_incoming();
+    void add_small_envelopes(router::Outbound& outbound) const;
     void deliver(const RouterOrder& order);
     void leave(const std::string& reason);
     void report_dropped() const;
@@ -33,8 +35,15 @@ private:
     base::Instant delivering_since_ = base::never;
     router::Dropped dropped_before_;  // the programs have heard of that themselves
     std::optional<FinalDelivery> delivery_;
+    struct Incoming {
+        std::uint64_t received = 0;
+        base::Instant moved_at = base::Instant::min();
+    };
+    std::map<streams::StreamId, Incoming> incoming_;  // the connections to a sidecar's servers
+    std::size_t active_requests_ = 0;  // those with an upload, or before their first HTTP response
     FinalDelivery::Verdict announced_ = FinalDelivery::Verdict::settles;
     bool is_finishing_ = false;
+    bool has_worked_in_stop_ = false;
     bool is_leaving_ = false;
     io::Timer timer_{loop_, [this] { step(); }};
     io::Signals signals_{

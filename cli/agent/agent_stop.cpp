@@ -33,6 +33,7 @@ void AgentStop::begin(std::string cause, base::Instant now) {
         order_.is_asked ? options_.drain_delay + options_.drain_timeout : base::Duration{};
     const bool has_drain_time = drain_time > base::Duration{};
     cause_ = std::move(cause);
+    status_ = order_.phase == AgentPhase::restarting && order_.is_asked ? std::nullopt : status_;
     order_.drains =
         order_.phase != AgentPhase::starting && (options_.has_command || has_drain_time);
     order_.phase = AgentPhase::draining;
@@ -109,7 +110,7 @@ void AgentStop::on_command_ended(int status, base::Instant now) {
         limit_wait_for_jobs(now);
     }
     begin({}, now);
-    if (status == 0) {  // a daemon that it has started stays
+    if (status == 0 && !is_interrupted_) {  // a daemon that it has started stays
         order_.phase = AgentPhase::delivering;
         order_.drains = false;
     }
@@ -169,7 +170,7 @@ FinalDelivery::Verdict FinalDelivery::step(const RouterOrder& order,
     // In this time, the router reads what the kernel still has of a program that has ended.
     constexpr base::Duration quiet_time = std::chrono::milliseconds(30);
     constexpr base::Duration reply_timeout = std::chrono::seconds(2);
-    constexpr base::Duration unasked_stall_timeout = std::chrono::minutes(1);
+    constexpr base::Duration long_stall_timeout = std::chrono::minutes(1);
     const bool awaits_jobs = order.awaits_jobs && (outbound.has_owned_jobs || runs_jobs);
     const bool has_bytes =
         outbound.connections > 0 || outbound.has_envelopes || outbound.has_transfer;
@@ -180,9 +181,11 @@ FinalDelivery::Verdict FinalDelivery::step(const RouterOrder& order,
     if (order.is_hurried) {
         return Verdict::done;
     }
+    // The buffers before a slow server hide its progress for a long time.
     const base::Duration stall_timeout =
-        std::max(drain_timeout_,
-                 order.is_asked ? base::ProgressWatch::stall_timeout : unasked_stall_timeout);
+        std::max(drain_timeout_, order.is_asked && outbound.connections == 0
+                                     ? base::ProgressWatch::stall_timeout
+                                     : long_stall_timeout);
     if (awaits_jobs || has_bytes) {
         pending_at_ = now;
         return awaits_jobs                                  ? Verdict::awaits_jobs
@@ -191,7 +194,7 @@ FinalDelivery::Verdict FinalDelivery::step(const RouterOrder& order,
     }
     const bool is_quiet =
         now - pending_at_ >= (outbound.awaits_reply ? reply_timeout : quiet_time) &&
-        progress_.stalled_for(now) >= quiet_time;
+        (progress_.stalled_for(now) >= quiet_time || now - pending_at_ >= reply_timeout);
     return is_quiet ? Verdict::done : Verdict::settles;
 }
 

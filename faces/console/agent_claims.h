@@ -24,11 +24,9 @@ public:
     }
 
     bool empty() const { return texts_ == AgentClaims().texts_; }
-    // For a row of several agents.
-    void keep_common(const AgentClaims& other) {
-        for (std::size_t i = 0; i < keys.size(); ++i) {
-            texts_[i] = texts_[i] == other.texts_[i] ? texts_[i] : "(several)";
-        }
+    std::string text() const {
+        return "runs on " + texts_[0] + ", with the build " + texts_[1] +
+               (texts_[2].empty() ? "" : ": " + texts_[2]);
     }
 
     void add_to(envelope::Json& row) const {

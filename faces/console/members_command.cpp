@@ -131,7 +131,22 @@ private:
         }
         if (asked_.empty()) {
             host.print(json_ ? json_line(as_json()) + "\n" : as_text(host));
+            remark_on_agents(host);
             host.finish();
+        }
+    }
+
+    // Scripts read the roles from the table's last column, so the claims stand apart.
+    void remark_on_agents(Host& host) const {
+        constexpr std::size_t listed_max = 10;
+        std::size_t count = 0;
+        for (const auto& [name, member] : members_) {
+            if (!json_ && !lists_each_ && !member.agent.empty() && ++count <= listed_max) {
+                host.print_remark(printable(name + " " + member.agent.text()));
+            }
+        }
+        if (count > listed_max) {
+            host.print_remark("--each shows the hosts of all " + format_plural(count, "agent"));
         }
     }
 
@@ -168,7 +183,6 @@ private:
         std::string name;
         Member member;  // the one whose certificate expires first
         std::size_t count = 0;
-        AgentClaims agent;
     };
 
     // Ephemeral members share a row if only their names and certificates differ.
@@ -178,8 +192,7 @@ private:
             Row& row =
                 all[{lists_each_ || member.pattern.empty() ? name : member.pattern, member.state(),
                      member.version, member.roles_text, note_of(name, member).text}];
-            row.agent = row.count == 0 ? member.agent : row.agent;
-            row.agent.keep_common(member.agent);
+
             if (row.count++ == 0 || member.expires_unix_ms < row.member.expires_unix_ms) {
                 row.name = name;
                 row.member = member;
@@ -198,8 +211,9 @@ private:
         if (has_roles) {
             columns.emplace_back("ROLES");
         }
-        const bool has_agents = std::ranges::any_of(
-            members_, [](const auto& one) { return !one.second.agent.empty(); });
+        const bool has_agents = lists_each_ && std::ranges::any_of(members_, [](const auto& one) {
+                                    return !one.second.agent.empty();
+                                });
         if (has_agents) {
             AgentClaims::add_columns(columns);
         }
@@ -220,7 +234,7 @@ private:
                 cells.emplace_back(member.roles_text);
             }
             if (has_agents) {
-                row.agent.add_to(cells);
+                member.agent.add_to(cells);
             }
             table.add(std::move(cells));
         }

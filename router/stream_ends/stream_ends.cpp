@@ -474,11 +474,13 @@ void StreamEnds::on_gone(StreamEnd& end, const base::Error* why, base::Instant n
     if (const streams::Outgoing* rest = why != nullptr && use.purpose != Purpose::router
                                             ? of_.transport.of(use.is_protected).rest_of(end.id())
                                             : nullptr) {
-        // A client may hang up on a download, and a server on a last goodbye. A program that still
+        // A client may hang up on a download, and a server after its reply. A program that still
         // talks sees the reset itself.
         const bool is_hang_up = why->code.starts_with('E');
-        const bool is_loss = rest->kept() >= streams::least_window ? !is_hang_up || !use.is_server()
-                                                                   : !is_hang_up && rest->ended();
+        const bool is_loss =
+            rest->kept() >= streams::least_window
+                ? !is_hang_up || (!use.is_server() && end.record.meter.server_bytes() == 0)
+                : !is_hang_up && rest->ended();
         dropped_bytes_ += is_loss ? rest->kept() : 0;
     }
     end.record.meter.finish(of_.calls.tracer(), use, why, now);

@@ -10,6 +10,8 @@ constexpr base::Duration progress_check_interval = std::chrono::milliseconds(250
 // A program that sends and doesn't read may be blocked in a write, which only the reset ends.
 constexpr base::Duration blocked_writer_timeout = std::chrono::seconds(2);
 constexpr base::Duration slow_reader_timeout = std::chrono::seconds(60);
+// All data has come with its end, and the sender's router has left in the belief that it arrives.
+constexpr base::Duration whole_data_timeout = std::chrono::hours(1);
 
 constexpr base::Duration congested_round_trip = std::chrono::seconds(1);
 
@@ -49,8 +51,11 @@ void Streams::settle_pending_reset(Stream& stream) {
     const bool waits_for_reader =
         stream.broken || (stream.end.out().is_blocked() && stream.end.out().under_way() == 0);
     const bool reader_sends = reset.reader_sends || (stream.broken && stream.end.out().kept() > 0);
-    const base::Duration reader_timeout =
-        reader_sends ? blocked_writer_timeout : slow_reader_timeout;
+    const bool is_whole =
+        stream.broken && !reset.why.code.starts_with('E') && stream.end.in().is_done();
+    const base::Duration reader_timeout = reader_sends ? blocked_writer_timeout
+                                          : is_whole   ? whole_data_timeout
+                                                       : slow_reader_timeout;
     // On a congested path, the stream's turn may come only after a round trip for each other stream.
     const base::Duration round_trip = stream.peer->budget.round_trip();
     // Two ends that both reset answer each other without progress, so the long timeout of tunnels doesn't apply.

@@ -122,9 +122,10 @@ struct Model {
             tree.erase(subprocess);
             exit(worker, 0);
         }
-        const AgentStop::Action action = stop.step(
-            {!tree.empty(), has_router, options.drain_delay == seconds(0), tree.contains(worker)},
-            now);
+        const AgentStop::Action action =
+            stop.step({!tree.empty(), has_router,
+                       now >= job_ends - seconds(30) + options.drain_delay, tree.contains(worker)},
+                      now);
         if (action == AgentStop::Action::start) {
             start();
         } else if (action == AgentStop::Action::stop) {
@@ -170,6 +171,9 @@ struct Model {
             step_processes();
             if (stop.order().phase == AgentPhase::delivering) {
                 step_router();
+            } else if (load == Load::sent_job &&
+                       unsent > 0) {  // other machines work on it meanwhile
+                unsent -= bytes_per_tick;
             }
         }
     }
@@ -227,7 +231,7 @@ TEST_SUITE("cli.agent_stop") {
         }
         stop.on_stop_signal(SIGTERM, now);
         CHECK(stop.step({}, now) == AgentStop::Action::none);
-        CHECK(stop.exit_code() == 1);
+        CHECK(stop.exit_code() == 143);
     }
 }
 

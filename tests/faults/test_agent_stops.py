@@ -120,7 +120,7 @@ class Stops(TestCase):
                     self.assertEqual(size.result(TIMEOUT), SIZE)
                     self.assertNotIn("dropped", machine.agent.text())
                     self.assertIn(code, {"crash": [137], "success": [0]}.get(end, [0, 143]))
-                keeps_daemon = code == 0 and "setsid" in machine.shape
+                keeps_daemon = end == "success" and "setsid" in machine.shape
                 self.assertEqual(len(machine.processes()), int(keeps_daemon))
 
 

@@ -1,6 +1,7 @@
 #include "runtime/io/sockets/linger.h"
 
 #include <linux/sockios.h>
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <uv.h>
 
@@ -20,6 +21,8 @@ constexpr base::Duration delivery_poll_max = std::chrono::milliseconds(250);
 // A peer that sends and doesn't read may be blocked in a write, which only the reset ends.
 constexpr base::Duration blocked_writer_timeout = std::chrono::seconds(2);
 constexpr base::Duration slow_reader_timeout = std::chrono::seconds(60);
+// The sender has ended its data in order, and can't learn any more that the rest was dropped.
+constexpr base::Duration whole_data_timeout = std::chrono::hours(1);
 
 // `queue` is SIOCINQ or SIOCOUTQ.
 std::size_t queued_in_kernel(const uv_stream_s& stream, unsigned long queue) {
@@ -29,6 +32,16 @@ std::size_t queued_in_kernel(const uv_stream_s& stream, unsigned long queue) {
         static_cast<void>(::ioctl(socket, queue, &bytes));
     }
     return static_cast<std::size_t>(bytes);
+}
+
+base::Duration reader_timeout_of(const uv_stream_s& stream) {
+    int socket = -1;
+    std::uint8_t state = 0;  // the first field of tcp_info
+    socklen_t size = sizeof state;
+    const bool has_sent_end =
+        uv_fileno(reinterpret_cast<const uv_handle_t*>(&stream), &socket) == 0 &&
+        ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &state, &size) == 0 && state == TCP_FIN_WAIT1;
+    return has_sent_end ? whole_data_timeout : slow_reader_timeout;
 }
 
 // Bytes that were written to the stream, and that a reset would drop.
@@ -60,7 +73,8 @@ void Linger::on_deadline() {
     }
     const base::Duration stalled = loop_.now() - (until_ - blocked_writer_timeout);
     const bool peer_sends = queued_in_kernel(*stream_, SIOCINQ) > 0;
-    if (left == 0 || stalled >= (peer_sends ? blocked_writer_timeout : slow_reader_timeout)) {
+    if (left == 0 ||
+        stalled >= (peer_sends ? blocked_writer_timeout : reader_timeout_of(*stream_))) {
         finish();
     } else {
         deadline_.set(loop_.now() + std::clamp(stalled, delivery_poll_min, delivery_poll_max));

@@ -77,6 +77,22 @@ class Processes(AgentMesh):
         self.assertEqual(collector.receive().data, "patient")
         self.ends_with(agents[1], 0)
 
+    def test_a_sidecar_awaits_the_response_of_its_server(self):
+        hub, address = self.init(), self.free_address()
+        server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        agent = self.agent(self.ephemeral(), "--check", "off", "--register",
+                           f"web=http://127.0.0.1:{server.getsockname()[1]}")
+        self.name_of(agent)
+        until(lambda: hub.ask("lookup", service="web")["instances"], 30)
+        caller = self.agent(self.ephemeral(), "--forward", f"{address}=web", "--", "curl", "--noproxy", "*", address)
+        with server.accept()[0] as connection:
+            connection.recv(1000)
+            agent.signal(signal.SIGTERM)
+            until(lambda: "delivers what is under way" in agent.text(), 30)
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nthe page")
+        self.ends_with(caller, 0, "the page")
+        self.ends_with(agent, 0)
+
     def test_a_stopped_forward_delivers_what_a_program_has_written(self):
         hub, port = self.init(), self.place / "port"
         server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
@@ -157,7 +173,9 @@ class Operator(AgentMesh):
             row = json.loads(self.at("hub", verb, "--json").stdout)[rows][-1]
             self.assertEqual((row["host"], row["label"]), (socket.gethostname(), label))
             self.assertIn(f"({row['build']})", run_jetway("--version").stdout)
-            self.assertRegex(self.at("hub", verb).stdout, r"rack 7[^\x1b\n]*hub\n")
+        for text in (self.at("hub", "members").stderr, self.at("hub", "members", "--each").stdout,
+                     self.at("hub", "pools").stdout):
+            self.assertRegex(text, r"rack 7[^\x1b\n]*hub\n")
         done = run_jetway("status", inside=[*self.with_token(""), f"XDG_RUNTIME_DIR={self.place}", "JETWAY_SOCKET="])
         self.assertRegex(done.stdout + done.stderr, f"{name}|{self.place}.*agent.sock")
 

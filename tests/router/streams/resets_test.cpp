@@ -110,6 +110,20 @@ TEST_SUITE("streams.resets") {
         pair.mesh.run(8s);
         CHECK(pair.b.received.size() == 200'000);
     }
+
+    TEST_CASE("a whole upload waits for its slow reader after the sender's router has stopped") {
+        OpenPair pair;
+        pair.b.reads = false;
+        pair.a.send("backup");
+        pair.a.streams().end(pair.a.id);
+        pair.mesh.run(1s);
+        pair.a.streams().reset(pair.a.id, {"shutdown", "the router stops"});
+        pair.mesh.run(200s);
+        CHECK(pair.b.told == "end ");
+        pair.b.streams().passed_on(pair.b.id, 6);
+        pair.mesh.run(1s);
+        CHECK(pair.left() == 0);
+    }
 }
 
 }  // namespace jetway::streams::testing
