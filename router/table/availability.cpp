@@ -53,7 +53,16 @@ Availability::Verdict Availability::for_envelope(const envelope::Address& to,
 Availability::Verdict Availability::for_pool(const envelope::Address& pool,
                                              const Waiter& job) const {
     Verdict verdict;
-    extend(verdict, returning_.until(pool), Reason::restart);
+    const base::Instant expected = returning_.until(pool);
+    extend(verdict, expected, Reason::restart);
+    // This router has restarted during an outage, and has not yet seen a machine that its predecessor knew.
+    const auto is_unseen = [this](const std::string& name) {
+        return machines().state_of(name) == Reachability::State::unknown;
+    };
+    if (expected != base::Instant::min() &&
+        std::ranges::any_of(machines().expected(expected - restart_timeout), is_unseen)) {
+        extend(verdict, expected - restart_timeout + job.timeout, Reason::outage);
+    }
     if (const auto since = machines().unreachable_since(pool.service, pool.machine)) {
         extend(verdict, *since + job.timeout, Reason::outage);
     }

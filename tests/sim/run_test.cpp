@@ -84,6 +84,7 @@ TEST_SUITE("sim.run") {
     TEST_CASE("runs with rare meetings of faults pass") {
         const std::map<std::uint64_t, std::string> meetings = {
             {800'188, "a direct link ends while the only other path stalls"},
+            {801'993, "a caller's router restarts into an outage"},
             {804'394, "a spare link stalls"},
             {805'670, "a lost job is answered after both routers have restarted"},
             {809'942, "a tunnel that was idle receives large jobs"}};
