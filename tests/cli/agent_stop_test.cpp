@@ -3,7 +3,9 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <csignal>
+#include <utility>
 
 #include "cli/agent/process_tree.h"
 
