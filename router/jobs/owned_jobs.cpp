@@ -61,20 +61,13 @@ bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, const RouteTabl
                 base::Instant now) {
     const MachineEntry* machine = table.machine(attempt.machine);
     const bool is_older = machine != nullptr && !machine->reports_transfers();
+    // Queries and reports can wait for long in a busy tunnel, while announce() keeps the slot.
+    if (attempt.request.is_protected && !is_older && now - job.sent_at >= 2 * overdue_time) {
+        return false;
+    }
     return attempt.heard_at == job.sent_at
                ? now - job.sent_at >= overdue_time / 2
                : attempt.is_in_transit && is_older && now - job.sent_at >= overdue_time;
-}
-
-// The machine has reported on other jobs meanwhile, so its reports only wait behind its answers.
-bool has_slow_reports(const SentAttempt& silent, const OwnedJobs& owned, base::Instant now) {
-    const base::Instant sent_at = owned.jobs().at(silent.ticket.job).sent_at;
-    return silent.heard_at == sent_at && now - sent_at >= 2 * overdue_time &&
-           std::ranges::any_of(owned.attempts(), [&](const auto& one) {
-               const SentAttempt& other = one.second;
-               return other.has_finished && !other.is_presumed_lost &&
-                      other.heard_at > sent_at + overdue_time && other.machine == silent.machine;
-           });
 }
 
 // The answer of such a machine would be refused. Its roles are known only with its catalog.
@@ -452,8 +445,7 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
             now - job.sent_at >= JobPeers::beat_interval / 2) {
             announce(attempt, peers_, now);
         }
-        if (is_overdue(attempt, job, peers_.table(), now) &&
-            !overdue_at_.contains(attempt.machine) && !has_slow_reports(attempt, *this, now)) {
+        if (is_overdue(attempt, job, peers_.table(), now)) {
             overdue_at_.insert(attempt.machine);
         }
         if (!job.is_cancelled && !has_caller(job, now)) {
