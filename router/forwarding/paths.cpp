@@ -2,6 +2,7 @@
 
 #include "router/forwarding/flow_control.h"
 #include "router/links/tunnels.h"
+#include "router/pools/worker_pools.h"
 
 namespace jetway::router {
 
@@ -26,6 +27,11 @@ Neighbour* Paths::direct_link_for(Transit& transit, const FlowControl& flow, bas
     }
     if (machine->direct != 0) {
         Neighbour* link = neighbours_.find(machine->direct);
+        // A switch can wait for the backlog of a thin line. A grant needs no order, and its slot would be idle.
+        if (link != nullptr && link->is_opening && !transit.view.error.empty() &&
+            envelope::read_error(transit.view.error).code == SlotNotice::grant_code) {
+            return nullptr;
+        }
         if (link == nullptr || !link->is_draining ||
             link->heavy_senders.size() >= heavy_senders_max) {
             return link;
