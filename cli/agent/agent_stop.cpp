@@ -123,6 +123,7 @@ AgentStop::Action AgentStop::clear_processes(const Facts& facts, base::Instant n
     if (!failure_ && (is_command_running_ || works)) {
         kill_at_ = now + std::max(kill_timeout, options_.drain_timeout);
     }
+    kill_at_ = order_.is_hurried ? std::min(kill_at_, now + kill_timeout) : kill_at_;
     // A process may belong to another user, or hang in the kernel.
     if (!facts.has_processes || now - kill_timeout >= kill_at_) {
         return Action::none;
