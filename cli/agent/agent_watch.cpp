@@ -12,6 +12,8 @@ namespace jetway::cli {
 
 namespace {
 
+std::atomic<AgentWatch*> watch_of_process{nullptr};
+
 bool awaits_first_check(const router::Router& router) {
     using services::Registration;
     return std::ranges::any_of(
@@ -22,6 +24,25 @@ bool awaits_first_check(const router::Router& router) {
 }
 
 }  // namespace
+
+// The event loop handles signals after sockets, so it could see a job's failure before its cause.
+AgentWatch::AgentWatch(const AgentMember& member, io::Loop& loop, daemon::Server& server)
+    : member_(member), loop_(loop), server_(server), departure_(member, loop, server) {
+    watch_of_process = this;
+    struct sigaction action {};
+    action.sa_flags = SA_RESTART;
+    action.sa_handler = [](int) {
+        if (AgentWatch* watch = watch_of_process) {
+            watch->on_stop_signal();
+        }
+    };
+    ::sigaction(SIGTERM, &action, nullptr);
+    timer_.set(loop.now());
+}
+
+AgentWatch::~AgentWatch() {
+    watch_of_process = nullptr;
+}
 
 void AgentWatch::look() {
     constexpr base::Duration interval_min = std::chrono::milliseconds(5);

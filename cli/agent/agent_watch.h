@@ -11,13 +11,12 @@ namespace jetway::cli {
 class AgentWatch final : public daemon::Companion {
 public:
     // All of these must outlive this object.
-    AgentWatch(const AgentMember& member, io::Loop& loop, daemon::Server& server)
-        : member_(member), loop_(loop), server_(server), departure_(member, loop, server) {
-        timer_.set(loop.now());
-    }
+    AgentWatch(const AgentMember& member, io::Loop& loop, daemon::Server& server);
+    ~AgentWatch() override;
 
-    // Nobody signals only the router, so this signal has gone to all processes.
-    void on_stop_signal() override { server_.router().on_all_signalled(loop_.now()); }
+    // Nobody signals only the router, so this signal has gone to all processes. It may only
+    // store a time, because a signal handler calls it.
+    void on_stop_signal() override { server_.router().on_all_signalled(loop_.fresh_now()); }
     void on_report(const base::Report& report);
     // Empty if the agent can carry calls.
     std::string why_not_ready();
