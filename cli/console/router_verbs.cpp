@@ -43,7 +43,7 @@ RouterOptions with_running_agent(RouterOptions options) {
         return options;
     }
     std::vector<RunningAgent> agents = running_agents();
-    std::ranges::stable_partition(agents, &RunningAgent::is_own);
+    std::ranges::stable_sort(agents, std::greater(), &RunningAgent::is_own);
     if (here.sockets.empty() && std::ranges::count_if(agents, &RunningAgent::is_own) == 1) {
         options.socket = agents.front().socket;
         return options;
