@@ -23,7 +23,8 @@ class Server:
 
     def __init__(self, answer):
         self.answer, self.accepted = answer, 0
-        self.listener = socket.create_server((free_addresses(1)[0][0], 0), backlog=1024)
+        # One user may open 4,096 streams at once. Beyond the backlog, TCP repeats their FINs for up to a minute.
+        self.listener = socket.create_server((free_addresses(1)[0][0], 0), backlog=8192)
         self.address = "tcp://{}:{}".format(*self.listener.getsockname())
         threading.Thread(target=self._accept, daemon=True).start()
 
