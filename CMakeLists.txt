@@ -66,7 +66,8 @@ jetway_room(router hot jetway_tracing jetway_gossip jetway_terminal jetway_servi
   jetway_enrollment FOLDERS ${router_folders})
 # Tests replace each of these files by one with a bug.
 set_source_files_properties(router/stream_ends/stream_access.cpp router/forwarding/forwarder_shortcut.cpp
-                            router/links/role_directory.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+                            router/forwarding/confinement.cpp router/links/role_directory.cpp
+                            PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(router/control cold jetway_router)
 jetway_room(config cold jetway_router jetway_http library::yaml-cpp)
 jetway_room(protocols/ninep hot jetway_envelope)

@@ -94,6 +94,13 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
 
 }  // namespace
 
+std::optional<std::vector<std::string>> read_machine_list(const Section& section,
+                                                          std::string_view name) {
+    constexpr ItemRule machine_pattern{
+        "a machine or a pattern such as `web-*`, or a role such as `role:gpu`", valid_rule_entry};
+    return section.read_list(name, machine_pattern);
+}
+
 std::string AccessType::text(const std::vector<envelope::AccessRule>& rules) {
     std::string text;
     for (const envelope::AccessRule& rule : rules) {
@@ -104,8 +111,6 @@ std::string AccessType::text(const std::vector<envelope::AccessRule>& rules) {
 
 std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section& section,
                                                                   std::string_view name) {
-    constexpr ItemRule machine_pattern{
-        "a machine or a pattern such as `web-*`, or a role such as `role:gpu`", valid_rule_entry};
     const YamlNode* node = section.find(name);
     if (node == nullptr) {
         return std::nullopt;
@@ -132,8 +137,8 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
         const Section rule(node->items[i], "a map with `call` or `offer`", problems);
         rule.check_keys(names_of(keys_of("access rule")));
         rules.push_back({.service = service.text,
-                         .call = rule.read_list("call", machine_pattern),
-                         .offer = rule.read_list("offer", machine_pattern)});
+                         .call = read_machine_list(rule, "call"),
+                         .offer = read_machine_list(rule, "offer")});
     }
     return rules;
 }

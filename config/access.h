@@ -20,6 +20,10 @@ struct AccessType {
                                                                  std::string_view name);
 };
 
+// A list of machines, patterns and roles.
+std::optional<std::vector<std::string>> read_machine_list(const Section& section,
+                                                          std::string_view name);
+
 struct MachineName {
     static std::string values() { return "a machine"; }
     static std::string text(const std::string& value) { return value; }

@@ -139,6 +139,9 @@ std::vector<std::pair<std::string, std::string>> MeshFile::values() const {
     for (const auto& [service, policy] : policies) {
         all.emplace_back("policy", service + ": " + policy.text());
     }
+    if (state_readers) {
+        all.emplace_back("state_readers", envelope::flow_list(*state_readers));
+    }
     if (restricts_policies) {
         all.emplace_back("policy_authors", "owners");
     }
@@ -157,14 +160,16 @@ CheckedMeshFile parse_mesh_file(std::string_view text, MergedKeys merged_keys) {
         remove_extension_keys(*root);
         MeshFile& file = checked.file;
         const Section top(*root, "a map with keys such as `access`", problems);
-        check_shared_keys(top,
-                          {"access", "seeds", "names", "tracing", "services", "policy_authors"},
-                          deployment_keys(""));
+        check_shared_keys(
+            top,
+            {"access", "seeds", "names", "tracing", "services", "policy_authors", "state_readers"},
+            deployment_keys(""));
         file.access = AccessType::read(top, "access").value_or(file.access);
         for (envelope::AccessRule& rule : file.access) {
             rule.is_shared = true;
         }
         file.restricts_policies = top.read_choice("policy_authors", {"anyone", "owners"}) == 1;
+        file.state_readers = read_machine_list(top, "state_readers");
         checked.are_rules_understood = problems.empty();
         if (const YamlNode* seeds = top.find("seeds")) {
             file.seeds = read_shared_seeds(*seeds, problems);

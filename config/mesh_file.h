@@ -24,6 +24,7 @@ struct MeshFile {
     std::vector<Address> seeds;
     std::map<std::string, services::Policy, std::less<>> policies;
     bool restricts_policies = false;  // `policy_authors: owners`
+    std::optional<std::vector<std::string>> state_readers{};
     // The shared settings. `written` says which of them the file has.
     MachineConfig settings;
     std::vector<Problem> warnings;

@@ -54,6 +54,10 @@ MachineConfig SharedConfig::combine(MachineConfig own) const {
     router.keeps_members = true;
     router.access.rules.insert(router.access.rules.begin(), file_.access.begin(),
                                file_.access.end());
+    router.access.state_readers = file_.state_readers;
+    if (router.access.state_readers) {
+        router.access.state_readers->push_back(issuer_);  // `apply` asks every router
+    }
     if (state_.is_locked) {
         router.access.why_locked =
             "the router of " + own.name + " can't check calls: " + state_.problem;
@@ -112,6 +116,9 @@ std::vector<router::ProcessFigures::Setting> SharedConfig::sources(const Machine
     }
     if (own.names.endpoints != combined.names.endpoints) {
         all.push_back({"names.answer", "doors", "the access rules of mesh.yml"});
+    }
+    if (file_.state_readers) {
+        all.push_back({"state_readers", envelope::flow_list(*file_.state_readers), of_mesh});
     }
     all.push_back({"policy_authors", file_.restricts_policies ? "owners" : "anyone",
                    file_.restricts_policies ? of_mesh : "default"});

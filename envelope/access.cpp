@@ -11,14 +11,6 @@ namespace jetway::envelope {
 
 namespace {
 
-std::string flow_list(const std::vector<std::string>& patterns) {
-    std::string text;
-    for (const std::string& pattern : patterns) {
-        text += (text.empty() ? "" : ", ") + pattern;
-    }
-    return "[" + text + "]";
-}
-
 std::string denial(std::string_view machine, std::string_view verb, std::string_view service,
                    const AccessRule& rule) {
     return std::string(machine.substr(0, max_address)) + " may not " + std::string(verb) + " `" +
@@ -26,16 +18,32 @@ std::string denial(std::string_view machine, std::string_view verb, std::string_
            (rule.is_shared ? ", in mesh.yml)" : ")");
 }
 
+bool lists_machine(const std::vector<std::string>& list, std::string_view machine,
+                   const RoleLookup& roles) {
+    return std::ranges::any_of(list, [&](const std::string& entry) {
+        const std::string_view role = role_of_entry(entry);
+        return role.empty() ? matches(entry, machine) : roles.has && roles.has(machine, role);
+    });
+}
+
+bool can_have_rule(std::string_view service) {
+    return !service.empty() && !service.starts_with('?') && !reserved_name(service);
+}
+
+// The machine's limits if they exclude the service, or null.
+const Limits* limiting(const AccessRules& access, std::vector<std::string> Limits::*list,
+                       std::string_view service, std::string_view machine) {
+    const Limits* limits =
+        access.roles.limits_of && can_have_rule(service) ? access.limits_of(machine) : nullptr;
+    return limits != nullptr && !matches_any(limits->*list, service) ? limits : nullptr;
+}
+
 // The first rule whose list excludes the machine, or null.
 const AccessRule* excluding(const std::array<const AccessRule*, 2>& rules,
                             std::optional<std::vector<std::string>> AccessRule::*list,
                             std::string_view machine, const RoleLookup& roles) {
-    const auto includes = [&](const std::string& entry) {
-        const std::string_view role = role_of_entry(entry);
-        return role.empty() ? matches(entry, machine) : roles.has && roles.has(machine, role);
-    };
     for (const AccessRule* rule : rules) {
-        if (rule != nullptr && rule->*list && std::ranges::none_of(*(rule->*list), includes)) {
+        if (rule != nullptr && rule->*list && !lists_machine(*(rule->*list), machine, roles)) {
             return rule;
         }
     }
@@ -55,7 +63,7 @@ std::string AccessRule::text() const {
 
 std::array<const AccessRule*, 2> AccessRules::find_both(std::string_view service) const {
     std::array<const AccessRule*, 2> found{};
-    if (rules.empty() || service.empty() || service.starts_with('?') || reserved_name(service)) {
+    if (rules.empty() || !can_have_rule(service)) {
         return found;
     }
     for (const AccessRule& rule : rules) {
@@ -73,16 +81,22 @@ const AccessRule* AccessRules::find(std::string_view service) const {
 }
 
 bool AccessRules::may_call(std::string_view service, std::string_view machine) const {
-    return excluding(find_both(service), &AccessRule::call, machine, roles) == nullptr;
+    return excluding(find_both(service), &AccessRule::call, machine, roles) == nullptr &&
+           limiting(*this, &Limits::call, service, machine) == nullptr;
 }
 
 bool AccessRules::may_offer(std::string_view service, std::string_view machine) const {
-    return excluding(find_both(service), &AccessRule::offer, machine, roles) == nullptr;
+    return excluding(find_both(service), &AccessRule::offer, machine, roles) == nullptr &&
+           limiting(*this, &Limits::offer, service, machine) == nullptr;
 }
 
 bool AccessRules::may_offer_without_roles(std::string_view service,
                                           std::string_view machine) const {
     return excluding(find_both(service), &AccessRule::offer, machine, {}) == nullptr;
+}
+
+bool AccessRules::may_read_state(std::string_view machine) const {
+    return !state_readers || lists_machine(*state_readers, machine, roles);
 }
 
 bool AccessRules::names_roles() const {
@@ -97,6 +111,14 @@ bool AccessRules::names_roles() const {
 
 std::optional<std::string> AccessRules::why_not_call(std::string_view service,
                                                      std::string_view machine) const {
+    if (const Limits* limits = limiting(*this, &Limits::call, service, machine)) {
+        return beyond_limits(machine, *limits, "call", service);
+    }
+    return why_not_answer(service, machine);
+}
+
+std::optional<std::string> AccessRules::why_not_answer(std::string_view service,
+                                                       std::string_view machine) const {
     const AccessRule* rule = excluding(find_both(service), &AccessRule::call, machine, roles);
     if (rule == nullptr) {
         return std::nullopt;
@@ -106,6 +128,9 @@ std::optional<std::string> AccessRules::why_not_call(std::string_view service,
 
 std::optional<std::string> AccessRules::why_not_offer(std::string_view service,
                                                       std::string_view machine) const {
+    if (const Limits* limits = limiting(*this, &Limits::offer, service, machine)) {
+        return beyond_limits(machine, *limits, "offer", service);
+    }
     const AccessRule* rule = excluding(find_both(service), &AccessRule::offer, machine, roles);
     if (rule == nullptr) {
         return std::nullopt;
@@ -118,6 +143,21 @@ std::string needs_tunnel(std::string_view service, std::string_view machine) {
            std::string(base::utf8_prefix(service, max_address)) +
            "` only encrypted from end to end: give all machines the same `access` and "
            "`security.end_to_end`. `jetway config` shows the rules of a machine";
+}
+
+std::string beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
+                          std::string_view service) {
+    return std::string(machine) + " may not " + std::string(verb) + " `" +
+           std::string(base::utf8_prefix(service, max_address)) + "` (its token: " + limits.text() +
+           ")";
+}
+
+std::string flow_list(const std::vector<std::string>& patterns) {
+    std::string text;
+    for (const std::string& pattern : patterns) {
+        text += (text.empty() ? "" : ", ") + pattern;
+    }
+    return "[" + text + "]";
 }
 
 }  // namespace jetway::envelope

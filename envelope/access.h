@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/shared_list.h"
+#include "envelope/claims.h"
 
 namespace jetway::envelope {
 
@@ -31,6 +32,7 @@ struct AccessRule {
 struct RoleLookup {
     std::function<bool(std::string_view machine, std::string_view role)> has{};
     std::uint64_t version = 0;  // changes when earlier verdicts may have become wrong
+    std::function<const Limits*(std::string_view machine)> limits_of{};
 
     // For checks of files, which can't know the certificates: any machine may have any role.
     static RoleLookup any();
@@ -46,8 +48,11 @@ struct AccessRules {
     // Set while the rules of `mesh.yml` aren't known, and one rule refuses all calls in their place.
     std::string why_locked{};
     RoleLookup roles{};
+    bool is_confined = false;  // this machine is, so all its traffic is protected
+    // The machines and roles that may ask other routers for their state. Without a list, all may.
+    std::optional<std::vector<std::string>> state_readers{};
 
-    bool empty() const { return rules.empty() && !protects_all; }
+    bool empty() const { return rules.empty() && !protects_all && !is_confined && !state_readers; }
     // The rule of the shared file and that of the machine's own file. Both must allow, and each may
     // be null. In a file, the rule with exactly this name counts, or else the first pattern that
     // matches. Routers' own addresses and capabilities have none.
@@ -55,18 +60,26 @@ struct AccessRules {
     // One of the two, and if possible one with an `offer` list.
     const AccessRule* find(std::string_view service) const;
     bool protects(std::string_view service) const {
-        return protects_all || find(service) != nullptr;
+        return protects_all || is_confined || find(service) != nullptr;
     }
+    // Null unless the machine is confined. Its limits apply on top of the rules.
+    const Limits* limits_of(std::string_view machine) const {
+        return roles.limits_of ? roles.limits_of(machine) : nullptr;
+    }
+    bool may_read_state(std::string_view machine) const;
     bool may_call(std::string_view service, std::string_view machine) const;
     bool may_offer(std::string_view service, std::string_view machine) const;
     bool may_offer_without_roles(std::string_view service, std::string_view machine) const;
     bool names_roles() const;
     AccessRules with_roles(RoleLookup lookup) const {
-        return {rules, protects_all, why_locked, std::move(lookup)};
+        return {rules, protects_all, why_locked, std::move(lookup), is_confined, state_readers};
     }
     // The reason for a refusal, which quotes the rule, or nothing.
     std::optional<std::string> why_not_call(std::string_view service,
                                             std::string_view machine) const;
+    // A confined member may answer beyond its limits, so only the rules apply.
+    std::optional<std::string> why_not_answer(std::string_view service,
+                                              std::string_view machine) const;
     std::optional<std::string> why_not_offer(std::string_view service,
                                              std::string_view machine) const;
 
@@ -75,5 +88,12 @@ struct AccessRules {
 
 // Why traffic of a protected service isn't taken from outside a tunnel at `machine`.
 std::string needs_tunnel(std::string_view service, std::string_view machine);
+
+// Why a confined member may not `verb` the service.
+std::string beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
+                          std::string_view service);
+
+// As YAML: `[a, b]`.
+std::string flow_list(const std::vector<std::string>& patterns);
 
 }  // namespace jetway::envelope

@@ -1,6 +1,7 @@
 #include "envelope/announce.h"
 
 #include <array>
+#include <utility>
 
 #include "envelope/address.h"
 #include "envelope/cursor.h"
@@ -206,16 +207,18 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
             : key == "farewell"    ? read_printable(cursor, catalog.farewell, max_farewell, true)
-            : key == "roleProof"   ? read_role_proof(cursor, catalog.role_proof)
-            : key == "continues"   ? cursor.read_unsigned(catalog.continues)
-            : key == "services"    ? read_list(cursor, catalog.services, read_catalog_service)
-            : key == "addresses"   ? read_list(
-                                         cursor, catalog.addresses,
-                                         [](Cursor& from, std::string& address) {
+            : key == "limitsProof" ? read_role_proof(cursor, catalog.role_proof) &&
+                                         !std::exchange(catalog.confined, true)
+            : key == "roleProof" ? read_role_proof(cursor, catalog.role_proof)
+            : key == "continues" ? cursor.read_unsigned(catalog.continues)
+            : key == "services"  ? read_list(cursor, catalog.services, read_catalog_service)
+            : key == "addresses" ? read_list(
+                                       cursor, catalog.addresses,
+                                       [](Cursor& from, std::string& address) {
                                            return read_printable(from, address,
                                                                    max_instance_address, false);
                                        },
-                                         max_addresses)
+                                       max_addresses)
                                  : cursor.skip();
         if (!read) {
             return false;
@@ -402,7 +405,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
                (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
-               (catalog.ephemeral ? 1U : 0U) + (catalog.role_proof.empty() ? 0U : 1U) +
+               (catalog.ephemeral ? 1U : 0U) +
+               (catalog.role_proof.empty() && !catalog.confined ? 0U : 1U) +
                (catalog.farewell.empty() ? 0U : 1U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
@@ -429,8 +433,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     if (catalog.ephemeral) {
         packer.text("ephemeral").boolean(true);
     }
-    if (!catalog.role_proof.empty()) {
-        packer.text("roleProof").binary(catalog.role_proof);
+    // Older routers can't verify a confined member's certificate, and would count a false proof.
+    if (!catalog.role_proof.empty() || catalog.confined) {
+        packer.text(catalog.confined ? "limitsProof" : "roleProof").binary(catalog.role_proof);
     }
     if (!catalog.farewell.empty()) {
         packer.text("farewell").text(catalog.farewell);

@@ -91,6 +91,7 @@ struct Catalog {
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
     bool transfers = false;    // its router reports the jobs and answers that it carries
     std::string farewell{};    // why an agent leaves, in its own words
+    bool confined = false;     // its neighbours set this by its certificate
 };
 
 // A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part

@@ -5,6 +5,7 @@
 #include "base/spelling.h"
 #include "envelope/address.h"
 #include "envelope/digest.h"
+#include "envelope/pattern.h"
 
 namespace jetway::envelope {
 
@@ -13,13 +14,39 @@ namespace {
 constexpr std::string_view role_uri_prefix = "jetway:role:";
 constexpr std::string_view token_uri_prefix = "jetway:token:";
 constexpr std::string_view ephemeral_uri = "jetway:ephemeral";
+constexpr std::string_view offer_uri_prefix = "jetway:offer:";
+constexpr std::string_view call_uri_prefix = "jetway:call:";
 constexpr std::size_t role_bytes_max = 63;
+
+bool lists_service(const std::vector<std::string>& patterns, std::string_view service) {
+    return matches_any(patterns, service) && !service.starts_with('?') && !reserved_name(service);
+}
+
+std::string patterns_text(const std::vector<std::string>& patterns) {
+    std::string text;
+    for (const std::string& pattern : patterns) {
+        text += (text.empty() ? "" : ", ") + pattern;
+    }
+    return text.empty() ? "nothing" : text;
+}
 
 std::string_view text_after(std::string_view prefix, std::string_view text) {
     return text.starts_with(prefix) ? text.substr(prefix.size()) : std::string_view();
 }
 
 }  // namespace
+
+bool Limits::may_offer(std::string_view service) const {
+    return lists_service(offer, service);
+}
+
+bool Limits::may_call(std::string_view service) const {
+    return lists_service(call, service);
+}
+
+std::string Limits::text() const {
+    return "offers " + patterns_text(offer) + "; calls " + patterns_text(call);
+}
 
 bool valid_role(std::string_view role) {
     return role.size() <= role_bytes_max && valid_name(role) && base::lower_case(role) == role;
@@ -41,11 +68,21 @@ std::vector<std::string> claim_uris(const Claims& claims) {
     if (!claims.token.empty()) {
         uris.push_back(std::string(token_uri_prefix) + claims.token);
     }
+    if (claims.limits) {
+        uris.emplace_back(confined_uri);
+        for (const std::string& pattern : claims.limits->offer) {
+            uris.push_back(std::string(offer_uri_prefix) + pattern);
+        }
+        for (const std::string& pattern : claims.limits->call) {
+            uris.push_back(std::string(call_uri_prefix) + pattern);
+        }
+    }
     return uris;
 }
 
 Claims read_claims(const std::vector<std::string>& uris) {
     Claims claims;
+    Limits limits;
     for (const std::string& uri : uris) {
         const std::string_view role = text_after(role_uri_prefix, uri);
         if (valid_role(role) && claims.roles.size() < Claims::roles_max &&
@@ -57,6 +94,16 @@ Claims read_claims(const std::vector<std::string>& uris) {
             claims.token = token;
         }
         claims.is_ephemeral = claims.is_ephemeral || uri == ephemeral_uri;
+        for (const auto& [prefix, list] : {std::pair(offer_uri_prefix, &limits.offer),
+                                           std::pair(call_uri_prefix, &limits.call)}) {
+            if (const std::string_view pattern = text_after(prefix, uri);
+                valid_name_pattern(pattern)) {
+                list->emplace_back(pattern);
+            }
+        }
+    }
+    if (std::ranges::count(uris, confined_uri) > 0) {
+        claims.limits = std::move(limits);
     }
     std::ranges::sort(claims.roles);
     return claims;

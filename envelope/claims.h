@@ -3,11 +3,28 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace jetway::envelope {
+
+// The only services that a confined member may offer and call, as names or patterns.
+struct Limits {
+    static constexpr std::size_t patterns_max = 16;  // in each list
+
+    std::vector<std::string> offer{};
+    std::vector<std::string> call{};
+
+    // No pattern matches `router`, `echo`, a client or a capability.
+    bool may_offer(std::string_view service) const;
+    bool may_call(std::string_view service) const;
+    // Such as `offers render; calls archive, log-*`.
+    std::string text() const;
+
+    friend bool operator==(const Limits&, const Limits&) = default;
+};
 
 struct Claims {
     static constexpr std::size_t roles_max = 16;
@@ -15,9 +32,12 @@ struct Claims {
     std::vector<std::string> roles{};  // sorted
     bool is_ephemeral = false;
     std::string token{};  // the SHA-256 that identifies the token with which the machine joined
+    std::optional<Limits> limits{};  // if the member is confined
 
     friend bool operator==(const Claims&, const Claims&) = default;
 };
+
+inline constexpr std::string_view confined_uri = "jetway:confined";
 
 // A role has 1 to 63 of a-z 0-9 . _ - and begins with a letter or digit.
 bool valid_role(std::string_view role);

@@ -41,6 +41,7 @@ void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, ba
     link.neighbour = std::move(neighbour);
     link.takes_parts = accepts.catalog_parts;
     link.is_ephemeral = accepts.is_ephemeral;
+    link.is_confined = accepts.is_confined;
     if (accepts.max_frame != 0) {
         link.enough = std::min<std::size_t>(link.enough, accepts.max_frame / 2);
     }
@@ -181,11 +182,12 @@ void Gossip::set_stopping(base::Instant now) {
     revise_own_catalog();
 }
 
-void Gossip::set_claims(bool is_ephemeral, base::Bytes role_proof, base::Instant now) {
+void Gossip::set_claims(const envelope::Claims& claims, base::Bytes role_proof, base::Instant now) {
     begin_call(now);
-    if (is_ephemeral != is_ephemeral_ || role_proof != role_proof_) {
+    if (claims.is_ephemeral != is_ephemeral_ || role_proof != role_proof_) {
         make_own_catalog();
-        is_ephemeral_ = is_ephemeral;
+        is_ephemeral_ = claims.is_ephemeral;
+        is_confined_ = claims.limits.has_value();
         role_proof_ = std::move(role_proof);
         revise_own_catalog();
     }
@@ -243,6 +245,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;
     catalog->ephemeral = is_ephemeral_;
+    catalog->confined = is_confined_;
     catalog->role_proof = role_proof_;
     catalog->filters = !rules_.neighbours.empty();
     if (incarnation != incarnation_) {

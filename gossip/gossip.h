@@ -54,6 +54,7 @@ struct Accepts {
     std::uint32_t max_frame = 0;  // the longest frame that it accepts, in bytes; 0 if unknown
     base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
     bool is_ephemeral = false;            // by its certificate, so it may announce no other machine
+    bool is_confined = false;             // the same, and the CatalogWatch limits its catalog
 };
 
 // A hub has a route to each machine over each link, and sorting them takes long.
@@ -107,10 +108,10 @@ public:
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
     // Our catalog says whether this router makes direct links.
     void set_direct(bool makes_direct_links, base::Instant now);
-    // Our catalog says whether this machine is ephemeral, and carries the proof of its roles.
-    void set_claims(bool is_ephemeral, base::Bytes role_proof, base::Instant now);
-    // `watch` sees each new catalog of another machine before the rules filter it.
-    using CatalogWatch = std::function<void(LinkId, const envelope::Catalog&)>;
+    // Our catalog says whether this machine is ephemeral or confined, and carries the proof of its roles.
+    void set_claims(const envelope::Claims& claims, base::Bytes role_proof, base::Instant now);
+    // `watch` sees each new catalog of another machine before the rules filter it. It may change that of a confined neighbour, and returns the reason if it has refused a part.
+    using CatalogWatch = std::function<std::string(LinkId, envelope::Catalog&)>;
     void watch_catalogs(CatalogWatch watch) { catalog_watch_ = std::move(watch); }
     // Sets what neighbours may announce. Without rules they may announce everything. Entries that
     // are no longer allowed are dropped at once, and we ask again for entries that are allowed now.
@@ -337,6 +338,7 @@ private:
     std::string farewell_;
     bool makes_direct_links_ = false;
     bool is_ephemeral_ = false;
+    bool is_confined_ = false;
     base::Bytes role_proof_;
     CatalogWatch catalog_watch_;
     std::uint64_t continues_ = 0;

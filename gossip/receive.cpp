@@ -236,7 +236,7 @@ void Gossip::hear_own_route(LinkId id, Link& link, const envelope::RouteEntry& e
     exchange.route_epoch = link.epoch;
     link.heard_digest += digest - exchange.heard_route;
     exchange.heard_route = digest;
-    if (entry.sequence <= own_number_.sequence()) {
+    if (entry.sequence <= own_number_.sequence() || link.is_confined) {
         return;
     }
     if (jumps(own_number_.sequence(), entry.sequence)) {
@@ -310,7 +310,9 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
                (!transit_ && !machine.is_catalog_announced());
     };
     if (catalog_watch_ && replaces()) {
-        catalog_watch_(id, catalog);
+        if (std::string why = catalog_watch_(id, catalog); !why.empty()) {
+            refuse(link, catalog.machine_id, std::move(why), now);
+        }
     }
     if (!replaces() || (filter(link, catalog, now) && !replaces())) {
         return;
@@ -381,7 +383,7 @@ void Gossip::count_catalog(LinkId id, Link& link, Record& record, const CatalogI
 
 void Gossip::hear_own_catalog(Link& link, const envelope::Catalog& catalog, base::Instant now) {
     const envelope::Catalog& own = *own_->second.catalog;
-    if (!newer(catalog, own) && !has_invented_service(catalog, own)) {
+    if (link.is_confined || (!newer(catalog, own) && !has_invented_service(catalog, own))) {
         return;
     }
     if (own_number_.incarnations.hear(catalog.incarnation, now)) {

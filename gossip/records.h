@@ -147,6 +147,7 @@ struct Link {
     // To be sent. Each …_at is the earliest time to send it.
     bool takes_parts = false;  // the neighbour understands long catalogs in parts
     bool is_ephemeral = false;
+    bool is_confined = false;
     // An announcement stops growing at this size. So envelopes never wait long behind one.
     std::size_t enough = std::size_t{64} << 10U;
     bool busy = false;  // something is due, but the last announcement isn't written yet

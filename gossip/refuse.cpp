@@ -59,15 +59,16 @@ void Gossip::refuse(Link& link, std::string_view machine, std::string reason, ba
 // Returns true if the neighbour may not announce the machine. Then it also drops the route and the
 // catalog that the neighbour announced before.
 bool Gossip::refuse_machine(LinkId id, Link& link, std::string_view machine, base::Instant now) {
-    const bool may_relay =
-        !link.is_ephemeral || machine == link.neighbour || machine == own_->first;
+    const bool may_relay = machine == link.neighbour ||
+                           (!link.is_confined && (!link.is_ephemeral || machine == own_->first));
     if (may_relay && rules_.may_announce(link.neighbour, machine) &&
         (!link.backup || link.backup->rules.allows_machine(machine))) {
         return false;
     }
     refuse(link, machine,
-           may_relay ? "announce.machines does not allow it for this neighbour"
-                     : "an ephemeral machine relays nothing",
+           may_relay          ? "announce.machines does not allow it for this neighbour"
+           : link.is_confined ? "a confined machine relays nothing"
+                              : "an ephemeral machine relays nothing",
            now);
     if (const auto found = machines_.find(machine); found != machines_.end()) {
         hear_retraction(id, link, *found);

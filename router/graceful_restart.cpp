@@ -160,7 +160,8 @@ Handover GracefulRestart::take_handover(base::Instant now) {
                       .envelopes = std::move(left_behind_),
                       .awaited_pools = of_.services.awaited(),
                       .protected_calls = of_.forwarder.protected_calls().store(),
-                      .kept_jobs = of_.calls.jobs().store()};
+                      .kept_jobs = of_.calls.jobs().store(),
+                      .awaited_answers = of_.forwarder.confinement().store()};
     of_.connections.for_each([&](const Connection& client) {
         if (!client.is_handed_over || !client.terminal.up()) {
             return;
@@ -222,6 +223,7 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     }
     sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
     of_.forwarder.protected_calls().restore(handover.protected_calls);
+    of_.forwarder.confinement().restore(std::move(handover.awaited_answers));
     if (age >=
         Availability::restart_timeout) {  // clients and older routers have given up their calls
         return;

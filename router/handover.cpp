@@ -92,6 +92,7 @@ std::string write_handover(const Handover& handover) {
     all["format"] = format;
     all[base::written_by_key] = JETWAY_VERSION;
     all["kept_jobs"] = handover.kept_jobs;
+    all["awaited_answers"] = handover.awaited_answers;
     for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
         all["jobs"][i]["attempt"] = handover.jobs[i].attempt;
         all["jobs"][i]["is_orphan"] = handover.jobs[i].is_unclaimed;
@@ -113,6 +114,7 @@ std::optional<Handover> read_handover(const std::string& bytes) {
         }
         auto handover = all.get<Handover>();
         handover.kept_jobs = all.value("kept_jobs", KeptJobs());
+        handover.awaited_answers = all.value("awaited_answers", Confinement::Awaited());
         for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
             handover.jobs[i].attempt = all.at("jobs").at(i).value("attempt", JobId{0});
             handover.jobs[i].is_unclaimed = all.at("jobs").at(i).value("is_orphan", false);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "router/connections/client_sessions.h"
+#include "router/forwarding/confinement.h"
 #include "router/forwarding/protected_calls.h"
 #include "router/forwarding/transit.h"
 #include "router/jobs/job_keeper.h"
@@ -25,6 +26,7 @@ struct Handover {
     std::vector<std::string> awaited_pools{};  // whose workers will probably come back
     std::vector<ProtectedCalls::Stored> protected_calls{};
     KeptJobs kept_jobs{};
+    Confinement::Awaited awaited_answers{};
 };
 
 std::string write_handover(const Handover& handover);

@@ -111,8 +111,10 @@ Router::Router(Options options, base::Random random, base::Instant now,
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
     options_.access.roles = records_.roles().lookup();
-    gossip_.watch_catalogs([this](LinkId link, const envelope::Catalog& catalog) {
-        records_.roles().on_catalog(link, catalog, now_);
+    gossip_.watch_catalogs([this](LinkId link, envelope::Catalog& catalog) {
+        std::string why = records_.roles().on_catalog(link, catalog, now_);
+        learn_limits();
+        return why;
     });
     set_gossip_rules();
     deploy_services();
@@ -126,11 +128,18 @@ void Router::set_gossip_rules() {
     record({Event::reconfigure, {}, {}});
 }
 
+// The access rules of a mesh without confined members look no limits up.
+void Router::learn_limits() {
+    if (!options_.access.roles.limits_of && records_.roles().directory().has_seen_limits()) {
+        options_.access.roles.limits_of = records_.roles().lookup().limits_of;
+    }
+}
+
 // When a machine loses a role, everything happens that a change of the access rules causes.
 void Router::apply_roles() {
     RoleKeeper& roles = records_.roles();
     if (roles.turn(now_)) {
-        gossip_.set_claims(roles.own_claims().is_ephemeral, roles.own_proof(), now_);
+        gossip_.set_claims(roles.own_claims(), roles.own_proof(), now_);
         record({Event::reconfigure, {}, {}});
         reconfigure(options_, now_);
         has_new_roles_ = true;
@@ -304,6 +313,7 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
     } else if (limits_.allows_router(connection, hello.machine_id, now_)) {
         peering_.on_hello(connection, hello, now_);
     }
+    learn_limits();
 }
 
 void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
@@ -323,9 +333,10 @@ void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
 void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     const base::Duration heartbeat_interval =
         connections_.find(neighbour.terminal)->terminal.liveness().heartbeat_interval();
-    gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
-                       {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
-                        neighbour.certificate.claims.is_ephemeral});
+    gossip_.on_link_up(
+        neighbour.id, neighbour.machine, cost, now_,
+        {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
+         neighbour.certificate.claims.is_ephemeral, is_confined(neighbour.certificate.claims)});
     record({Event::link_up, neighbour.machine, {}});
     records_.exchange().compare(neighbour);
 }
@@ -420,7 +431,7 @@ bool Router::is_name_held(const envelope::Hello& hello) const {
     if (table_.behind(gossip_, services_) > 0) {
         refresh();
     }
-    if (!forwarder_.take_shortcut(connection, frame, now_)) {
+    if (connection.arrival.claims.limits || !forwarder_.take_shortcut(connection, frame, now_)) {
         forwarder_.on_envelope(connection, frame, now_);
     }
     requests_.answer_waiting(now_);
@@ -441,6 +452,15 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 [[gnu::noinline]] void Router::on_other_frame(Connection& connection,
                                               const envelope::Frame& frame) {
     has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream);
+    if (connection.arrival.claims.limits && connection.terminal.is_router()) {
+        if (const Refused why = why_not_confined_frame(connection, frame)) {
+            has_news_ = true;
+            ++connection.terminal.counters().refused;
+            return forwarder_.refusal_log().note(Refusal::forbidden, "router",
+                                                 connection.terminal.peer_machine(),
+                                                 connection.terminal.name(), *why, now_);
+        }
+    }
     switch (frame.kind) {
         case Kind::piece:
             if (auto whole = peering_.on_piece(connection, frame, now_)) {
@@ -854,7 +874,9 @@ void Router::reconfigure(Options options, base::Instant now) {
     options.incarnation = options_.incarnation;
     options.history = options_.history;
     options.access.roles = records_.roles().lookup();
-    options.relays = options.relays && !records_.roles().own_claims().is_ephemeral;
+    options.access.is_confined = records_.roles().own_claims().limits.has_value();
+    options.relays = options.relays && !options.access.is_confined &&
+                     !records_.roles().own_claims().is_ephemeral;
     std::swap(options_, options);
     forwarder_.on_options_changed();
     gossip_.set_options(options_.gossip, now);

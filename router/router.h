@@ -389,6 +389,7 @@ private:
     void review_tunnels();
     void set_gossip_rules();
     void apply_roles();
+    void learn_limits();
     void apply_mesh_role();
     void forget_machines();
     void collect_events();

@@ -172,9 +172,10 @@ struct NewFeature {
     bool (*is_in)(const std::string& text);
     const char* consequence;
     const char* remedy;
+    int minor_version = 3;
 };
 
-constexpr std::array<NewFeature, 2> new_features{{
+constexpr std::array<NewFeature, 3> new_features{{
     {[](const std::string& text) { return text.size() > MeshDocument::legacy_text_bytes_max; },
      "a file of more than 32 KiB needs Jetway 0.3.0, and older routers keep their present rules. ",
      "shorten the file"},
@@ -183,6 +184,11 @@ constexpr std::array<NewFeature, 2> new_features{{
      },
      "a rule with a role needs Jetway 0.3.0, and a router of 0.2.0 then refuses all calls. ",
      "name machines instead"},
+    {[](const std::string& text) {
+         return config::parse_mesh_file(text).file.state_readers.has_value();
+     },
+     "`state_readers` needs Jetway 0.4.0, and an older router then refuses all calls. ",
+     "remove the setting", 4},
 }};
 
 // Returns false if the file must not be applied. Members that can't be asked only stop the first
@@ -286,8 +292,9 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
     print_preview(preview, *mesh, present.serial);
     if (std::ranges::any_of(new_features, [&](const NewFeature& feature) {
             return feature.is_in(*text) &&
-                   !check_older_members(feature, older_members(statuses, *mesh), present,
-                                        options.force);
+                   !check_older_members(feature,
+                                        older_members(statuses, *mesh, feature.minor_version),
+                                        present, options.force);
         })) {
         return exit_invalid;
     }

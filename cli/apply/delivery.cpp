@@ -1,6 +1,7 @@
 #include "cli/apply/delivery.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
@@ -44,12 +45,16 @@ std::vector<std::string> too_old_among(const client::Answers& statuses) {
     return machines;
 }
 
-OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh) {
+OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh,
+                           int minor_version) {
     OlderMembers found{.too_old = {}, .unknown = {mesh.offline.begin(), mesh.offline.end()}};
     for (const auto& [machine, status] : statuses) {
         if (!status && !mesh.ephemeral.contains(machine)) {
             found.unknown.push_back(machine);
-        } else if (status && !takes_mesh_file(*status, envelope::MeshDocument::text_bytes_max)) {
+        } else if (status && (!takes_mesh_file(*status, envelope::MeshDocument::text_bytes_max) ||
+                              (minor_version > 3 &&
+                               ::strverscmp(console::text_at(*status, "version").c_str(),
+                                            ("0." + std::to_string(minor_version)).c_str()) < 0))) {
             found.too_old.push_back(machine);
         }
     }

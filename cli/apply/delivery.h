@@ -15,13 +15,14 @@ base::Result<void> upload_document(client::Client& router, const envelope::MeshD
 // The machines whose answer to `status` shows that they know no mesh configuration.
 std::vector<std::string> too_old_among(const client::Answers& statuses);
 
-// The members that stand in the way of a mesh configuration that needs 0.3.0.
+// The members that stand in the way of a mesh configuration that needs 0.3.0, or a later minor version.
 struct OlderMembers {
     std::vector<std::string> too_old;
     std::vector<std::string> unknown;  // they can't be asked
 };
 
-OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh);
+OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh,
+                           int minor_version = 3);
 
 struct Delivery {
     std::vector<std::string> applied;

@@ -34,6 +34,7 @@ struct InviteOptions {
     std::vector<std::string> addresses;
     std::vector<std::string> hosts;
     std::vector<std::string> roles;
+    envelope::Limits limits;
     bool is_ephemeral = false;
     std::uint64_t uses = 1;
     base::Duration expires = std::chrono::hours(1);
@@ -54,6 +55,9 @@ base::Result<void> check_invited_name(const InviteOptions& options) {
     }
     if (const auto roles = enrollment::checked_roles(options.roles); !roles) {
         return roles.error();
+    }
+    if (const base::Result<void> valid = enrollment::check_limits(options.limits); !valid) {
+        return valid.error();
     }
     if (options.is_ephemeral) {
         return options.hosts.empty()
@@ -140,7 +144,9 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
          .roles = *enrollment::checked_roles(options.roles),
          .is_ephemeral = options.is_ephemeral,
          .uses = options.uses,
-         .salt = base::to_hex(io::random_secret(secret_bytes))});
+         .salt = base::to_hex(io::random_secret(secret_bytes)),
+         .limits =
+             options.limits == envelope::Limits{} ? std::nullopt : std::optional(options.limits)});
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
 }
 
@@ -172,9 +178,9 @@ void warn_if_unusable(const enrollment::Token& token, const config::MachineConfi
     }
 }
 
-void warn_of_named_machines(const enrollment::Token& token, const config::MachineConfig& machine,
-                            const std::string& file) {
-    const AsOwnerOf owner(ca_folder_of(machine, file));
+void warn_of_rights(const enrollment::Token& token, const config::MachineConfig& machine,
+                    const std::string& file) {
+    std::optional<AsOwnerOf> owner(std::in_place, ca_folder_of(machine, file));
     const std::string id = enrollment::token_id(base::to_hex(token.secret));
     const auto invitation = daemon::CaFolder(ca_folder_of(machine, file)).invitation_of(id);
     if (!invitation) {
@@ -185,6 +191,10 @@ void warn_of_named_machines(const enrollment::Token& token, const config::Machin
     for (const std::string& warning :
          token_warnings({{id, *invitation}}, combined.router.access.rules)) {
         complain("warning: " + warning);
+    }
+    owner.reset();
+    if (const std::string warning = reach_warning(*invitation, combined); !warning.empty()) {
+        complain(warning);
     }
 }
 
@@ -206,7 +216,7 @@ int invite_machine(const InviteOptions& options) {
         return fail_setup(token.error());
     }
     warn_if_unusable(*token, machine, options.file);
-    warn_of_named_machines(*token, machine, options.file);
+    warn_of_rights(*token, machine, options.file);
     complain(
         "run this on " +
         (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +
@@ -226,7 +236,7 @@ void add_invite(CLI::App& verb, Context& context) {
         "Examples:\n"
         "  sudo jetway invite laptop\n"
         "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token\n"
-        "  sudo jetway invite 'gpu-*' --role gpu --ephemeral --uses 10000 --expires 90d");
+        "  sudo jetway invite 'gpu-*' --ephemeral --uses 1000 --offer render --call archive");
     const auto options = std::make_shared<InviteOptions>();
     verb.add_option("NAME", options->name, "the new machine, or a pattern with *")->required();
     verb.add_option("--uses", options->uses, "how many machines can join with the token")
@@ -243,6 +253,16 @@ void add_invite(CLI::App& verb, Context& context) {
         ->allow_extra_args(false);
     verb.add_option("--role", options->roles, "a role for access rules; may be repeated")
         ->type_name("ROLE")
+        ->allow_extra_args(false);
+    verb.add_option(
+            "--offer", options->limits.offer,
+            "confine the machines, and let them offer this service or pattern; may be repeated")
+        ->type_name("SERVICE")
+        ->allow_extra_args(false);
+    verb.add_option(
+            "--call", options->limits.call,
+            "confine the machines, and let them call this service or pattern; may be repeated")
+        ->type_name("SERVICE")
         ->allow_extra_args(false);
     verb.add_flag("--ephemeral", options->is_ephemeral,
                   "the issuer names the machines, and the mesh forgets them when they stop");

@@ -99,7 +99,7 @@ private:
         } else {
             ca_ = message->ca;
             enrollment::Message request = request_;
-            request.large_mesh = "yes";
+            request.large_mesh = request.limits = "yes";
             channel_->expect_mesh_document();
             if (request.request == "join") {
                 channel_->expect_queueing();

@@ -322,7 +322,8 @@ private:
         }
         const io::Certificate certificate = *io::parse_certificate(answer.certificate);
         machine_.name = answer.machine;
-        machine_.relays = machine_.relays && !envelope::read_claims(certificate.uris).is_ephemeral;
+        const envelope::Claims claims = envelope::read_claims(certificate.uris);
+        machine_.relays = machine_.relays && !claims.is_ephemeral && !claims.limits;
         if (const auto written = former_ ? update_former(*files) : machine_.write(*files);
             !written) {
             return written.error();

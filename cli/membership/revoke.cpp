@@ -102,37 +102,6 @@ base::Result<RevocationOrder> order_of(const RevokeOptions& options, const CaPla
     return order_by_name(std::move(order), place.folder, options.force);
 }
 
-// Lists the policies that the machine had set before it was revoked, and clears them if asked to.
-base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
-                                    const std::string& machine, const RevokeOptions& options) {
-    const base::Result<MeshFacts> now = read_mesh_facts(router, options.router.timeout);
-    if (!now) {
-        return now.error();
-    }
-    base::Result<void> done;
-    bool has_left_any = false;
-    for (const auto& [service, policy] : before.commanded) {
-        if (policy.set_at != machine) {
-            continue;
-        }
-        const auto present = now->commanded.find(service);
-        bool stays = present != now->commanded.end() && present->second.set_at == machine;
-        if (stays && options.clear_decisions) {
-            const auto cleared = clear_commanded_policy(router, service, options.router.timeout);
-            stays = !cleared;
-            done = done ? cleared : done;
-        }
-        print(console::printable("It had set the policy of " + service + " to `" + policy.text +
-                                 (stays ? "`, which stays in force." : "`, which is cleared.")) +
-              "\n");
-        has_left_any = has_left_any || stays;
-    }
-    print(has_left_any && !options.clear_decisions
-              ? "To clear its decisions, run this command again with --clear-decisions.\n"
-              : "");
-    return done;
-}
-
 std::string role_options(const RevocationOrder& order) {
     std::string options;
     for (const io::Certificate& certificate : order.covered) {
@@ -192,7 +161,10 @@ int revoke_machine(const RevokeOptions& options) {
             "\n");
     }
     const base::Result<void> settled =
-        before ? settle_decisions(*router, *before, machine, options) : before.error();
+        before ? settle_decisions(
+                     *router, *before, [&](const std::string& one) { return one == machine; }, "It",
+                     options.clear_decisions, options.router.timeout)
+               : before.error();
     return settled ? exit_yes : fail_setup(settled.error());
 }
 

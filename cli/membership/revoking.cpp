@@ -5,9 +5,11 @@
 
 #include "base/spelling.h"
 #include "cli/membership/machine_setup.h"
+#include "cli/output.h"
 #include "cli/verbs.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "router/links/expiry_countdown.h"
 #include "runtime/daemon/certificates/ca_folder.h"
@@ -120,6 +122,39 @@ bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
         runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
     }
     return false;
+}
+
+base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
+                                    const std::function<bool(const std::string&)>& is_revoked,
+                                    const std::string& author, bool clears,
+                                    base::Duration timeout) {
+    const base::Result<MeshFacts> now = read_mesh_facts(router, timeout);
+    if (!now) {
+        return now.error();
+    }
+    base::Result<void> done;
+    bool has_left_any = false;
+    for (const auto& [service, policy] : before.commanded) {
+        if (!is_revoked(policy.set_at)) {
+            continue;
+        }
+        const auto present = now->commanded.find(service);
+        bool stays = present != now->commanded.end() && present->second.set_at == policy.set_at;
+        if (stays && clears) {
+            const auto cleared = clear_commanded_policy(router, service, timeout);
+            stays = !cleared;
+            done = done ? cleared : done;
+        }
+        print(console::printable(author + " had set the policy of " + service + " to `" +
+                                 policy.text +
+                                 (stays ? "`, which stays in force." : "`, which is cleared.")) +
+              "\n");
+        has_left_any = has_left_any || stays;
+    }
+    print(has_left_any && !clears
+              ? "To clear its decisions, run this command again with --clear-decisions.\n"
+              : "");
+    return done;
 }
 
 }  // namespace jetway::cli

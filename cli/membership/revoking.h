@@ -1,9 +1,11 @@
 // Signs a revocation, gives it to a router of the mesh, and notes it in the CA's folder.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "cli/mesh_facts.h"
 #include "envelope/records.h"
 #include "runtime/client/control.h"
 #include "runtime/io/tls/certificate.h"
@@ -27,5 +29,10 @@ base::Result<void> issue_revocation(client::Client& router, const std::string& f
 // Returns false if the router keeps its link to the machine. Links end within a turn of its loop.
 bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
                          const std::string& machine, base::Duration timeout);
+
+// Names the policies that revoked machines had set by command, and clears them on request. The sentences begin with `author`.
+base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
+                                    const std::function<bool(const std::string&)>& is_revoked,
+                                    const std::string& author, bool clears, base::Duration timeout);
 
 }  // namespace jetway::cli

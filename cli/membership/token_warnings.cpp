@@ -2,12 +2,39 @@
 
 #include <set>
 
+#include "cli/apply/delivery.h"
+#include "cli/find_router.h"
 #include "cli/mesh_facts.h"
 #include "envelope/address.h"
 #include "envelope/pattern.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 
 namespace jetway::cli {
+
+namespace {
+
+std::string open_services_text(const enrollment::Invitation& invitation,
+                               const envelope::AccessRules& rules, const MeshFacts& mesh) {
+    // Every machine of the token has its roles, and a name that its pattern stands for.
+    const envelope::AccessRules access =
+        rules.with_roles({[&](std::string_view, std::string_view role) {
+            return std::ranges::count(invitation.roles, role) > 0;
+        }});
+    std::vector<std::string> callable;
+    std::vector<std::string> offerable;
+    for (const auto& [service, machines] : mesh.instances) {
+        if (access.may_call(service, invitation.name)) {
+            callable.push_back(service);
+        }
+        if (access.may_offer(service, invitation.name)) {
+            offerable.push_back(service);
+        }
+    }
+    return (callable.empty() ? "" : " They can now call " + name_list(callable) + ".") +
+           (offerable.empty() ? "" : " They can take over " + name_list(offerable) + ".");
+}
+
+}  // namespace
 
 std::string short_token_id(const std::string& token) {
     constexpr std::size_t digits = 12;
@@ -47,6 +74,38 @@ std::vector<std::string> token_warnings(
         }
     }
     return warnings;
+}
+
+std::string reach_warning(const enrollment::Invitation& invitation,
+                          const config::MachineConfig& issuer) {
+    constexpr base::Duration timeout = std::chrono::seconds(2);
+    if (!invitation.limits && !invitation.is_ephemeral) {
+        return {};
+    }
+    client::Runtime runtime;
+    const auto target = choose_router({}, read_environment());
+    const auto router = target ? client::Client::connect(runtime, *target, {}) : target.error();
+    const auto mesh = router && (*router)->machine_id() == issuer.name
+                          ? read_mesh_facts(**router, timeout)
+                          : base::Error{};
+    if (!invitation.limits) {
+        return "note: these machines can call or take over every open service." +
+               (mesh ? open_services_text(invitation, issuer.router.access, *mesh) : "") +
+               " If you don't own them, confine them with --offer and --call";
+    }
+    const std::string rule =
+        "routers before 0.4.0 can't link with confined machines, call them or serve them.";
+    if (!mesh) {
+        return "note: " + rule + " `jetway members` shows the versions";
+    }
+    const OlderMembers older =
+        older_members(client::control_all(**router, "status", mesh->reachable, timeout), *mesh, 4);
+    const std::string names =
+        (older.too_old.empty() ? "" : " Upgrade " + name_list(older.too_old) + ".") +
+        (older.unknown.empty()
+             ? ""
+             : " These can't be asked for their version: " + name_list(older.unknown));
+    return names.empty() ? names : "warning: " + rule + names;
 }
 
 }  // namespace jetway::cli

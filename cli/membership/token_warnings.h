@@ -1,10 +1,11 @@
-// Warns of tokens whose holder can choose a name that an access rule spells out.
+// Warns of tokens that allow more than their maker may expect, or that some members would refuse.
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
+#include "config/deployment.h"
 #include "envelope/access.h"
 #include "protocols/enrollment/invitation.h"
 
@@ -17,5 +18,10 @@ std::string short_token_id(const std::string& token);
 std::vector<std::string> token_warnings(
     const std::map<std::string, enrollment::Invitation>& invitations,
     const std::vector<envelope::AccessRule>& rules);
+
+// Asks the issuer's router which services an unconfined fleet could use, or which machines are too
+// old for a confined one. Returns an empty text if there is nothing to say. Blocking.
+std::string reach_warning(const enrollment::Invitation& invitation,
+                          const config::MachineConfig& issuer);
 
 }  // namespace jetway::cli

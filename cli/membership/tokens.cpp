@@ -12,6 +12,7 @@
 #include "envelope/pattern.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
+#include "protocols/enrollment/ephemeral.h"
 #include "protocols/enrollment/token.h"
 
 namespace jetway::cli {
@@ -21,6 +22,7 @@ namespace {
 struct TokensOptions {
     std::optional<std::string> cancelled;
     bool lock_out = false;
+    bool clear_decisions = false;
     bool json = false;
     std::string file = packaged_deployment;
     RouterOptions router;
@@ -57,14 +59,28 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
             exit_code = exit_some_missing;
         }
     }
-    console::Table table({"ID", "NAME", "ROLES", "EPHEMERAL", "USES LEFT", "EXPIRES", "STATE"});
+    std::vector<console::Column> columns{"ID",        "NAME",    "ROLES", "EPHEMERAL",
+                                         "USES LEFT", "EXPIRES", "STATE"};
+    const bool has_limits =
+        std::ranges::any_of(by_name, [](const auto& one) { return one.second.limits.has_value(); });
+    if (has_limits) {
+        columns.emplace_back("LIMITS");
+    }
+    console::Table table(std::move(columns));
     envelope::Json rows = envelope::Json::array();
     for (const auto& [key, one] : by_name) {
-        table.add({short_token_id(key.second), one.name, name_list(one.roles),
-                   one.is_ephemeral ? "yes" : "no",
-                   std::to_string(one.uses_left) +
-                       (one.uses > 0 ? " of " + std::to_string(one.uses) : ""),
-                   io::date_and_time_of(one.expires), token_state(one)});
+        std::vector<console::Cell> cells{
+            short_token_id(key.second),
+            one.name,
+            name_list(one.roles),
+            one.is_ephemeral ? "yes" : "no",
+            std::to_string(one.uses_left) + (one.uses > 0 ? " of " + std::to_string(one.uses) : ""),
+            io::date_and_time_of(one.expires),
+            token_state(one)};
+        if (has_limits) {
+            cells.emplace_back(one.limits ? one.limits->text() : "none");
+        }
+        table.add(std::move(cells));
         rows.push_back({{"id", key.second},
                         {"name", one.name},
                         {"roles", one.roles},
@@ -73,6 +89,9 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
                         {"usesLeft", one.uses_left},
                         {"expiresUnixMs", static_cast<std::uint64_t>(one.expires) * 1'000},
                         {"state", token_state(one)}});
+        if (one.limits) {
+            rows.back()["limits"] = {{"offer", one.limits->offer}, {"call", one.limits->call}};
+        }
     }
     if (as_json) {
         print(console::json_line({{"schema", "jetway.tokens/1"}, {"tokens", rows}}) + "\n");
@@ -193,6 +212,7 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
         complain("warning: " + done.error().detail + ", so check that it is the right one");
         done = {};
     }
+    const base::Result<MeshFacts> before = read_mesh_facts(*router, options.router.timeout);
     done =
         done ? lock_out_machines(*token, *folder, runtime, *router, options.router.timeout) : done;
     if (!done) {
@@ -200,9 +220,25 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
     }
     print("The token " + short_token_id(*token) +
           " is cancelled, and all certificates with its ID are revoked.\n");
-    if (const auto invitation = folder->files().invitation_of(*token);
-        invitation && invitation->is_ephemeral) {
+    const auto invitation = folder->files().invitation_of(*token);
+    if (invitation && invitation->is_ephemeral) {
         print("That includes its ephemeral members, whose names the issuer doesn't record.\n");
+    }
+    // An ephemeral member's name tells only its pattern, which another token may share.
+    const auto is_member = [&](const std::string& machine) {
+        const auto stored = folder->members().entries().find(machine);
+        return stored != folder->members().entries().end()
+                   ? stored->second.member.claims.token == *token
+                   : invitation && invitation->is_ephemeral && !invitation->limits &&
+                         enrollment::ephemeral_pattern(machine) == invitation->name;
+    };
+    done = before ? settle_decisions(
+                        *router, *before, is_member,
+                        invitation ? "A machine `" + invitation->name + "`" : "One of its machines",
+                        options.clear_decisions, options.router.timeout)
+                  : before.error();
+    if (!done) {
+        return fail_setup(done.error());
     }
     if (const std::vector<std::string> others = unrecorded_members(*token, *folder);
         !others.empty()) {
@@ -252,6 +288,9 @@ void add_tokens(CLI::App& verb, Context& context) {
                               ->type_name("ID");
     verb.add_flag("--lock-out", options->lock_out, "also revoke all machines that joined with it")
         ->needs(cancel);
+    verb.add_flag("--clear-decisions", options->clear_decisions,
+                  "also clear the policies that those machines have set")
+        ->needs("--lock-out");
     verb.add_flag("--json", options->json, "print the list as JSON")->excludes(cancel);
     add_file_option(verb, options->file);
     add_router_options(verb, options->router);

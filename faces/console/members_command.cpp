@@ -40,6 +40,8 @@ public:
             revocations_.add(*answer);
         } else if (answer) {
             read_certificates(*answer, question.machine == host.machine());
+        } else if (answer.error().code == "forbidden") {
+            members_[question.machine].is_up = true;
         } else if (answer.error().code != "timeout" &&
                    enrollment::is_ephemeral_name(question.machine)) {
             members_.erase(question.machine);  // it has just left
@@ -60,6 +62,7 @@ private:
         std::string pattern;  // of its name, if it is ephemeral
         envelope::Json roles = envelope::Json::array();
         std::string roles_text;
+        std::string limits;  // if it is confined
         std::string version;
         AgentClaims agent;
         std::uint64_t expires_unix_ms = 0;
@@ -74,6 +77,7 @@ private:
         for (const envelope::Json& row : list_at(graph, "machines")) {
             Member& member = members_[text_at(row, "machineId")];
             member.pattern = text_at(row, "pattern");
+            member.limits = text_at(row, "limits");
             member.roles = list_at(row, "roles");
             member.roles_text = joined_at(row, "roles");
             if (flag_at(row, "reachable") && !flag_at(row, "silent")) {
@@ -160,6 +164,9 @@ private:
                             {"formerCa", member.is_from_former_ca},
                             {"revocations", member.revocations}});
             member.agent.add_to(rows.back());
+            if (!member.limits.empty()) {
+                rows.back()["limits"] = member.limits;
+            }
             if (!member.roles.empty() || !member.pattern.empty()) {
                 rows.back()["roles"] = member.roles;
                 rows.back()["ephemeral"] = !member.pattern.empty();
@@ -173,6 +180,9 @@ private:
             return {"lacks " +
                         format_plural(revocations_.expected() - member.revocations, "revocation"),
                     Tone::bad};
+        }
+        if (!member.limits.empty() && !member.is_from_former_ca) {
+            return {(member.pattern.empty() ? "" : "ephemeral; ") + member.limits};
         }
         return member.is_from_former_ca  ? Cell("certificate of a former CA", Tone::bad)
                : !member.pattern.empty() ? Cell("ephemeral")

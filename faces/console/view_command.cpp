@@ -67,6 +67,11 @@ public:
             !view_.json) {
             host.warn("it is drained, and gets no calls until `jetway undrain`");
         }
+        if (view_.request == "register" && flag_at(*answer, "open") && !view_.json) {
+            host.print_remark(
+                "note: all members that aren't confined can reach this server, and it sees them as "
+                "localhost. Give it a password, or an access rule in mesh.yml");
+        }
         if (!view_.checked_service.empty() && !view_.json) {
             return check_.start(host, {view_.checked_service});
         }

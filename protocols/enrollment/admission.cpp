@@ -105,12 +105,13 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
     std::vector<Invitation::Use>& uses = invitation.recent_uses;
     std::erase_if(uses, [&](const auto& use) { return use.time < facts.now - seconds_of_day; });
     const bool is_repeated = std::ranges::count(uses, digest, &Invitation::Use::digest) > 0;
-    Verdict verdict{.member = next_certificate(
-                        {.name = name,
-                         .key = request.key,
-                         .claims = {invitation.roles, invitation.is_ephemeral, request.token},
-                         .hosts = invitation.hosts},
-                        facts)};
+    Verdict verdict{.member =
+                        next_certificate({.name = name,
+                                          .key = request.key,
+                                          .claims = {invitation.roles, invitation.is_ephemeral,
+                                                     request.token, invitation.limits},
+                                          .hosts = invitation.hosts},
+                                         facts)};
     if (!invitation.is_ephemeral) {  // a former machine of this name may have lost one of them
         verdict.member.claims.roles = invitation.roles;
     }
@@ -281,6 +282,9 @@ base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts
     base::Result<Verdict> verdict = choose_member(request, facts);
     if (verdict && request.is_legacy_client && facts.is_mesh_file_large) {
         return base::Error{"too-large", "this mesh's mesh.yml needs Jetway 0.3.0: upgrade first"};
+    }
+    if (verdict && verdict->member.claims.limits && !request.knows_limits) {
+        return refusal("the token is for confined members, which need Jetway 0.4.0: upgrade first");
     }
     if (verdict && facts.is_mesh_file_damaged) {
         return refusal(

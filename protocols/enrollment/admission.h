@@ -71,6 +71,7 @@ struct JoinRequest {
     std::string listen_ip{};          // only if the client also connects from there
     std::optional<Member> earlier{};  // its `certificate`, only if a trusted CA has signed it
     bool is_legacy_client = false;    // before 0.3.0
+    bool knows_limits = true;
 };
 
 // The caller stores `invitation` first, so that no crash lets a token admit a machine too many. It

@@ -50,11 +50,18 @@ bool read_value(const envelope::Json& value, std::vector<T>& to) {
            });
 }
 
+bool read_value(const envelope::Json& value, std::optional<envelope::Limits>& to) {
+    return value.contains("offer") && value.contains("call") &&
+           read_value(value["offer"], to.emplace().offer) && read_value(value["call"], to->call) &&
+           check_limits(*to);
+}
+
 bool read_fields(envelope::Json& fields, Invitation& to) {
     const auto optional = [&fields](const char* key, auto& field) {
         return !fields.contains(key) || read_value(fields[key], field);
     };
-    return (fields["format"] == 1 || fields["format"] == 2) &&
+    return (fields["format"] == 1 || fields["format"] == 2 ||
+            (fields["format"] == 3 && read_value(fields["limits"], to.limits))) &&
            read_value(fields["name"], to.name) && read_value(fields["expires"], to.expires) &&
            read_value(fields["usesLeft"], to.uses_left) && optional("hosts", to.hosts) &&
            optional("roles", to.roles) && optional("ephemeral", to.is_ephemeral) &&
@@ -77,20 +84,24 @@ std::string invitation_text(const Invitation& invitation) {
     // Releases before 0.3.0 would ignore these fields, but they refuse format 2.
     const bool is_new =
         invitation.is_ephemeral || !invitation.roles.empty() || invitation.is_cancelled;
-    return envelope::write_json({{"format", is_new ? 2 : 1},
-                                 {"name", invitation.name},
-                                 {"expires", invitation.expires},
-                                 {"usesLeft", invitation.uses_left},
-                                 {"hosts", invitation.hosts},
-                                 {"roles", invitation.roles},
-                                 {"ephemeral", invitation.is_ephemeral},
-                                 {"uses", invitation.uses},
-                                 {"salt", invitation.salt},
-                                 {"cancelled", invitation.is_cancelled},
-                                 {"lastRenewal", invitation.last_renewal},
-                                 {"recentUses", std::move(recent)},
-                                 {base::written_by_key, JETWAY_VERSION}}) +
-           "\n";
+    envelope::Json fields{{"format", is_new ? 2 : 1},
+                          {"name", invitation.name},
+                          {"expires", invitation.expires},
+                          {"usesLeft", invitation.uses_left},
+                          {"hosts", invitation.hosts},
+                          {"roles", invitation.roles},
+                          {"ephemeral", invitation.is_ephemeral},
+                          {"uses", invitation.uses},
+                          {"salt", invitation.salt},
+                          {"cancelled", invitation.is_cancelled},
+                          {"lastRenewal", invitation.last_renewal},
+                          {"recentUses", std::move(recent)},
+                          {base::written_by_key, JETWAY_VERSION}};
+    if (invitation.limits) {  // 0.3.0 would ignore them, but it refuses format 3
+        fields["format"] = 3;
+        fields["limits"] = {{"offer", invitation.limits->offer}, {"call", invitation.limits->call}};
+    }
+    return envelope::write_json(fields) + "\n";
 }
 
 base::Result<Invitation> parse_invitation(std::string_view text) {
@@ -120,6 +131,24 @@ base::Result<std::vector<std::string>> checked_roles(std::vector<std::string> ro
                                         std::to_string(envelope::Claims::roles_max) + " roles"};
     }
     return roles;
+}
+
+base::Result<void> check_limits(const envelope::Limits& limits) {
+    for (const std::vector<std::string>* list : {&limits.offer, &limits.call}) {
+        if (list->size() > envelope::Limits::patterns_max) {
+            return base::Error{"usage", "a token can have --offer and --call at most " +
+                                            std::to_string(envelope::Limits::patterns_max) +
+                                            " times each: use patterns"};
+        }
+        for (const std::string& pattern : *list) {
+            if (!envelope::valid_name_pattern(pattern) || envelope::reserved_name(pattern)) {
+                return base::Error{"usage",
+                                   base::in_quotes(pattern) +
+                                       ": expected one service, or a pattern such as 'render-*'"};
+            }
+        }
+    }
+    return {};
 }
 
 base::Result<void> check_machine_name(std::string_view name) {

@@ -2,11 +2,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
+#include "envelope/claims.h"
 
 namespace jetway::enrollment {
 
@@ -33,6 +35,7 @@ struct Invitation {
     std::vector<Use> recent_uses{};
     // Its file is from a backup, so it may lack uses or a cancellation. This field isn't stored.
     bool is_restored = false;
+    std::optional<envelope::Limits> limits{};
 
     bool is_pattern() const { return name.find('*') != std::string::npos; }
 
@@ -51,6 +54,9 @@ base::Result<void> check_machine_name(std::string_view name);
 
 // Sorts the roles and drops repeated ones. Fails with `usage` unless a machine can have them.
 base::Result<std::vector<std::string>> checked_roles(std::vector<std::string> roles);
+
+// Fails with `usage` unless a certificate can have them.
+base::Result<void> check_limits(const envelope::Limits& limits);
 
 // Fails with `forbidden` if the invitation is cancelled, used up, expired or restored.
 base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now);

@@ -12,7 +12,7 @@ namespace {
 
 using Field = std::pair<std::string_view, std::string Message::*>;
 
-constexpr std::array<Field, 11> message_fields{{{"request", &Message::request},
+constexpr std::array<Field, 12> message_fields{{{"request", &Message::request},
                                                 {"secret", &Message::secret},
                                                 {"machine", &Message::machine},
                                                 {"host", &Message::host},
@@ -22,7 +22,8 @@ constexpr std::array<Field, 11> message_fields{{{"request", &Message::request},
                                                 {"time", &Message::time},
                                                 {"mesh", &Message::mesh},
                                                 {"largeMesh", &Message::large_mesh},
-                                                {"listen", &Message::listen}}};
+                                                {"listen", &Message::listen},
+                                                {"limits", &Message::limits}}};
 
 }  // namespace
 

@@ -20,6 +20,7 @@ struct Message {
     std::string mesh{};         // with `certificate`: the signed mesh configuration, in Base64
     std::string large_mesh{};   // with `join`: not empty if the client takes a `mesh` of 1 MiB
     std::string listen{};       // with `join`: the host at which the machine listens
+    std::string limits{};       // with `join`: not empty if the client can be a confined member
 
     friend bool operator==(const Message&, const Message&) = default;
 };

@@ -3,15 +3,9 @@
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
+#include "router/forwarding/confinement.h"
 
 namespace jetway::router {
-
-namespace {
-
-constexpr std::string_view cancelled_code = "cancelled";
-constexpr std::string_view answered_code = "answered";
-
-}  // namespace
 
 // --- Requests and answers
 
@@ -165,7 +159,7 @@ void Calls::on_deadline(base::Instant now) {
             const bool is_protected =
                 options_.access.protects(one.service) ||
                 options_.access.protects(envelope::split_address(one.answer_to).service);
-            send_notice(RequestNotice{.code = answered_code,
+            send_notice(RequestNotice{.code = RequestNotice::answered_code,
                                       .job = {.answer_to = std::move(one.answer_to),
                                               .id = std::move(one.id),
                                               .service = one.service,
@@ -223,6 +217,20 @@ bool Calls::take_for_pool(Transit& transit, const Destination& to, const Decisio
         (!view.reply_to.empty() && !outlet_.access().may_answer(transit, view.reply_to)) ||
         (transit.trust == Trust::tunnel && !options_.access.may_call(name, sender))) {
         return false;
+    }
+    if (is_own && to.service != nullptr && to.service->has_confined && !view.reply_to.empty()) {
+        Refused why;
+        if (std::ranges::all_of(to.service->offers,
+                                [&](const Offer& offer) {
+                                    return !offer.up() ||
+                                           (why = why_no_hairpin(
+                                                options_, view,
+                                                table().machine_at(offer.machine).name));
+                                }) &&
+            why) {
+            outlet_.refuse_job(transit, Refusal::forbidden, *why, now);
+            return true;
+        }
     }
     const PoolKey key = PoolKey::of(to, view.source);
     // Its router doesn't know the rule, so its other jobs would come without a tunnel, too.
@@ -304,7 +312,7 @@ void Calls::take_request_notice(const Transit& transit, const envelope::ErrorFie
     }
     data.read_unsigned(notice.job.job_id);
     const bool is_trusted = transit.trust == Trust::tunnel;
-    if (notice.code == answered_code) {
+    if (notice.code == RequestNotice::answered_code) {
         if (is_trusted || !options_.access.protects(notice.job.service)) {
             in_flight_.on_answered(notice.job.key(), notice.job.service, machine, now);
         }
@@ -405,7 +413,7 @@ void Calls::cancel_job(const PoolJob& job, base::Instant now) {
     fields.source = job.source;
     fields.destination = router;
     fields.in_reply_to = job.id;
-    send_error(fields, {std::string(cancelled_code), {}, {}, job.service},
+    send_error(fields, {std::string(RequestNotice::cancelled_code), {}, {}, job.service},
                options_.access.protects(job.service), now);
 }
 
@@ -459,7 +467,7 @@ void Calls::cancel_here(std::string_view service, const envelope::Cancel& cancel
     }
     const std::uint64_t request = envelope::RequestKey(cancel.address, cancel.id).hash();
     meters_.on_cancel(request, now);
-    tracer_.on_answer(request, cancelled_code, "the caller no longer waits", now);
+    tracer_.on_answer(request, RequestNotice::cancelled_code, "the caller no longer waits", now);
     base::Bytes body;
     envelope::append_cancel_for_service(body, cancel);
     for (const TerminalId id : instances) {
@@ -480,14 +488,15 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
     const envelope::ErrorFields error = envelope::read_error(view.error);
     const envelope::Address from = envelope::split_address(view.source);
     std::uint64_t jobs = 0;
-    if (error.code == cancelled_code && !view.in_reply_to.empty()) {
+    if (error.code == RequestNotice::cancelled_code && !view.in_reply_to.empty()) {
         if (view.in_reply_to.size() <= InFlight::longest_id &&
             view.source.size() <= envelope::max_address) {
             cancel_here(error.destination, {view.source, view.in_reply_to}, transit.trust, now);
         }
     } else if (error.code == RequestNotice::return_code ||
                error.code == RequestNotice::watch_code ||
-               error.code == RequestNotice::envelope_return_code || error.code == answered_code) {
+               error.code == RequestNotice::envelope_return_code ||
+               error.code == RequestNotice::answered_code) {
         if (from.service == "router" && !view.in_reply_to.empty()) {
             take_request_notice(transit, error, now);
         }

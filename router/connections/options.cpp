@@ -26,6 +26,7 @@ services::Deployment deployment_of(const Options& options) {
         }
     }
     deployment.machine = options.machine;
+    deployment.has_members = options.keeps_members;
     deployment.access = options.access;
     deployment.shared_policies = options.shared_policies;
     return deployment;

@@ -79,6 +79,15 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
         answer_committed();
         return nullptr;
     }
+    const envelope::AccessRules& access = state_.options.access;
+    if (const std::string_view machine = envelope::split_address(envelope.source).machine;
+        access.state_readers && transit.trust != Trust::local &&
+        (transit.trust == Trust::link || !access.may_read_state(machine))) {
+        return refuse(
+            {"forbidden",
+             std::string(machine.substr(0, envelope::max_name)) +
+                 " may not read the state of other routers (state_readers, in mesh.yml)"});
+    }
     const RequestKind* kind = find_request(request->name);
     const RequestKind::Answer how = kind != nullptr ? kind->answer : RequestKind::Answer::direct;
     if (how == RequestKind::Answer::reports) {

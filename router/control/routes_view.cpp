@@ -58,10 +58,14 @@ Rows service_rows(const envelope::Catalog* catalog) {
 
 void add_machine_row(Rows& machines, const RouterState& router,
                      const gossip::Gossip::MachineView& view) {
-    const auto add = [&](const auto&... more) {
+    const auto add_row = [&](const auto&... more) {
         machines.add("machineId", view.machine, "reachable",
                      view.machine == router.options.machine || view.selected != nullptr, "services",
                      service_rows(view.catalog.get()), more...);
+    };
+    const auto add = [&](const auto&... more) {
+        const envelope::Limits* limits = router.options.access.limits_of(view.machine);
+        limits != nullptr ? add_row(more..., "limits", limits->text()) : add_row(more...);
     };
     const auto& proved = router.records->roles().directory().roles_of(view.machine);
     Rows roles;
@@ -283,7 +287,8 @@ constexpr std::uint64_t most_exact = (std::uint64_t{1} << 53U) - 1;
 bool needs_router(const RouterState& router, std::string_view service) {
     const ServiceEntry* known = router.forwarder.table().service(service);
     return router.options.access.find(service) != nullptr ||
-           (known != nullptr && (!known->policy->split.empty() || known->policy->breaker.on())) ||
+           (known != nullptr && (known->has_confined || !known->policy->split.empty() ||
+                                 known->policy->breaker.on())) ||
            std::any_of(router.options.services.begin(), router.options.services.end(),
                        [service](const ConfiguredService& listed) {
                            return listed.name == service &&

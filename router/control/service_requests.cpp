@@ -368,7 +368,13 @@ base::Bytes answer_service_request(const ControlRequest& request,
                                    const std::optional<Registration>& changed,
                                    const ServicesNow& here) {
     if (changed) {
-        return packed(registration_state(*changed, request.name != "deregister", here));
+        Json state = registration_state(*changed, request.name != "deregister", here);
+        if (const services::Deployment& ours = here.services.deployment();
+            request.name == "register" && ours.has_members && !ours.access.is_confined &&
+            ours.access.may_call(changed->service.name, "*")) {
+            state["open"] = true;
+        }
+        return packed(state);
     }
     if (request.name == "decisions") {
         return decisions(argument(request, "service"), here);

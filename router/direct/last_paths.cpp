@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/forwarding/confinement.h"
+
 namespace jetway::router {
 
 namespace {
@@ -33,7 +35,8 @@ void LastPaths::resume(const Neighbour& link, base::Instant now) {
     path.terms.rules = rules_of(link.machine, path);
     gossip_.on_link_up(
         link.id, link.machine, 1, now,
-        {true, link.max_frame, path.heartbeat_interval, link.certificate.claims.is_ephemeral});
+        {true, link.max_frame, path.heartbeat_interval, link.certificate.claims.is_ephemeral,
+         is_confined(link.certificate.claims)});
     gossip_.set_backup(link.id, path.terms, now);
 }
 

@@ -215,7 +215,7 @@ void Membership::follow_certificate(const router::PeerCertificate& own) {
         own_certificate_ = own;
         contacts_.end_revoked_pauses();
     }
-    options_.relays = options_.relays && !own.claims.is_ephemeral;
+    options_.relays = options_.relays && !own.claims.is_ephemeral && !own.claims.limits;
 }
 
 // While the mesh grows fast, only the seeds hold it together. If they end before the chosen links

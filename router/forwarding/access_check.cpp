@@ -10,6 +10,15 @@ std::string_view target_of(const Destination& to) {
     return to.service != nullptr ? std::string_view(to.service->name) : to.address.service;
 }
 
+// Confinement knows who has asked, but not where a rule or a capability leads.
+Refused why_not_address(const envelope::AccessRules& access, const Destination& to,
+                        std::string_view sender, bool is_answer) {
+    const std::string_view target = target_of(to);
+    return is_answer && (to.service == nullptr || target == to.address.service)
+               ? access.why_not_answer(target, sender)
+               : access.why_not_call(target, sender);
+}
+
 // Any member can announce a policy whose rules lead to another service. So the machine must be one
 // that may offer the service that the caller has named, too.
 Refused why_not_provider(const envelope::AccessRules& access, std::string_view named,
@@ -20,8 +29,9 @@ Refused why_not_provider(const envelope::AccessRules& access, std::string_view n
 
 }  // namespace
 
-Refused why_not_reach(const Options& options, const Destination& to, std::string_view machine) {
-    if (Refused why = options.access.why_not_call(target_of(to), options.machine)) {
+Refused why_not_reach(const Options& options, const Destination& to, std::string_view machine,
+                      bool is_answer) {
+    if (Refused why = why_not_address(options.access, to, options.machine, is_answer)) {
         return why;
     }
     if (machine.empty() && !to.address.everywhere()) {
@@ -90,26 +100,33 @@ Refused AccessCheck::why_not_send(const Transit& transit, const Destination& to,
         return "replyTo: " + *why;
     }
     if (transit.trust == Trust::tunnel) {
-        const Refused why = access.why_not_call(target_of(to), sender);
+        const Refused why = why_not_address(access, to, sender, view.is_answer());
         return why ? why : access.why_not_offer(source, sender);
     }
     if (source == "router" && !view.error.empty() && to.address.machine == options_.machine) {
         return std::nullopt;  // a service hears what became of its own envelopes
     }
     return why_not_reach(options_, to,
-                         decision.machine != nullptr ? decision.machine->name : std::string_view());
+                         decision.machine != nullptr ? decision.machine->name : std::string_view(),
+                         view.is_answer());
 }
 
 Refused AccessCheck::check(Transit& transit, const Destination& to, const Decision& decision) {
     const envelope::EnvelopeView& view = transit.view;
     // A dry trace carries no data and isn't delivered. It takes the links, to show the path.
     if (transit.dry()) {
+        transit.is_protected |= options_.access.is_confined && transit.trust == Trust::local;
         return transit.trust == Trust::link ? std::nullopt : why_not_send(transit, to, decision);
     }
     // These notices measure and flush the routed path, and a tunnel may cross the direct link.
     if (envelope::is_direct_notice(view) && transit.trust != Trust::tunnel) {
         transit.is_protected = false;
         return std::nullopt;
+    }
+    // Only then can the other router trust `source`.
+    if (options_.access.state_readers && transit.trust == Trust::local &&
+        to.address.service == "router" && !view.is_answer()) {
+        transit.is_protected = true;
     }
     const Refused why = apply_rules(transit, to, decision);
     return why ? why : follow_call(transit, to, decision);

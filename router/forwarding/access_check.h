@@ -60,6 +60,7 @@ private:
 
 // Why this machine may not send to that destination, or connect to it. `machine` is where the
 // instance is; empty if that isn't known yet.
-Refused why_not_reach(const Options& options, const Destination& to, std::string_view machine);
+Refused why_not_reach(const Options& options, const Destination& to, std::string_view machine,
+                      bool is_answer = false);
 
 }  // namespace jetway::router

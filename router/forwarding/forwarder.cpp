@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "envelope/address.h"
+#include "envelope/direct.h"
 #include "router/calls/envelope_spans.h"
 #include "router/forwarding/handler_name.h"
 #include "router/forwarding/listeners.h"
@@ -66,6 +67,9 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
                        now);
         }
         const bool is_protected = from.has_protected(frame);
+        if (from.arrival.claims.limits && !pass_from_confined(from, transit, is_protected, now)) {
+            return;
+        }
         transit.is_returnable = is_protected && (frame.flags & flag::returnable) != 0;
         from.kind != LinkKind::ordinary || is_protected
             ? from_tunnel(from, transit, is_protected, now)
@@ -347,6 +351,11 @@ inline Decision Forwarder::decide_at_first(const Destination& to, std::string_vi
 
 void Forwarder::carry_out(Transit& transit, const Destination& to, const Decision& decision,
                           base::Instant now) {
+    // Otherwise a relay could bind it again, to a confined instance.
+    if (to.service != nullptr && to.service->has_confined && transit.trust == Trust::local &&
+        decision.bound && !transit.dry()) {
+        transit.is_protected = true;
+    }
     if ((transit.is_protected || !options_.access.empty()) &&
         !pass_access(transit, to, decision, now)) {
         return;
@@ -417,10 +426,54 @@ bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decis
     return !why;
 }
 
+// The addresses and the job tag may be forged, so an error goes only to the member itself.
+bool Forwarder::pass_from_confined(const Connection& from, Transit& transit, bool is_protected,
+                                   base::Instant now) {
+    if (!parse(transit, now)) {
+        return false;
+    }
+    const Refused why = confinement_.why_not_take(from, transit, is_protected, calls_.jobs());
+    if (why) {
+        transit.is_denied = true;
+        if (envelope::split_address(transit.view.source).machine != from.terminal.peer_machine()) {
+            transit.view.source = {};
+            transit.view.first_entry = 0;
+        }
+        transit.trust = is_protected ? Trust::tunnel : Trust::link;
+        refuser_.refuse(transit, Refusal::forbidden, *why, now);
+    }
+    return !why;
+}
+
+bool Forwarder::pass_to_confined(Transit& transit, base::Instant now) {
+    if (!parse(transit, now)) {
+        return false;
+    }
+    Refused why;
+    if (transit.trust == Trust::local) {
+        transit.is_protected =
+            transit.is_protected || (!transit.dry() && !envelope::is_direct_notice(transit.view));
+        why = why_no_hairpin(options_, transit.view, transit.pin);
+    } else if (!transit.view.is_answer() && !transit.dry()) {
+        why = std::string(transit.pin) + " is confined, so its callers need Jetway 0.4.0 or later";
+    }
+    if (why) {
+        transit.is_denied = true;
+        refuser_.refuse(transit, Refusal::forbidden, *why, now);
+    }
+    return !why;
+}
+
 // Sends an envelope to the next router.
 void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (transit.hops <= 1) {
         refuser_.refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
+        return;
+    }
+    const MachineEntry* machine =
+        table().has_seen_confined() ? table().machine(transit.pin) : nullptr;
+    const bool is_to_confined = machine != nullptr && machine->is_confined;
+    if (is_to_confined && !pass_to_confined(transit, now)) {
         return;
     }
     Neighbour* next = paths_.for_envelope(transit, to, flow_, now);
@@ -460,6 +513,9 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
         refuser_.refuse(transit, Refusal::overloaded, "the queue to the next router is full", now);
         return;
+    }
+    if (is_to_confined && transit.trust == Trust::local) {
+        confinement_.on_sent(transit);
     }
     if ((protection & flag::returnable) != 0) {
         calls_.keep_copy(SentCopies::State::of(transit), transit.pin, {}, transit.body, now);

@@ -27,6 +27,7 @@
 #include "router/forwarding/access_check.h"
 #include "router/forwarding/address_check.h"
 #include "router/forwarding/answer_watch.h"
+#include "router/forwarding/confinement.h"
 #include "router/forwarding/decision.h"
 #include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
@@ -90,6 +91,7 @@ public:
                    const std::function<void(const Transit&)>& take);
     void restore(const LeftEnvelope& envelope, base::Instant now);
     ProtectedCalls& protected_calls() { return access_.calls(); }
+    Confinement& confinement() { return confinement_; }
     // Call it at the end of every turn.
     void send_pieces(base::Instant now) { transmitter_.send_pieces(neighbours_, now); }
     bool has_pieces_due() const { return transmitter_.has_pieces_due(neighbours_); }
@@ -186,6 +188,9 @@ private:
             }
         }
     }
+    bool pass_from_confined(const Connection& from, Transit& transit, bool is_protected,
+                            base::Instant now);
+    bool pass_to_confined(Transit& transit, base::Instant now);
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,
                      base::Instant now);
     void replace_answer(Connection& from, const Transit& answer, base::Instant now);
@@ -283,6 +288,7 @@ private:
     DuplicateWatch duplicates_;
     AddressCheck addresses_;
     AccessCheck access_;
+    Confinement confinement_{options_};
     Refuser refuser_;
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Decision by_policy_;       // for the envelope that is on the shortcut

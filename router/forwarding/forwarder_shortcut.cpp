@@ -164,7 +164,7 @@ inline bool Forwarder::forward_quickly(Shortcut frame, const MachineEntry& machi
                                        base::Instant now) {
     frame.header.pin = machine.name;
     const std::size_t size = frame.size();
-    if (next == nullptr || !machine.is_sound() || frame.header.hops <= 1 ||
+    if (next == nullptr || !machine.is_sound() || machine.is_confined || frame.header.hops <= 1 ||
         (next->max_frame != 0 && size > next->max_frame)) {
         return false;
     }

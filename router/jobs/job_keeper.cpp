@@ -31,7 +31,9 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
     body = std::make_shared<base::Bytes>(without_tag(transit.body, transit.view));
     transit.set_body(body);
     transit.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
-    if (ticket && ticket->is_open) {
+    const envelope::AccessRules& access = peers_.options().access;
+    if (ticket && ticket->is_open && !access.is_confined &&
+        access.limits_of(envelope::split_address(transit.view.source).machine) == nullptr) {
         transit.is_protected = false;
         transit.trust = Trust::link;
     }

@@ -25,7 +25,8 @@ std::size_t parked_size_of(const Transit& outcome) {
 
 void OutcomeGate::deliver(Transit& outcome, const OutcomeTag& tag, TerminalId terminal,
                           base::Instant now) {
-    if (lines_.contains(receiver_of(outcome)) || !pass(outcome, tag, terminal, now)) {
+    if ((lines_.contains(receiver_of(outcome)) && !concluded_.contains(tag.job)) ||
+        !pass(outcome, tag, terminal, now)) {
         park(outcome, tag, now);
     }
 }

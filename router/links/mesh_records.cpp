@@ -1,6 +1,7 @@
 #include "router/links/mesh_records.h"
 
 #include "envelope/revocation_expiry.h"
+#include "router/forwarding/confinement.h"
 
 namespace jetway::router {
 
@@ -24,12 +25,15 @@ base::Report revocation_report(const envelope::Revocation& revocation) {
 }  // namespace
 
 void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::Instant now) {
-    const base::Result<envelope::Records> records = envelope::read_records(body);
+    base::Result<envelope::Records> records = envelope::read_records(body);
     const Neighbour* link = peering_.neighbours().find(connection.neighbour);
     if (!records ||
         (connection.kind != LinkKind::ordinary && (link == nullptr || !link->takes_records))) {
         ++connection.terminal.counters().skipped;
         return;
+    }
+    if (connection.arrival.claims.limits) {
+        confine_records(*records);
     }
     take_revocations(connection, records->revocations, now);
     if (!connection.terminal.up()) {

@@ -28,10 +28,21 @@ bool RoleDirectory::has(std::string_view machine, std::string_view role) const {
     return std::ranges::count(roles_of(machine), role) > 0;
 }
 
-bool RoleDirectory::is_superseded(std::string_view machine, std::string_view key) const {
+const envelope::Limits* RoleDirectory::limits_of(std::string_view machine) const {
     const auto found = machines_.find(machine);
-    return found != machines_.end() && !found->second.roles.empty() &&
-           found->second.certificate.key != key;
+    return found != machines_.end() && found->second.certificate.claims.limits
+               ? &*found->second.certificate.claims.limits
+               : nullptr;
+}
+
+bool RoleDirectory::is_superseded(std::string_view machine, const Arrival& peer) const {
+    const auto found = machines_.find(machine);
+    if (found == machines_.end()) {
+        return peer.claims.limits.has_value();  // the access rules would not know them
+    }
+    const PeerCertificate& known = found->second.certificate;
+    return (!found->second.roles.empty() && known.key != peer.certificate_key) ||
+           known.claims.limits != peer.claims.limits;
 }
 
 std::vector<std::string> RoleDirectory::valid_roles(const PeerCertificate& certificate) const {
@@ -50,13 +61,14 @@ bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
                 other.not_before > keys_.unix_seconds() + role_clock_skew_seconds);
     };
     const auto known = machines_.find(certificate.names.front());
-    if (known == machines_.end() ? certificate.claims.roles.empty()
+    if (known == machines_.end() ? certificate.claims.roles.empty() && !certificate.claims.limits
                                  : !replaces(known->second.certificate)) {
         return false;
     }
     Machine& machine = machines_[certificate.names.front()];
     has_new_key_ = has_new_key_ || machine.certificate.key != certificate.key;
     machine.certificate = certificate;
+    has_seen_limits_ = has_seen_limits_ || certificate.claims.limits;
     machine.is_absent = false;
     const std::vector<std::string> before = std::exchange(machine.roles, valid_roles(certificate));
     has_changed_ = has_changed_ || !std::ranges::includes(machine.roles, before);
@@ -112,7 +124,8 @@ void RoleDirectory::relearn(const std::function<void()>& learn) {
     // The older certificate of an open connection must not bring roles back.
     for (const auto& [name, machine] : before) {
         if (machine.roles.empty()) {
-            (machines_[name].certificate = machine.certificate).claims = {};
+            (machines_[name].certificate = machine.certificate).claims = {
+                .limits = machine.certificate.claims.limits};
         }
     }
     learn();

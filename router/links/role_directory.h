@@ -1,4 +1,4 @@
-// RoleDirectory: the roles of each machine, as its newest certificate proves them.
+// RoleDirectory: the roles and limits of each machine, as its newest certificate proves them.
 //
 // A certificate comes from a TLS handshake, or from the proof in a catalog, which callers need to
 // find the instances before they connect. Its roles end when it expires, or by a revocation.
@@ -27,8 +27,10 @@ public:
 
     const std::vector<std::string>& roles_of(std::string_view machine) const;
     bool has(std::string_view machine, std::string_view role) const;
-    // Returns true if the machine's roles belong to another key.
-    bool is_superseded(std::string_view machine, std::string_view key) const;
+    const envelope::Limits* limits_of(std::string_view machine) const;
+    bool has_seen_limits() const { return has_seen_limits_; }
+    // Returns true if the machine's roles belong to another key, or if it has other limits.
+    bool is_superseded(std::string_view machine, const Arrival& peer) const;
     std::size_t size() const { return machines_.size(); }
 
     // Takes a certificate of a trusted CA. Returns true if its machine's roles have changed.
@@ -59,9 +61,11 @@ private:
 
     const RecordKeys& keys_;
     const Revocations& revocations_;
-    std::map<std::string, Machine, std::less<>> machines_;  // only those that have had a role
+    std::map<std::string, Machine, std::less<>>
+        machines_;  // only those that have had roles or limits
     bool has_changed_ = false;
     bool has_new_key_ = false;
+    bool has_seen_limits_ = false;
 };
 
 }  // namespace jetway::router

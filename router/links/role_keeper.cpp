@@ -1,5 +1,7 @@
 #include "router/links/role_keeper.h"
 
+#include "router/forwarding/confinement.h"
+
 namespace jetway::router {
 
 namespace {
@@ -11,7 +13,11 @@ constexpr const char* superseded_text = "this name has got a newer certificate w
 }  // namespace
 
 envelope::RoleLookup RoleKeeper::lookup() const {
-    return {std::bind_front(&RoleDirectory::has, &directory_), version_};
+    envelope::RoleLookup lookup{std::bind_front(&RoleDirectory::has, &directory_), version_};
+    if (directory_.has_seen_limits()) {
+        lookup.limits_of = std::bind_front(&RoleDirectory::limits_of, &directory_);
+    }
+    return lookup;
 }
 
 std::optional<std::string> RoleKeeper::on_hello(const Connection& connection,
@@ -27,32 +33,38 @@ std::optional<std::string> RoleKeeper::on_hello(const Connection& connection,
             gossip_.find(certificate.names.front(), gossip::RouteOrder::selected_first);
         has_late_roles_ = has_late_roles_ || (view && view->catalog != nullptr);
     }
-    return directory_.is_superseded(machine, certificate.key)
+    return directory_.is_superseded(machine, connection.arrival)
                ? std::optional<std::string>(superseded_text)
                : std::nullopt;
 }
 
-void RoleKeeper::on_catalog(LinkId link, const envelope::Catalog& catalog, base::Instant now) {
-    const Neighbour* neighbour =
-        catalog.role_proof.empty() ? nullptr : peering_.neighbours().find(link);
-    Connection* from = neighbour != nullptr ? of_.connections.find(neighbour->terminal) : nullptr;
-    if (from != nullptr && !from->refused_records.is_used_up(false_proofs_per_second, now) &&
-        !directory_.on_catalog(catalog)) {
+std::string RoleKeeper::on_catalog(LinkId link, envelope::Catalog& catalog, base::Instant now) {
+    const Neighbour* neighbour = peering_.neighbours().find(link);
+    if (neighbour == nullptr) {
+        return {};
+    }
+    Connection* from = of_.connections.find(neighbour->terminal);
+    const bool is_checked =
+        from != nullptr && !from->refused_records.is_used_up(false_proofs_per_second, now);
+    const bool is_proved = is_checked && directory_.on_catalog(catalog);
+    if (is_checked && !is_proved) {
         from->refused_records.allow(false_proofs_per_second, now);
         of_.limits.note("records", neighbour->machine,
                         "no certificate of a trusted CA proves the roles of " + catalog.machine_id,
                         now);
     }
+    const std::optional<envelope::Limits>& limits = neighbour->certificate.claims.limits;
+    return limits ? confine_catalog(catalog, *limits, is_proved) : std::string();
 }
 
 void RoleKeeper::on_keys_changed() {
     const PeerCertificate& own = keys_.own;
     if (own != own_certificate_) {
-        has_new_certificate_ = has_new_certificate_ || !own.claims.roles.empty() ||
-                               own.claims != own_certificate_.claims;
+        const bool needs_proof = !own.claims.roles.empty() || own.claims.limits;
+        has_new_certificate_ =
+            has_new_certificate_ || needs_proof || own.claims != own_certificate_.claims;
         own_certificate_ = own;
-        own_proof_ = own.claims.roles.empty() ? base::Bytes()
-                                              : keys_.prove(role_statement(of_.options.machine));
+        own_proof_ = needs_proof ? keys_.prove(role_statement(of_.options.machine)) : base::Bytes();
     }
     directory_.relearn([&] {
         directory_.on_certificate(own);
@@ -80,7 +92,7 @@ void RoleKeeper::expel_superseded(base::Instant now) {
         const terminal::Terminal& terminal = connection.terminal;
         const std::string& key = connection.arrival.certificate_key;
         if (terminal.is_router() && terminal.up() && !key.empty() &&
-            directory_.is_superseded(terminal.peer_machine(), key)) {
+            directory_.is_superseded(terminal.peer_machine(), connection.arrival)) {
             peering_.expel(connection, superseded_text, now);
         }
     });

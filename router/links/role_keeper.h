@@ -26,7 +26,8 @@ public:
 
     // Returns the reason if the peer of this handshake must be refused.
     std::optional<std::string> on_hello(const Connection& connection, std::string_view machine);
-    void on_catalog(LinkId link, const envelope::Catalog& catalog, base::Instant now);
+    // See Gossip::CatalogWatch.
+    std::string on_catalog(LinkId link, envelope::Catalog& catalog, base::Instant now);
     void on_keys_changed();
     void on_revocation() { needs_review_ = directory_.size() > 0; }
 

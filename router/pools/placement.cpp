@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/forwarding/confinement.h"
+
 namespace jetway::router {
 
 namespace {
@@ -55,9 +57,18 @@ bool was_lost_with(const OwnedJob& job, const std::set<std::string>& workers) {
 
 std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEntry& machine,
                                       const PoolWorkers& workers, const OwnedJobs& owned,
+                                      const Options& options,
                                       const std::function<bool(const std::string&)>& is_closed) {
     std::optional<Losses> losses;
     for (std::size_t i = 0; i < queue.size(); ++i) {
+        const auto can_answer = [&](const MachineEntry* one) {
+            return !one->is_confined ||
+                   !why_no_hairpin(options, queue.entries()[i].view(), one->name);
+        };
+        if (workers.machines().size() > 1 && !can_answer(&machine) &&
+            std::ranges::any_of(workers.machines(), can_answer)) {
+            continue;
+        }
         const auto known = owned.jobs().find(queue.entries()[i].transit.job);
         if (known == owned.jobs().end()) {
             return i;
@@ -68,7 +79,8 @@ std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEn
         }
         const auto is_better = [&,
                                 rank = rank_of(job, machine, workers)](const MachineEntry* other) {
-            return rank_of(job, *other, workers) < rank && !is_closed(other->name);
+            return rank_of(job, *other, workers) < rank && !is_closed(other->name) &&
+                   can_answer(other);
         };
         if (!was_lost_with(job, job.runs_apart ? losses->of_all : losses->of_those_apart) &&
             std::ranges::none_of(workers.machines(), is_better)) {

@@ -243,8 +243,9 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
         return std::nullopt;
     }
     const envelope::EnvelopeView& view = transit.view;
-    transit.is_protected |= keeper_.peers().protects(
-        {workers.service()->name, view.destination, view.source, view.reply_to});
+    transit.is_protected |=
+        machine.is_confined || keeper_.peers().protects({workers.service()->name, view.destination,
+                                                         view.source, view.reply_to});
     return owned.begin(job, *workers.service(), machine, now);
 }
 

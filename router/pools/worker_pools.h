@@ -51,6 +51,8 @@ struct RequestNotice {
     static constexpr std::string_view return_code = "pool-return";
     static constexpr std::string_view watch_code = "pool-watch";
     static constexpr std::string_view envelope_return_code = "return";
+    static constexpr std::string_view cancelled_code = "cancelled";
+    static constexpr std::string_view answered_code = "answered";
 
     // Gives an envelope back to the router of its `source`.
     static RequestNotice returning(std::string_view code, const Transit& transit,

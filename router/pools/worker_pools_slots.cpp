@@ -1,6 +1,7 @@
 // The part of WorkerPools that matches jobs with slots: wants, grants and declines.
 #include <algorithm>
 
+#include "router/forwarding/confinement.h"
 #include "router/pools/placement.h"
 #include "router/pools/worker_pools.h"
 
@@ -181,7 +182,7 @@ std::optional<std::size_t> WorkerPools::job_for(const Pool& pool,
     if (!keeper_.owned().has_room(pool.workers->service())) {
         return std::nullopt;
     }
-    return choose_job(pool.unbound, machine, *pool.workers, keeper_.owned(),
+    return choose_job(pool.unbound, machine, *pool.workers, keeper_.owned(), options_,
                       [&pool](const std::string& name) {
                           return pool.forbidding.contains(name) || pool.too_far.contains(name) ||
                                  pool.without_tunnel.contains(name);
@@ -197,7 +198,7 @@ JobOutlet::Path WorkerPools::path_for(Pool& pool, const MachineEntry& machine, b
     const auto is_alternative = [&](const MachineEntry* other) {
         return other != &machine && !pool.without_tunnel.contains(other->name);
     };
-    if (!options_.access.protects(pool.workers->service()->name) ||
+    if ((!machine.is_confined && !options_.access.protects(pool.workers->service()->name)) ||
         std::ranges::none_of(pool.workers->machines(), is_alternative)) {
         return ready;
     }
@@ -278,7 +279,14 @@ void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Insta
         const std::optional<std::size_t> job =
             machine != machines.end() ? job_for(pool, **machine) : std::nullopt;
         const JobOutlet::Path path = job ? path_for(pool, **machine, now) : JobOutlet::Path::failed;
-        if (job && path == JobOutlet::Path::ready) {
+        if (const Refused why =
+                job && (*machine)->is_confined
+                    ? why_no_hairpin(options_, pool.unbound.entries()[*job].view(), granter)
+                    : std::nullopt) {
+            refuse_all({pool.unbound.take_at(*job)}, Refusal::forbidden, *why, now);
+            pool.granted.emplace_back(granter, since);
+            wake_at(now);
+        } else if (job && path == JobOutlet::Path::ready) {
             send(pool.unbound.take_at(*job), workers, **machine, nullptr, now);
             pool.asked.on_grant_used(granter, now);
         } else if (path == JobOutlet::Path::opening && now - since < unused_grant_lifetime) {

@@ -45,6 +45,7 @@ struct Deployment {
     bool may_set_policy(std::string_view service, std::string_view author) const {
         return shared_policies.may_set(access, service, author);
     }
+    bool has_members = false;  // machines join this mesh with tokens
 };
 
 }  // namespace jetway::services

@@ -15,11 +15,15 @@ bool SharedPolicies::may_set(const envelope::AccessRules& access, std::string_vi
                by_service.contains(service);
     }
     // A record outlasts its author, whose roles nobody knows any more then.
-    return access.may_offer_without_roles(service, machine) && (!are_restricted || has_owners);
+    return access.limits_of(machine) == nullptr &&
+           access.may_offer_without_roles(service, machine) && (!are_restricted || has_owners);
 }
 
 std::string SharedPolicies::why_not_set(const envelope::AccessRules& access,
                                         std::string_view service, std::string_view machine) const {
+    if (const envelope::Limits* limits = access.limits_of(machine)) {
+        return envelope::beyond_limits(machine, *limits, "set the policy of", service);
+    }
     if (access.may_offer(service, machine) && !access.may_offer_without_roles(service, machine)) {
         return "a role doesn't allow " + std::string(machine) + " to set the policy of `" +
                std::string(service) + "`: write it into mesh.yml, or run the command at the issuer";

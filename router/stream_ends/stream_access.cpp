@@ -19,7 +19,7 @@ bool is_protected_service([[maybe_unused]] const Options& options,
 bool takes_tunnel(const Options& options, const StreamUse& use) {
     return use.purpose != StreamUse::Purpose::router &&
            (use.purpose == StreamUse::Purpose::proxy || !use.named.empty() ||
-            is_protected_service(options, use));
+            options.access.limits_of(use.machine) != nullptr || is_protected_service(options, use));
 }
 
 Refused why_forbidden(const Options& options, const StreamUse& use) {

@@ -189,8 +189,9 @@ base::Result<void> StreamEnds::open(StreamEnd& end, StreamUse use,
     use.owner = request.from;
     use.address = request.address;
     // The ticket of a call says which way its caller expects.
-    use.is_protected =
-        use.purpose == Purpose::call ? use.is_protected : takes_tunnel(of_.options, use);
+    use.is_protected = use.purpose == Purpose::call
+                           ? use.is_protected || of_.options.access.is_confined
+                           : takes_tunnel(of_.options, use);
     if (const Refused why = why_forbidden(of_.options, use)) {
         return base::Error{"forbidden", *why};
     }

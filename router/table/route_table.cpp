@@ -159,6 +159,9 @@ void RouteTable::set_capabilities(ServiceEntry& service) {
     std::vector<std::pair<std::uint64_t, std::uint16_t>> now;
     for (const Offer& offer : service.offers) {
         const MachineEntry& at = machines_[offer.machine];
+        if (at.is_confined) {
+            continue;  // it could claim the capability of any other service
+        }
         for (std::size_t i = 0; offer.capabilities != nullptr && i < offer.capabilities->size();
              ++i) {
             now.emplace_back(ability_of((*offer.capabilities)[i], offer.takes),
@@ -402,6 +405,8 @@ void RouteTable::set_machine(std::string_view name,
     const std::shared_ptr<const envelope::Catalog> before =
         std::exchange(machine.catalog, now ? now->catalog : nullptr);
     machine.stopping = machine.catalog != nullptr && machine.catalog->stopping;
+    machine.is_confined = machine.catalog != nullptr && machine.catalog->confined;
+    has_seen_confined_ = has_seen_confined_ || machine.is_confined;
     set_own_way(machine, uses_direct_links_ && routed && now->selected->hops > 1 &&
                              machine.catalog != nullptr && machine.catalog->direct);
     if (before != machine.catalog) {
@@ -505,6 +510,10 @@ void RouteTable::compute(ServiceEntry& service) {
         }
     }
     choose_policy(service);
+    service.has_confined =
+        has_seen_confined_ && std::ranges::any_of(service.offers, [this](const Offer& offer) {
+            return machines_[offer.machine].is_confined;
+        });
     service.has_sound = std::any_of(
         service.offers.begin(), service.offers.end(),
         [this](const Offer& offer) { return offer.up() && machines_[offer.machine].is_sound(); });
@@ -722,8 +731,9 @@ Destination Destinations::remember(std::string_view text) {
             std::from_chars(name.data() + envelope::client_prefix.size(), name.data() + name.size(),
                             slot.client);
         }
-        const bool is_ordinary = found.wanted.capability == 0 && name != "router" &&
-                                 name != "echo" &&
+        const bool is_ordinary = found.wanted.capability == 0 &&
+                                 (found.service == nullptr || !found.service->has_confined) &&
+                                 name != "router" && name != "echo" &&
                                  (found.machine != nullptr ||
                                   (name.size() == text.size() && !envelope::reserved_name(name)));
         slot.is_plain =
@@ -738,7 +748,8 @@ Destination Destinations::remember(std::string_view text) {
 
 bool RouteTable::has_silent_relay() const {
     return std::ranges::any_of(machines_, [](const MachineEntry& one) {
-        return one.reachable() && !one.reports_transfers() && !one.catalog->ephemeral;
+        return one.reachable() && !one.reports_transfers() && !one.catalog->ephemeral &&
+               !one.is_confined;
     });
 }
 

@@ -46,6 +46,7 @@ struct MachineEntry {
     std::uint16_t cost = envelope::infinity;
     bool awaited = false;   // no feasible route, but a neighbour announces one: envelopes wait
     bool stopping = false;  // its router has said that it stops
+    bool is_confined = false;
     // Its services, as the table has them; null for this machine.
     std::shared_ptr<const envelope::Catalog> catalog{};
     std::uint16_t distance = envelope::infinity;  // what `nearest` compares: see distance_of()
@@ -127,6 +128,7 @@ struct ServiceEntry {
     bool http = false;             // and one at an http:// address
     bool envelopes = false;        // it has an instance that takes envelopes, or none at all
     bool has_sound = false;        // it has an instance that is up, and behind no suspect link
+    bool has_confined = false;     // one of its machines is confined
     bool mixed = false;            // not all of its instances have the same capabilities
     std::shared_ptr<const services::Policy> policy;  // never null in a finished table
     std::uint64_t policy_revision = 0;               // 0 if the policy is the default one
@@ -236,6 +238,7 @@ public:
     const MachineEntry& machine_at(std::uint32_t index) const { return machines_[index]; }
     // True if a machine that may relay doesn't report the jobs that it carries.
     bool has_silent_relay() const;
+    bool has_seen_confined() const { return has_seen_confined_; }
     std::size_t machine_count() const { return machine_index_.size(); }
     // Calls visit(service) for every service, in no particular order.
     template <typename Visit>
@@ -349,6 +352,7 @@ private:
     };
     // The services that have a capability, by ability_of(), the nearest first.
     std::unordered_map<std::uint64_t, std::set<Nearer::Way, Nearer>> capabilities_;
+    bool has_seen_confined_ = false;
     std::uint64_t computed_ = 0;
     std::uint64_t ninep_version_ = 0;
     std::uint64_t domains_version_ = 0;

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "config/yaml.h"
+#include "envelope/claims.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
@@ -16,6 +17,7 @@
 #include "runtime/ingress/plane_link.h"
 #include "runtime/io/lookup/lookup.h"
 #include "runtime/io/loop/signals.h"
+#include "runtime/io/tls/certificate.h"
 #include "runtime/transport/listener.h"
 
 namespace jetway::ingress {
@@ -91,6 +93,10 @@ private:
     }
 
     void add(std::unique_ptr<io::Stream> stream) {
+        if (const io::Certificate* peer = stream->peer_certificate();
+            peer != nullptr && envelope::read_claims(peer->uris).limits) {
+            return output_.complain(peer->subject() + " is confined, so it gets no rules");
+        }
         const std::uint64_t number = ++last_;
         all_[number].socket = std::make_unique<transport::TextSocket>(
             loop_, std::move(stream),

@@ -3,7 +3,7 @@ image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The Secret with a token from `jetway invite --ephemeral`.
+# The Secret with a token from `jetway invite --ephemeral --offer EXPORT --call IMPORT`.
 token: {secret: jetway-token, key: token}
 
 # The cluster's Services that the mesh may call, by their names in the mesh.

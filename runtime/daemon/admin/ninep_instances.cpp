@@ -183,7 +183,11 @@ bool NinepInstances::can_dial(const mounts::Mounts::Connect& wanted) {
     if (wanted.here || wanted.address.is_local()) {
         return wanted.here;
     }
-    if (carriers_.router().options().access.protects(wanted.service)) {
+    // A confined member must not choose what this machine dials.
+    const router::ServiceEntry* service =
+        carriers_.router().forwarder().table().service(wanted.service);
+    if (carriers_.router().options().access.protects(wanted.service) ||
+        (service != nullptr && service->has_confined)) {
         return false;
     }
     const auto known = undialable_.find(host_of(wanted.address));

@@ -47,6 +47,7 @@ io::Issuer::Request request_for(const enrollment::Member& member, const io::Cert
     request.from = member.validity.from;
     request.until = member.validity.until;
     request.uris = envelope::claim_uris(member.claims);
+    request.is_confined = member.claims.limits.has_value();
     return request;
 }
 

@@ -196,7 +196,8 @@ base::Result<Grant> Registrar::join(const enrollment::Message& message,
                                         .host = message.host,
                                         .listen_ip = ip == io::canonical_ip(address) ? ip : "",
                                         .earlier = members_.verify(message.certificate),
-                                        .is_legacy_client = message.large_mesh.empty()};
+                                        .is_legacy_client = message.large_mesh.empty(),
+                                        .knows_limits = !message.limits.empty()};
         if (auto invitation = members_.folder().invitation_of(request.token)) {
             request.invitation = std::move(*invitation);
         } else if (invitation.error().code != "forbidden") {

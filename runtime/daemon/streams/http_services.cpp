@@ -153,7 +153,8 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
         // In a tunnel, a router may speak only for its own machine.
         const router::Options& options = carriers_.router().options();
         const bool may_take_tunnel =
-            !options.access.empty() && machine != options.machine &&
+            (!options.access.empty() || options.access.roles.limits_of) &&
+            machine != options.machine &&
             envelope::split_address(call.answer_to).machine != options.machine;
         fields.source = may_take_tunnel ? std::string_view() : source;
         fields.destination = call.answer_to;

@@ -178,4 +178,25 @@ std::string date_and_time_of(std::int64_t seconds) {
     return text.data();
 }
 
+int accept_confined(int is_valid, x509_store_ctx_st* check) {
+    if (is_valid == 1 ||
+        X509_STORE_CTX_get_error(check) != X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION ||
+        X509_STORE_CTX_get_error_depth(check) != 0) {
+        return is_valid;
+    }
+    const X509* x509 = X509_STORE_CTX_get_current_cert(check);
+    for (int at = X509_get_ext_by_critical(x509, 1, -1); at >= 0;
+         at = X509_get_ext_by_critical(x509, 1, at)) {
+        X509_EXTENSION* extension = X509_get_ext(x509, at);
+        std::array<char, 64> oid{};
+        OBJ_obj2txt(oid.data(), oid.size(), X509_EXTENSION_get_object(extension), 1);
+        if (X509_supported_extension(extension) != 1 &&
+            std::string_view(oid.data()) != confined_extension_oid) {
+            return 0;
+        }
+    }
+    X509_STORE_CTX_set_error(check, X509_V_OK);
+    return 1;
+}
+
 }  // namespace jetway::io

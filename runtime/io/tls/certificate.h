@@ -8,11 +8,16 @@
 #include "base/result.h"
 
 struct x509_st;
+struct x509_store_ctx_st;
 
 namespace jetway::io {
 
 // Among a certificate's alternative names, this URI says that only the first DNS name is a machine's.
 inline constexpr const char* single_machine_uri = "jetway:single-machine";
+
+// This critical extension marks a confined member, so a program that doesn't know it refuses the
+// certificate. The OID is made from a UUID (ITU-T X.667).
+inline constexpr const char* confined_extension_oid = "2.25.47003957398385885912269715588937326493";
 
 struct Certificate {
     std::vector<std::string> names;      // DNS names, without the subject's common name
@@ -36,6 +41,8 @@ struct Certificate {
 
 // Only for io/.
 Certificate certificate_of(const x509_st& x509);
+// OpenSSL's verify callback. It accepts the extension of a confined member.
+int accept_confined(int is_valid, x509_store_ctx_st* check);
 
 // The first certificate in a file. Errors: errno names, or `certificate`. Blocking.
 base::Result<Certificate> read_certificate(const std::string& path);

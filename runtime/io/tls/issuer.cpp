@@ -298,6 +298,13 @@ base::Result<std::string> Issuer::certify(const Request& request, EVP_PKEY& key)
     if (X509_get0_subject_key_id(issuer) != nullptr) {
         add_extension(x509.get(), issuer, NID_authority_key_identifier, "keyid:always");
     }
+    if (request.is_confined) {
+        X509_EXTENSION* mark =
+            X509V3_EXT_nconf(nullptr, nullptr, confined_extension_oid, "critical,DER:0500");
+        ensure(mark != nullptr && X509_add_ext(x509.get(), mark, -1) == 1,
+               "OpenSSL can add an extension");
+        X509_EXTENSION_free(mark);
+    }
     if (const base::Result<void> named = add_names(x509.get(), request); !named) {
         return named.error();
     }

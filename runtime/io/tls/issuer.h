@@ -42,6 +42,7 @@ public:
         std::int64_t until = 0;              // valid until
         std::vector<std::string> hosts{};    // see Certificate; only with a single name
         std::vector<std::string> uris{};
+        bool is_confined = false;  // see confined_extension_oid
 
         // Adds an IP address or a host name, unless it is a wildcard address or there already.
         void add_host(const std::string& host);

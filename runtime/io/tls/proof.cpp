@@ -28,6 +28,7 @@ bool leads_to_trusted_ca(const TlsContext& tls, const std::vector<OwnedX509>& ch
                             list.get()) != 1) {
         return false;
     }
+    X509_STORE_CTX_set_verify_cb(check.get(), accept_confined);
     X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME | X509_V_FLAG_PARTIAL_CHAIN);
     return X509_verify_cert(check.get()) == 1;
 }

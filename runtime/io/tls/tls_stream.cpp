@@ -149,6 +149,7 @@ int TlsStream::verify(int fine, x509_store_ctx_st* store) {
     auto* ssl =
         static_cast<SSL*>(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
     auto* self = static_cast<TlsStream*>(SSL_get_app_data(ssl));
+    fine = accept_confined(fine, store);
     if (fine != 1 && !self->refused_) {
         self->refused_ = std::make_unique<RefusedCertificate>();
         self->refused_->error = X509_STORE_CTX_get_error(store);
@@ -175,6 +176,7 @@ bool TlsStream::is_trusted_by(const TlsContext& context) const {
     ensure(check && X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context.native()), peer,
                                         SSL_get_peer_cert_chain(ssl_)) == 1,
            "OpenSSL can verify a certificate");
+    X509_STORE_CTX_set_verify_cb(check.get(), accept_confined);
     X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
     const bool is_trusted = X509_verify_cert(check.get()) == 1;
     ERR_clear_error();

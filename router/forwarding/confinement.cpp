@@ -1,0 +1,276 @@
+#include "router/forwarding/confinement.h"
+
+#include <algorithm>
+
+#include "envelope/cursor.h"
+#include "envelope/direct.h"
+#include "envelope/stream_request.h"
+#include "router/jobs/job_keeper.h"
+#include "router/pools/worker_pools.h"
+#include "router/streams/message.h"
+
+namespace jetway::router {
+
+#ifdef JETWAY_WITHOUT_CONFINEMENT_CHECK  // a test build with this bug: the simulator must find it
+extern ConfinementCheck skipped_confinement_check;
+#endif
+
+namespace {
+
+bool is_enforced([[maybe_unused]] ConfinementCheck check) {
+#ifdef JETWAY_WITHOUT_CONFINEMENT_CHECK
+    return check != skipped_confinement_check;
+#else
+    return true;
+#endif
+}
+
+std::uint64_t awaited_key(std::string_view member, const envelope::RequestKey& request) {
+    return request.hash() ^ envelope::RequestKey(member, envelope::EnvelopeView::no_id()).hash();
+}
+
+bool is_hairpin_of(const envelope::EnvelopeView& request, std::string_view machine) {
+    if (request.reply_to.empty() || request.reply_to == request.source ||
+        request.reply_to == "echo") {
+        return false;
+    }
+    const envelope::Address to = envelope::split_address(request.reply_to);
+    return to.machine != machine || !to.service.starts_with(envelope::client_prefix);
+}
+
+// Any router may send an error or a report to `replyTo`.
+Refused why_not_relay(const std::string& member, const Transit& transit) {
+    const envelope::EnvelopeView& view = transit.view;
+    const bool is_refused = envelope::is_direct_notice(view)
+                                ? (!view.reply_to.empty() || has_job_tag(transit.body, view)) &&
+                                      is_enforced(ConfinementCheck::direct_notice)
+                                : is_enforced(ConfinementCheck::relayed_envelope);
+    return is_refused ? Refused(member +
+                                " is confined, so its router must be of Jetway 0.4.0 or later, and "
+                                "encrypt from end to end")
+                      : std::nullopt;
+}
+
+}  // namespace
+
+bool is_confined(const envelope::Claims& neighbour) {
+    return neighbour.limits && is_enforced(ConfinementCheck::routes);
+}
+
+bool confined_may_send(envelope::Kind kind) {
+    using enum envelope::Kind;
+    constexpr std::array allowed{stream, ack,    piece, envelope, announce, records, hold,
+                                 resume, direct, hello, ping,     pong,     goodbye};
+    return std::ranges::find(allowed, kind) != allowed.end();
+}
+
+std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& limits,
+                            bool is_proved) {
+    std::string why;
+    for (envelope::CatalogService& entry : catalog.services) {
+        if (!entry.policy.empty() && is_enforced(ConfinementCheck::policies)) {
+            why = envelope::beyond_limits(catalog.machine_id, limits, "set the policy of",
+                                          entry.service.name);
+            entry.policy.clear();
+            entry.policy_revision = 0;
+        }
+    }
+    std::erase_if(catalog.services, [&](const envelope::CatalogService& entry) {
+        const bool is_beyond =
+            !limits.may_offer(entry.service.name) && is_enforced(ConfinementCheck::services);
+        if (is_beyond) {
+            why = envelope::beyond_limits(catalog.machine_id, limits, "offer", entry.service.name);
+        }
+        return is_beyond;
+    });
+    if (is_enforced(ConfinementCheck::addresses)) {
+        catalog.addresses.clear();
+    }
+    if (!is_proved) {
+        catalog.role_proof.clear();
+    }
+    catalog.filters = false;
+    catalog.confined = true;
+    catalog.raw =
+        envelope::make_catalog_raw(catalog);  // without the keys that only other releases read
+    return why;
+}
+
+void confine_records(envelope::Records& records) {
+    if (is_enforced(ConfinementCheck::records)) {
+        envelope::Records kept;
+        kept.digest = records.digest;
+        kept.mesh_version = records.mesh_version;
+        kept.revocations = std::move(records.revocations);
+        kept.mesh = std::move(records.mesh);
+        kept.mesh_part = std::move(records.mesh_part);
+        records = std::move(kept);
+    }
+}
+
+Refused why_not_confined_frame(const Connection& from, const envelope::Frame& frame) {
+    if (frame.kind != envelope::Kind::stream) {
+        return confined_may_send(frame.kind)
+                   ? std::nullopt
+                   : Refused("a confined member may not send this kind of frame");
+    }
+    const std::optional<streams::Message> message = streams::read_message(frame.body, nullptr);
+    if (!message || (message->machine != from.terminal.peer_machine() &&
+                     is_enforced(ConfinementCheck::stream_sender))) {
+        return "a confined member relays nothing";
+    }
+    if (message->kind != streams::Message::Kind::open || from.has_protected(frame) ||
+        !is_enforced(ConfinementCheck::relayed_stream)) {
+        return std::nullopt;
+    }
+    const base::Result<envelope::StreamRequest> request =
+        envelope::read_stream_request(message->bytes);
+    const bool has_own_tls = request && request->service == "router" &&
+                             (request->address == "tunnel" || request->address == "issuer");
+    return has_own_tls ? std::nullopt
+                       : Refused("a confined member must encrypt its streams from end to end");
+}
+
+Refused why_no_hairpin(const Options& options, const envelope::EnvelopeView& request,
+                       std::string_view machine) {
+    const envelope::Limits* limits = is_hairpin_of(request, options.machine) && !request.is_answer()
+                                         ? options.access.limits_of(machine)
+                                         : nullptr;
+    if (limits == nullptr) {
+        return std::nullopt;
+    }
+    const std::string_view receiver = envelope::split_address(request.reply_to).service;
+    return limits->may_call(receiver)
+               ? std::nullopt
+               : Refused("replyTo: " + envelope::beyond_limits(machine, *limits, "call", receiver) +
+                         "; the request has not run");
+}
+
+void Confinement::on_sent(const Transit& transit) {
+    constexpr std::uint32_t instances_max = 4'096;
+    const envelope::EnvelopeView& view = transit.view;
+    if (view.is_answer() || has_job_tag(transit.body, view) ||
+        is_hairpin_of(view, options_.machine)) {
+        return;
+    }
+    if (young_.size() >= generation_size) {
+        old_ = std::exchange(young_, {});
+    }
+    const std::uint32_t answers = view.destination.ends_with("@**") ? instances_max : 1;
+    const std::string_view answer_to = view.reply_to == "echo" ? view.source : view.answer_to();
+    young_[awaited_key(transit.pin, {answer_to, view.answer_id()})] +=
+        answers + (transit.traced() && !transit.dry() ? 1 : 0);
+}
+
+bool Confinement::take_awaited(std::string_view member, const envelope::RequestKey& request) {
+    const std::uint64_t key = awaited_key(member, request);
+    Awaited& awaited = old_.contains(key) ? old_ : young_;
+    const auto found = awaited.find(key);
+    if (found == awaited.end()) {
+        return false;
+    }
+    if (--found->second == 0) {
+        awaited.erase(found);
+    }
+    return true;
+}
+
+// Only the workers that have got a job know its id.
+bool Confinement::is_asked(const std::string& member, const Transit& answer, JobKeeper& jobs) {
+    const envelope::EnvelopeView& view = answer.view;
+    const envelope::RequestKey request(view.destination, view.in_reply_to.empty()
+                                                             ? envelope::EnvelopeView::no_id()
+                                                             : view.in_reply_to);
+    const OwnedJobs& owned = jobs.owned();
+    if (const std::optional<OutcomeTag> tag = read_outcome_tag(answer.body, view)) {
+        if (const auto job = owned.jobs().find(tag->job); job != owned.jobs().end()) {
+            const JobRequest& asked = job->second.request;
+            return request == asked.key() ||
+                   request == envelope::RequestKey(asked.source, asked.id);
+        }
+        if (jobs.gate().concluded().contains(tag->job)) {
+            return true;  // OutcomeGate confirms the repeat, and drops it
+        }
+    }
+    const JobId running = owned.find_running(request);
+    return take_awaited(member, request) ||
+           (running != 0 &&
+            owned.attempts().at(owned.jobs().at(running).attempt).machine == member);
+}
+
+bool Confinement::allows_notice(const std::string& member, const envelope::Limits& limits,
+                                const envelope::EnvelopeView& notice) {
+    const envelope::ErrorFields error = envelope::read_error(notice.error);
+    const std::string_view code = error.code;
+    if (code == JobNote::notice_code) {
+        return true;  // each note needs the id of a job
+    }
+    const std::string_view pool =
+        std::string_view(error.destination).substr(0, error.destination.find_first_of("@#"));
+    if (code == SlotNotice::grant_code || code == SlotNotice::too_far_code) {
+        return limits.may_offer(pool) || pool.starts_with('?');
+    }
+    if (code == SlotNotice::want_code || code == SlotNotice::urge_code ||
+        code == SlotNotice::decline_code) {
+        return limits.may_call(pool) || pool.starts_with('?');
+    }
+    if (code == RequestNotice::cancelled_code) {
+        return limits.may_call(pool);
+    }
+    // These can make this router send an error to the address for the answer.
+    envelope::Cursor data(notice.data);
+    std::uint32_t count = 0;
+    std::string_view answer_to;
+    return (code == RequestNotice::return_code || code == RequestNotice::watch_code ||
+            code == RequestNotice::envelope_return_code || code == RequestNotice::answered_code) &&
+           data.read_array(count) && data.read_text(answer_to) &&
+           (take_awaited(member, {answer_to, notice.in_reply_to}) ||
+            limits.may_call(envelope::split_address(answer_to).service));
+}
+
+Refused Confinement::why_not_take(const Connection& from, const Transit& transit, bool is_protected,
+                                  JobKeeper& jobs) {
+    using enum ConfinementCheck;
+    const envelope::Limits& limits = *from.arrival.claims.limits;
+    const std::string& member = from.terminal.peer_machine();
+    const envelope::EnvelopeView& view = transit.view;
+    if (envelope::split_address(view.source).machine != member && is_enforced(source_machine)) {
+        return "a confined member relays nothing";
+    }
+    if (!is_protected) {
+        return why_not_relay(member, transit);
+    }
+
+    if (is_hairpin_of(view, member) && is_enforced(reply_to)) {
+        if (const envelope::Address to = envelope::split_address(view.reply_to);
+            to.machine != member && !limits.may_call(to.service)) {
+            return "replyTo: " + envelope::beyond_limits(member, limits, "call", to.service);
+        }
+    }
+    const std::string_view service = envelope::split_address(view.destination).service;
+    if (service == "router") {
+        const bool is_allowed = view.error.empty()
+                                    ? !is_enforced(router_request)
+                                    : allows_notice(member, limits, view) || !is_enforced(notice);
+        return is_allowed ? std::nullopt
+                          : Refused(member + " is confined, so it may not ask other routers");
+    }
+    const bool is_allowed =
+        (view.is_answer() ? is_asked(member, transit, jobs) || !is_enforced(answer)
+                          : !is_enforced(call)) ||
+        limits.may_call(service) || service.starts_with('?');
+    return is_allowed ? std::nullopt
+                      : Refused(envelope::beyond_limits(
+                            member, limits,
+                            view.is_answer() ? "send an unrequested answer to" : "call", service));
+}
+
+Confinement::Awaited Confinement::store() const {
+    Awaited all = old_;
+    for (const auto& [key, count] : young_) {
+        all[key] += count;
+    }
+    return all;
+}
+
+}  // namespace jetway::router

@@ -1,0 +1,58 @@
+#include <doctest/doctest.h>
+
+#include "tests/sim/confined_mesh.h"
+
+namespace jetway::sim::confined {
+
+TEST_SUITE("sim.confined") {
+    TEST_CASE("a member that ignores its limits gains nothing") {
+        CHECK(first_breach() == "");
+    }
+
+    TEST_CASE("the same frames arrive where the limits allow them") {
+        for (const Mesh::Way way : {Mesh::Way::link, Mesh::Way::tunnel, Mesh::Way::direct}) {
+            Mesh mesh(way);
+            mesh.post({.destination = "?is-archive"});
+            mesh.pass(1);
+            CHECK(mesh.archive.got != "");
+        }
+    }
+
+    TEST_CASE("a service that has asked gets one answer, and no second one") {
+        for (const Mesh::Way way : ways) {
+            Mesh mesh(way);
+            const std::string asker = mesh.at_victim("db");
+            mesh.db.write(mesh.world, Kind::envelope,
+                          Letter{.destination = "render", .source = asker}.body());
+            mesh.pass(2);
+            const base::Bytes answer = Letter{.destination = asker, .is_answer = true}.body();
+            mesh.render.write(mesh.world, Kind::envelope, answer);
+            mesh.render.write(mesh.world, Kind::envelope, answer);
+            mesh.pass(2);
+            CHECK(mesh.db.got == base::as_text(answer));
+            CHECK(mesh.render.got.find("unrequested answer") != std::string::npos);
+        }
+    }
+
+    TEST_CASE("every control request is refused") {
+        Mesh mesh(Mesh::Way::tunnel);
+        for (const router::RequestKind& kind : router::request_kinds()) {
+            CAPTURE(kind.name);
+            mesh.render.write(mesh.world, Kind::envelope, control_request(mesh, kind.name).body());
+            mesh.pass(1);
+            CHECK(std::exchange(mesh.render.got, {}).find("forbidden") != std::string::npos);
+        }
+    }
+
+    TEST_CASE("only the listed kinds of frames are allowed") {
+        std::vector<int> allowed;
+        for (int kind = 0; kind < 256; ++kind) {
+            if (router::confined_may_send(static_cast<Kind>(kind))) {
+                allowed.push_back(kind);
+            }
+        }
+        CHECK(allowed == std::vector{1, 2, 3, 4, 5, 6, 9, 10, 11, 12, 15, 16, 22});
+    }
+}
+
+}  // namespace jetway::sim::confined
