@@ -19,6 +19,7 @@
     ROW(agent, "agent", deploy, "Join a mesh, and run a router and a command")             \
     ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
     ROW(dismiss, "dismiss", deploy, "Ask agents to finish their work and leave")           \
+    ROW(standby, "standby", deploy, "Let a second machine stand in for the issuer")        \
     ROW(tokens, "tokens", deploy, "List and cancel the tokens for joining")                \
     ROW(roles, "roles", deploy, "Show and change the roles of a member")                   \
     ROW(apply, "apply", deploy, "Give all machines one configuration")                     \

@@ -56,6 +56,27 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.machine }} has not been renewed in time. See `jetway members`."
 
+      - alert: JetwayNoIssuer
+        expr: min(jetway_certificate_expiry_timestamp_seconds and jetway_issuer_reachable == 0) - time()
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Neither the issuer nor a standby is reachable. The first certificate expires in {{ $value | humanizeDuration }}."
+
+      - alert: JetwayStandbyStale
+        expr: jetway_standby_copy_age_seconds > 120
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby of {{ $labels.machine }} has a stale copy. See `jetway standby`."
+
+      - alert: JetwayTokenEndsSoon
+        expr: min by (pattern) (jetway_token_ends_soon) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The token for {{ $labels.pattern }} will soon expire or run out. See `jetway tokens`."
+
       # It lasts until the router has applied a file, or 15 minutes if the timestamps aren't stored.
       - alert: JetwayReloadRefused
         expr: >-

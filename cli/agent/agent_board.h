@@ -83,6 +83,7 @@ public:
     std::atomic<bool> has_new_certificate{false};
 
     // The router writes these.
+    SharedText issuer_addresses;  // where the issuer or its standby may be, separated by blanks
     std::atomic<std::uint32_t> heartbeats{0};  // 0 until its event loop runs
     std::atomic<bool> is_ready{false};
     std::atomic<bool> needs_check{false};

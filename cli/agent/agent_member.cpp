@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <random>
 #include <set>
+#include <sstream>
 #include <thread>
 
 #include "base/hex.h"
@@ -103,13 +104,26 @@ base::Result<void> check_agent_router(const AgentMember& member) {
     return {};
 }
 
-base::Result<JoinOutcome> join_as_agent(const AgentMember& member, JoinRequest::Rejoin rejoin) {
+enrollment::Token token_with_learnt(const AgentMember& member) {
+    std::vector<base::Address> learnt;
+    std::istringstream words(member.board.issuer_addresses.get());
+    for (std::string word; words >> word;) {
+        if (const base::Result<base::Address> address = base::parse_address(word)) {
+            learnt.push_back(*address);
+        }
+    }
+    return with_addresses(member.token, learnt);
+}
+
+base::Result<JoinOutcome> join_as_agent(const AgentMember& member, JoinRequest::Rejoin rejoin,
+                                        bool is_check = false) {
     base::Result<JoinOutcome> joined =
         join_machine({.setup = {.file = agent_joined_file, .machine = member.machine, .listen = {}},
-                      .token = member.token,
+                      .token = token_with_learnt(member),
                       .relays = false,
                       .listens = false,
-                      .rejoin = rejoin});
+                      .rejoin = rejoin,
+                      .asks_if_valid = is_check});
     if (!joined && joined.error().code == "EEXIST") {
         return base::Error{
             "EEXIST",
@@ -253,10 +267,10 @@ int AgentMember::run_router(bool is_restart) const {
 int AgentMember::check() const {
     const bool is_ephemeral = !board.certificate.get().empty();
     const base::Result<void> entered = is_ephemeral ? base::Result<void>() : folder.enter();
-    const base::Result<JoinOutcome> joined = is_ephemeral ? check_in_memory(token, board)
-                                             : entered
-                                                 ? join_as_agent(*this, JoinRequest::Rejoin::never)
-                                                 : entered.error();
+    const base::Result<JoinOutcome> joined =
+        is_ephemeral ? check_in_memory(token_with_learnt(*this), board)
+        : entered    ? join_as_agent(*this, JoinRequest::Rejoin::never, true)
+                     : entered.error();
     if (joined) {
         return joined->journal ? agent_exit_renewed : exit_yes;
     }

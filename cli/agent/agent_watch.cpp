@@ -53,6 +53,7 @@ void AgentWatch::look() {
     if (!is_ready_ && knows_mesh()) {
         on_ready();
     }
+    note_issuer_addresses();
     if (member_.board.has_new_certificate.exchange(false)) {
         server_.take_certificate(member_.board.new_certificate.get());
     }
@@ -71,6 +72,26 @@ void AgentWatch::look() {
     }
     is_ready_ ? timer_.set_next_poll(interval_max)
               : timer_.set(now + std::clamp((now - started_at_) / 10, interval_min, interval_max));
+}
+
+// An expired member has no links, so it must know these beforehand.
+void AgentWatch::note_issuer_addresses() {
+    std::string text;
+    for (const std::string& machine :
+         {server_.appointment().issuer, server_.appointment().standby}) {
+        std::vector<std::string>& addresses = issuer_addresses_[machine];
+        if (const auto view = router_.gossip().find(machine);
+            view && view->catalog != nullptr && !view->catalog->addresses.empty()) {
+            addresses = view->catalog->addresses;
+        }
+        for (const std::string& address : addresses) {
+            text += address + " ";
+        }
+    }
+    for (const base::Address& seed : server_.seeds()) {
+        text += seed.text() + " ";
+    }
+    member_.board.issuer_addresses.set(text);
 }
 
 void AgentWatch::ask_for_check() const {

@@ -24,6 +24,7 @@ public:
 private:
     void look();
     void ask_for_check() const;
+    void note_issuer_addresses();
     bool is_ephemeral() const;
     bool knows_mesh();
     void on_ready();
@@ -39,6 +40,7 @@ private:
     AgentDeparture departure_;
     bool is_ready_ = false;
     bool has_checked_servers_ = false;
+    std::map<std::string, std::vector<std::string>> issuer_addresses_;  // by machine
     bool has_warned_of_name_ = false;
     unsigned name_refusals_ = 0;  // since it last had a link
     base::Instant started_at_ = loop_.now();

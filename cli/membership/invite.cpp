@@ -38,6 +38,7 @@ struct InviteOptions {
     bool is_ephemeral = false;
     std::uint64_t uses = 1;
     base::Duration expires = std::chrono::hours(1);
+    base::Duration lifetime{};
 };
 
 base::Result<void> check_invited_name(const InviteOptions& options) {
@@ -80,12 +81,25 @@ base::Result<void> check_invited_name(const InviteOptions& options) {
 
 base::Result<std::vector<base::Address>> token_addresses(const InviteOptions& options,
                                                          const config::MachineConfig& machine) {
+    const daemon::CaFolder folder(ca_folder_of(machine, options.file));
+    const std::string standby = folder.appointment().value_or(enrollment::Appointment()).standby;
     std::vector<std::string> texts = options.addresses;
-    for (const base::Address& seed : machine.seeds) {
-        if (options.addresses.empty() && seed.is_encrypted() &&
-            texts.size() < enrollment::Token::addresses_max) {
-            texts.push_back(seed.text());
+    const auto add = [&texts](const std::string& text, std::size_t most) {
+        const base::Result<base::Address> address = base::parse_address(text);
+        if (address && address->is_encrypted() && texts.size() < most &&
+            std::ranges::count(texts, text) == 0) {
+            texts.push_back(text);
         }
+    };
+    if (texts.empty()) {
+        std::vector<std::string> own = folder.words_of("addresses/" + machine.name);
+        std::ranges::transform(machine.seeds, std::back_inserter(own), &base::Address::text);
+        for (const std::string& text : own) {
+            add(text, enrollment::Token::addresses_max - (standby.empty() ? 0 : 2));
+        }
+    }
+    for (const std::string& text : folder.words_of("addresses/" + standby)) {
+        add(text, enrollment::Token::addresses_max);
     }
     if (texts.empty()) {
         return base::Error{"usage", options.file +
@@ -146,7 +160,9 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
          .uses = options.uses,
          .salt = base::to_hex(io::random_secret(secret_bytes)),
          .limits =
-             options.limits == envelope::Limits{} ? std::nullopt : std::optional(options.limits)});
+             options.limits == envelope::Limits{} ? std::nullopt : std::optional(options.limits),
+         .lifetime = options.lifetime / std::chrono::seconds(1),
+         .made = now});
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
 }
 
@@ -205,12 +221,16 @@ int invite_machine(const InviteOptions& options) {
     if (options.expires <= base::Duration::zero()) {
         return fail_setup({"usage", "--expires: expected a time above 0, such as 1h"});
     }
+    if (options.lifetime != base::Duration{} && options.lifetime < std::chrono::seconds(10)) {
+        return fail_setup({"usage", "--lifetime: expected at least 10s, such as 7d"});
+    }
     int exit_code = exit_yes;
     const std::optional<config::Deployment> deployment = read_deployment(options.file, exit_code);
     if (!deployment) {
         return exit_code;
     }
-    const config::MachineConfig machine = own_machine_of(*deployment);
+    const config::MachineConfig machine =
+        with_appointment(own_machine_of(*deployment), options.file);
     const base::Result<enrollment::Token> token = make_invitation(options, machine);
     if (!token) {
         return fail_setup(token.error());
@@ -243,6 +263,9 @@ void add_invite(CLI::App& verb, Context& context) {
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000'000));
     add_duration(verb, "--expires", options->expires, "how long the token is valid");
+    add_duration(
+        verb, "--lifetime", options->lifetime,
+        "how long its certificates are valid; 0 for the default, which is 24h if ephemeral");
     verb.add_option("--address", options->addresses,
                     "where the new machine reaches this one; the seeds by default")
         ->type_name("HOST:PORT")

@@ -15,7 +15,7 @@ std::unique_ptr<IssuerFolder> IssuerFolder::open(const std::string& file, int& e
     if (!deployment) {
         return nullptr;
     }
-    const config::MachineConfig machine = own_machine_of(*deployment);
+    const config::MachineConfig machine = with_appointment(own_machine_of(*deployment), file);
     const std::string& issuer = machine.security.issuer;
     if (issuer.empty()) {
         exit_code = fail_setup(

@@ -1,5 +1,6 @@
 #include "cli/membership/join_client.h"
 
+#include <list>
 #include <optional>
 
 #include "base/units.h"
@@ -17,6 +18,8 @@ namespace {
 
 constexpr base::Duration join_dial_timeout = std::chrono::seconds(10);
 constexpr base::Duration join_notice_delay = std::chrono::seconds(15);
+constexpr base::Duration join_stagger = std::chrono::seconds(1);
+constexpr const char* not_the_issuer = "that router is not the issuer";
 
 // A machine whose clock refuses the issuer's certificate would use up its token, and get no link.
 base::Result<void> check_clocks(const io::Certificate& issuer, const enrollment::Message& answer) {
@@ -71,6 +74,19 @@ public:
 
     const std::optional<base::Result<enrollment::Message>>& result() const { return result_; }
     bool has_sent_secret() const { return !ca_.empty(); }
+    // True while the peer is checked, and waits for send_request().
+    bool is_ready() const { return !result_ && !checked_ca_.empty() && ca_.empty(); }
+
+    void send_request() {
+        ca_ = checked_ca_;
+        enrollment::Message request = request_;
+        request.large_mesh = request.limits = "yes";
+        channel_->expect_mesh_document();
+        if (request.request == "join") {
+            channel_->expect_queueing();
+        }
+        channel_->send(request);
+    }
 
 private:
     void on_message(const base::Result<enrollment::Message>& message) {
@@ -83,33 +99,28 @@ private:
                                             message.error().detail + "). It is safe to try again"});
         } else if (!message) {
             result_.emplace(message.error().code == "certificate"
-                                ? base::Error{"certificate", "that router is not the issuer"}
+                                ? base::Error{"certificate", not_the_issuer}
                                 : message.error());
         } else if (has_sent_secret()) {
             result_.emplace(enrollment::Message{.machine = message->machine,
                                                 .ca = ca_,
                                                 .certificate = message->certificate,
                                                 .mesh = message->mesh});
-        } else if (const base::Result<void> trusted = check_issuer(message->ca); !trusted) {
+        } else if (const base::Result<void> trusted =
+                       check_issuer(message->ca, message->appointment);
+                   !trusted) {
             result_.emplace(trusted.error());
         } else if (request_.request.empty()) {
             result_.emplace(*message);
         } else if (const base::Result<void> in_time = check_times(*message); !in_time) {
             result_.emplace(in_time.error());
         } else {
-            ca_ = message->ca;
-            enrollment::Message request = request_;
-            request.large_mesh = request.limits = "yes";
-            channel_->expect_mesh_document();
-            if (request.request == "join") {
-                channel_->expect_queueing();
-            }
-            channel_->send(request);
+            checked_ca_ = message->ca;
         }
     }
 
-    // Every member has the CA's certificate, and one of its own. Only the issuer may get the secret.
-    base::Result<void> check_issuer(const std::string& ca) const {
+    // Every member has the CA's certificate, and one of its own. Only the issuer and its standby may get the secret.
+    base::Result<void> check_issuer(const std::string& ca, const std::string& record) const {
         const std::string not_sent = ", so the secret was not sent";
         if (!token_.is_for_ca(ca)) {
             return base::Error{"certificate", "its CA is not that of the token" + not_sent +
@@ -117,8 +128,13 @@ private:
         }
         const auto trust = io::TlsContext::trusting(ca);
         const io::Certificate* peer = channel_->stream().peer_certificate();
+        const std::optional<enrollment::Appointment> appointment =
+            daemon::verify_appointment(record, ca);
+        const bool is_appointed = appointment && peer != nullptr &&
+                                  (peer->names_dns(appointment->issuer) ||
+                                   appointment->is_standby(peer->subject(), peer->key));
         if (!trust || peer == nullptr || !channel_->stream().is_trusted_by(**trust) ||
-            !peer->names_dns(token_.issuer)) {
+            !(is_appointed || peer->names_dns(token_.issuer))) {
             return base::Error{"certificate",
                                "it has not proved to be " + token_.issuer + not_sent};
         }
@@ -135,41 +151,83 @@ private:
 
     const enrollment::Token& token_;
     const enrollment::Message& request_;
-    std::string ca_;  // once it is checked
+    std::string checked_ca_;
+    std::string ca_;  // once the request is sent
     std::optional<base::Result<enrollment::Message>> result_;
     std::optional<daemon::EnrollChannel> channel_;
     transport::Dialler dialler_;
 };
 
+base::Result<enrollment::Message> await_join_answer(client::Runtime& runtime, JoinAttempt& attempt,
+                                                    const enrollment::Token& token, bool is_join) {
+    attempt.send_request();
+    const auto has_ended = [&attempt] { return attempt.result().has_value(); };
+    runtime.wait_until(has_ended, runtime.now() + join_notice_delay);
+    if (!has_ended() && is_join) {
+        complain("still waiting for the issuer " + token.issuer +
+                 ", which may be busy with other joins");
+    }
+    runtime.wait_until(has_ended, base::never);
+    base::Result<enrollment::Message> result =
+        attempt.result().value_or(base::Error{"no-router", "no answer"});
+    if (!result && console::cause_of_refused_join(result.error()).code == base::cause::storage) {
+        return base::Error{"issuer",
+                           "at " + token.issuer + ", the router " + result.error().detail +
+                               ". It must be able to write to its folder of certificates"};
+    }
+    return result;
+}
+
+// Among several addresses, one may be an ordinary member's, and the issuer may only be off.
+base::Error failure_of_all(const std::list<JoinAttempt>& attempts, const enrollment::Token& token,
+                           bool is_join) {
+    base::Error failure{"no-router", is_join ? "can't join" : "no answer"};
+    auto address = token.addresses.begin();
+    for (const JoinAttempt& attempt : attempts) {
+        base::Error why = attempt.result().value_or(failure).error();
+        if (why.code == "overloaded") {
+            return why;
+        }
+        if (why.code == "certificate" && (attempts.size() == 1 || why.detail != not_the_issuer)) {
+            failure.code = why.code;
+        }
+        failure.detail += (address == token.addresses.begin() ? " at " : "; at ") +
+                          address->text() + ": " + why.detail;
+        ++address;
+    }
+    return failure;
+}
+
+// Each address has a head start on the next one. Only one peer has the request at a time.
 base::Result<enrollment::Message> ask_each_address(const enrollment::Token& token,
                                                    const enrollment::Message& request,
                                                    const transport::ProxySettings& proxy) {
     client::Runtime runtime;
-    base::Error failure{"no-router", request.request == "join" ? "can't join" : "no answer"};
-    for (const base::Address& address : token.addresses) {
-        const JoinAttempt attempt(runtime.loop(), address, token, request, proxy);
-        const auto has_ended = [&attempt] { return attempt.result().has_value(); };
-        runtime.wait_until(has_ended, runtime.now() + join_notice_delay);
-        if (!has_ended() && attempt.has_sent_secret() && request.request == "join") {
-            complain("still waiting for the issuer " + token.issuer +
-                     ", which may be busy with other joins");
+    std::list<JoinAttempt> attempts;
+    const auto have_all_ended = [&attempts] {
+        return std::ranges::all_of(attempts,
+                                   [](const JoinAttempt& one) { return one.result().has_value(); });
+    };
+    while (attempts.size() < token.addresses.size() || !have_all_ended()) {
+        if (attempts.size() < token.addresses.size()) {
+            attempts.emplace_back(runtime.loop(), token.addresses[attempts.size()], token, request,
+                                  proxy);
         }
-        runtime.wait_until(has_ended, base::never);
-        base::Result<enrollment::Message> result = attempt.result().value_or(failure);
-        if (!result && attempt.has_sent_secret() &&
-            console::cause_of_refused_join(result.error()).code == base::cause::storage) {
-            return base::Error{"issuer",
-                               "at " + token.issuer + ", the router " + result.error().detail +
-                                   ". It must be able to write to its folder of certificates"};
+        runtime.wait_until(
+            [&] {
+                return have_all_ended() || std::ranges::any_of(attempts, &JoinAttempt::is_ready);
+            },
+            runtime.now() + join_stagger);
+        if (const auto ready = std::ranges::find_if(attempts, &JoinAttempt::is_ready);
+            ready != attempts.end()) {
+            base::Result<enrollment::Message> result =
+                await_join_answer(runtime, *ready, token, request.request == "join");
+            if (result || result.error().code != "overloaded") {
+                return result;
+            }
         }
-        if (result || attempt.has_sent_secret() || result.error().code == "overloaded") {
-            return result;
-        }
-        failure.code = result.error().code == "certificate" ? "certificate" : failure.code;
-        failure.detail += (&address == &token.addresses.front() ? " at " : "; at ") +
-                          address.text() + ": " + result.error().detail;
     }
-    return failure;
+    return failure_of_all(attempts, token, request.request == "join");
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ namespace jetway::cli {
 // The cause of the errors of ask_to_join() after which the same request may succeed.
 inline constexpr const char* issuer_unavailable = "issuer-unavailable";
 
-// Tries the token's addresses in turn. It sends `request` only to the machine that the token names,
+// Tries the token's addresses a second apart. It sends `request` only to the issuer or its standby,
 // with a certificate from the token's CA, and only if the clocks allow a link. The answer has `machine`, `certificate` and `ca`.
 base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
                                               const enrollment::Message& request,

@@ -39,10 +39,12 @@ std::optional<config::MachineConfig> former_member(const std::string& file,
         return std::nullopt;
     }
     const config::MachineConfig machine = certified_machine_of(*checked.deployment, file);
-    if (machine.security.issuer != token.issuer || machine.name == token.issuer) {
+    const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
+    // After a promotion, tokens name another issuer.
+    const bool has_same_ca = ca && token.is_for_ca(*ca) && !machine.security.issuer.empty();
+    if ((machine.security.issuer != token.issuer && !has_same_ca) || machine.name == token.issuer) {
         return std::nullopt;
     }
-    const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
     const bool is_same_mesh = !ca || token.is_for_ca(*ca);
     const bool has_same_seed = std::ranges::any_of(machine.seeds, [&](const base::Address& seed) {
         return std::ranges::count(token.addresses, seed.text(), &base::Address::text) > 0;
@@ -194,13 +196,20 @@ public:
         if (!identity_ || journal_->is_unfinished() || !is_identity_for_token()) {
             return enroll();
         }
+        const io::Certificate& own = identity_->certificate;
+        const bool is_valid =
+            enrollment::Validity{own.not_before, own.not_after}.includes(daemon::unix_seconds());
+        if (is_valid && !request_.asks_if_valid && !may_rejoin()) {
+            return stay(std::nullopt);
+        }
+        token_ = with_addresses(
+            token_, daemon::with_stored_mesh_file(*former_, io::folder_of(options_.file)).seeds);
         const base::Result<enrollment::Message> standing = ask_to_join(
             token_, {.request = "check", .certificate = identity_->pem.certificate}, file_proxy_);
         if (!standing && standing.error().cause.code == base::cause::revoked) {
             return may_rejoin() ? enroll() : standing.error();
         }
-        const io::Certificate& own = identity_->certificate;
-        if (!enrollment::Validity{own.not_before, own.not_after}.includes(daemon::unix_seconds())) {
+        if (!is_valid) {
             return enroll();
         }
         // An issuer before 0.3.0 knows no `check`. It refuses the name unless that is revoked.
@@ -352,7 +361,7 @@ private:
 
     const JoinRequest& request_;
     const SetupOptions& options_;
-    const enrollment::Token& token_;
+    enrollment::Token token_;
     std::optional<config::MachineConfig> former_;
     std::optional<MemberIdentity> identity_;
     NewMachine machine_;
@@ -415,6 +424,17 @@ base::Result<JoinOutcome> join_machine(const JoinRequest& request) {
     // The same command may have written the file while this one waited for its turn.
     return !outcome && outcome.error().code == "EEXIST" ? MachineJoin(request).run()
                                                         : std::move(outcome);
+}
+
+enrollment::Token with_addresses(enrollment::Token token, const std::vector<base::Address>& more) {
+    for (const base::Address& address : more) {
+        if (address.is_encrypted() &&
+            token.addresses.size() < 3 * enrollment::Token::addresses_max &&
+            std::ranges::count(token.addresses, address.text(), &base::Address::text) == 0) {
+            token.addresses.push_back(address);
+        }
+    }
+    return token;
 }
 
 }  // namespace jetway::cli

@@ -30,6 +30,8 @@ struct JoinRequest {
     bool relays = true;
     bool listens = true;
     Rejoin rejoin = Rejoin::always;
+    bool asks_if_valid =
+        true;  // whether a member with a valid certificate asks about its revocation
 };
 
 struct JoinOutcome {
@@ -47,5 +49,8 @@ std::string ignored_part_of(const enrollment::Token& token, const std::string& a
                             const JoinOutcome& outcome);
 
 base::Result<JoinOutcome> join_machine(const JoinRequest& request);
+
+// The token with further addresses at which the issuer or its standby may be.
+enrollment::Token with_addresses(enrollment::Token token, const std::vector<base::Address>& more);
 
 }  // namespace jetway::cli

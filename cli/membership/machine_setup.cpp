@@ -22,6 +22,7 @@
 #include "faces/console/fields.h"
 #include "protocols/enrollment/token.h"
 #include "runtime/client/control.h"
+#include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/certificates/mesh_copies.h"
 #include "runtime/io/files/file.h"
@@ -304,7 +305,7 @@ std::optional<CaPlace> find_ca(const std::string& certs, const std::string& file
     if (!deployment) {
         return std::nullopt;
     }
-    const config::MachineConfig machine = own_machine_of(*deployment);
+    const config::MachineConfig machine = with_appointment(own_machine_of(*deployment), file);
     if (!machine.security.complete()) {
         exit_code =
             fail_setup({"usage", file + " has no certificates: name the CA's folder with --certs"});
@@ -470,6 +471,21 @@ int fail_setup(const base::Error& error) {
     const bool needs_root = (error.code == "EACCES" || error.code == "EPERM") && ::geteuid() != 0;
     complain(error.detail + (needs_root ? ": run it with sudo" : ""));
     return exit_code_of(error.code);
+}
+
+config::MachineConfig with_appointment(config::MachineConfig machine, const std::string& file) {
+    const std::string folder = ca_folder_of(machine, file);
+    const AsOwnerOf owner(folder);
+    const std::optional<enrollment::Appointment> appointment =
+        daemon::CaFolder(folder).appointment();
+    if (appointment && appointment->promotions > 0 && !machine.security.issuer.empty()) {
+        const bool was_issuer =
+            std::exchange(machine.security.issuer, appointment->issuer) == machine.name;
+        if (!was_issuer && !machine.written.contains("security.lifetime")) {
+            machine.security.lifetime = std::chrono::seconds(appointment->lifetime_seconds);
+        }
+    }
+    return machine;
 }
 
 }  // namespace jetway::cli

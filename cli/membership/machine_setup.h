@@ -58,6 +58,9 @@ config::MachineConfig certified_machine_of(const config::Deployment& deployment,
 // The folder of its `ca.pem`; empty if it has no certificates.
 std::string ca_folder_of(const config::MachineConfig& machine, const std::string& file);
 
+// The machine with the issuer and the lifetime that are in force after a promotion.
+config::MachineConfig with_appointment(config::MachineConfig machine, const std::string& file);
+
 struct CaPlace {
     std::string folder;
     std::string issuer;         // `security.issuer`; may be empty

@@ -6,6 +6,7 @@
 #include "cli/find_router.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/membership/revoking.h"
+#include "cli/membership/standby.h"
 #include "cli/mesh_facts.h"
 #include "cli/verbs.h"
 #include "envelope/claims.h"
@@ -165,7 +166,10 @@ int revoke_machine(const RevokeOptions& options) {
                      *router, *before, [&](const std::string& one) { return one == machine; }, "It",
                      options.clear_decisions, options.router.timeout)
                : before.error();
-    return settled ? exit_yes : fail_setup(settled.error());
+    if (!settled) {
+        return fail_setup(settled.error());
+    }
+    return confirm_at_standby(*router, options.router.timeout) ? exit_yes : exit_some_missing;
 }
 
 }  // namespace

@@ -24,7 +24,10 @@ std::optional<envelope::Expiry> expiry_for(const RevocationOrder& order,
     constexpr std::chrono::seconds second(1);
     const auto earlier = folder.revocations();
     const auto outlasting = io::read_certificate(folder.outlasting_path());
-    if (order.lifetime < second || !earlier ||
+    // A standby that is cut off renews the covered certificates for as long as that lasts.
+    const bool has_standby =
+        !folder.appointment().value_or(enrollment::Appointment()).standby.empty();
+    if (has_standby || order.lifetime < second || !earlier ||
         (!outlasting && !io::is_missing(folder.outlasting_path()))) {
         return std::nullopt;
     }
@@ -33,6 +36,12 @@ std::optional<envelope::Expiry> expiry_for(const RevocationOrder& order,
         coverage.lifetime =
             std::max<std::int64_t>(coverage.lifetime, enrollment::ephemeral_lifetime_max / second +
                                                           enrollment::return_seconds_max);
+    }
+    for (const auto& [token, invitation] : folder.invitations()) {
+        if (invitation.lifetime > 0) {
+            coverage.lifetime =
+                std::max(coverage.lifetime, invitation.lifetime + enrollment::return_seconds_max);
+        }
     }
     std::ranges::transform(order.covered, std::back_inserter(coverage.known),
                            daemon::peer_certificate);
@@ -75,6 +84,13 @@ base::Result<void> publish_revocation(client::Client& router,
         return base::Error{"forbidden", revocation.machine +
                                             " has the CA's key, so revoking can't "
                                             "lock it out: replace the CA"};
+    }
+    if (status &&
+        base::lower_case(console::text_at(console::object_at(*status, "certificate"), "standby")) ==
+            base::lower_case(revocation.machine)) {
+        return base::Error{"forbidden", revocation.machine +
+                                            " is the standby: first run `jetway standby --remove`. "
+                                            "If it was stolen, the mesh needs a new CA"};
     }
     const envelope::Json arguments = {
         {"revoke", envelope::base64(envelope::pack_revocation(revocation))}};

@@ -7,6 +7,7 @@
 #include "cli/find_router.h"
 #include "cli/membership/issuer_folder.h"
 #include "cli/membership/revoking.h"
+#include "cli/membership/standby.h"
 #include "cli/mesh_facts.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
@@ -212,7 +213,9 @@ int run_roles(const RolesOptions& options) {
     if (*is_done || !member->claims.is_ephemeral) {  // otherwise its other roles aren't known
         print_roles(*member, options.json);
     }
-    return exit_yes;
+    return !options.has_changes() || confirm_at_standby(*router, options.router.timeout)
+               ? exit_yes
+               : exit_some_missing;
 }
 
 }  // namespace

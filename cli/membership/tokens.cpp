@@ -6,6 +6,7 @@
 #include "cli/find_router.h"
 #include "cli/membership/issuer_folder.h"
 #include "cli/membership/revoking.h"
+#include "cli/membership/standby.h"
 #include "cli/membership/token_warnings.h"
 #include "cli/mesh_facts.h"
 #include "cli/verbs.h"
@@ -32,7 +33,7 @@ const char* token_state(const enrollment::Invitation& invitation) {
     if (invitation.is_cancelled) {
         return "cancelled";
     }
-    if (invitation.uses_left == 0) {
+    if (invitation.all_uses_left() == 0) {
         return "used";
     }
     if (daemon::unix_seconds() >= invitation.expires) {
@@ -74,7 +75,8 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
             one.name,
             name_list(one.roles),
             one.is_ephemeral ? "yes" : "no",
-            std::to_string(one.uses_left) + (one.uses > 0 ? " of " + std::to_string(one.uses) : ""),
+            std::to_string(one.all_uses_left()) +
+                (one.uses > 0 ? " of " + std::to_string(one.uses) : ""),
             io::date_and_time_of(one.expires),
             token_state(one)};
         if (has_limits) {
@@ -86,7 +88,7 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
                         {"roles", one.roles},
                         {"ephemeral", one.is_ephemeral},
                         {"uses", one.uses > 0 ? envelope::Json(one.uses) : envelope::Json()},
-                        {"usesLeft", one.uses_left},
+                        {"usesLeft", one.all_uses_left()},
                         {"expiresUnixMs", static_cast<std::uint64_t>(one.expires) * 1'000},
                         {"state", token_state(one)}});
         if (one.limits) {
@@ -248,7 +250,7 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
             name_list(others) + ". Use `jetway revoke` for those that joined with it");
         return exit_some_missing;
     }
-    return exit_yes;
+    return confirm_at_standby(*router, options.router.timeout) ? exit_yes : exit_some_missing;
 }
 
 int run_tokens(const TokensOptions& options, bool colour) {
@@ -256,7 +258,7 @@ int run_tokens(const TokensOptions& options, bool colour) {
         return lock_out_token(*options.cancelled, options);
     }
     int exit_code = exit_yes;
-    const auto folder = IssuerFolder::open(options.file, exit_code);
+    auto folder = IssuerFolder::open(options.file, exit_code);
     if (!folder) {
         return exit_code;
     }
@@ -270,7 +272,20 @@ int run_tokens(const TokensOptions& options, bool colour) {
     }
     print("The token " + short_token_id(*token) +
           " is cancelled. Its machines stay members, unless you add --lock-out.\n");
-    return exit_yes;
+    const std::string standby =
+        folder->files().appointment().value_or(enrollment::Appointment()).standby;
+    if (standby.empty()) {
+        return exit_yes;
+    }
+    folder.reset();
+    client::Runtime runtime;
+    const auto router = reach_router(runtime, options.router, exit_code);
+    if (!router) {
+        complain("the standby " + standby +
+                 " has NOT heard of it, and will when this machine's router runs");
+    }
+    return router && confirm_at_standby(*router, options.router.timeout) ? exit_yes
+                                                                         : exit_some_missing;
 }
 
 }  // namespace

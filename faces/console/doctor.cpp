@@ -63,6 +63,7 @@ public:
         find_missing_members(routers_, found_);
         find_mesh_config_faults(routers_, found_);
         find_pool_troubles(routers_, found_);
+        find_issuer_risks(routers_, found_);
         find_single_relays(routers_, found_);
         for (const RouterAnswers& router : routers_) {
             refusals(router);  // last, because they are mostly the results of other findings
@@ -431,7 +432,10 @@ private:
         const std::string issuer = text_at(certificate, "issuer");
         if (!issuer.empty() && flag_at(certificate, "expired")) {
             add(Severity::error, router.machine,
-                "its certificate has expired, so its links can't reconnect: invite it again at " +
+                "its certificate has expired, so its links can't reconnect: " +
+                    std::string(router.status.contains("agent") && !router.pattern.empty()
+                                    ? "it gets a new one when it reaches "
+                                    : "invite it again at ") +
                     issuer,
                 "jetway join --help");
         } else if (!issuer.empty()) {

@@ -121,4 +121,57 @@ void find_pool_troubles(const std::vector<RouterAnswers>& routers, std::vector<F
     }
 }
 
+std::string issuer_absence_text(const std::vector<RouterAnswers>& routers) {
+    std::uint64_t first_ms = UINT64_MAX;
+    for (const RouterAnswers& router : routers) {
+        const envelope::Json& certificate = object_at(router.status, "certificate");
+        if (flag_at(certificate, "issuing")) {
+            return "so its standby " + router.machine +
+                   " renews certificates and admits ephemeral members";
+        }
+        if (!router.pattern.empty() && !certificate.empty()) {
+            first_ms = std::min(first_ms, number_at(certificate, "expiresInMs"));
+        }
+    }
+    const std::string text = "so no certificate is renewed";
+    return first_ms == UINT64_MAX
+               ? text
+               : text + ". No worker can join, and the first one's certificate " +
+                     (first_ms == 0 ? "has expired" : "expires in " + format_age(first_ms));
+}
+
+void find_issuer_risks(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
+    constexpr std::uint64_t stale_ms = 120'000;
+    for (const RouterAnswers& router : routers) {
+        const envelope::Json& certificate = object_at(router.status, "certificate");
+        if (const std::uint64_t age = number_at(certificate, "copyAgeMs"); age > stale_ms) {
+            found.push_back({Finding::Severity::warning, router.machine,
+                             "the copy of its standby " + text_at(certificate, "standby") +
+                                 " is stale: it has not been updated for " + format_age(age),
+                             "jetway standby"});
+        }
+        const auto issuer =
+            std::ranges::find(routers, text_at(certificate, "issuer"), &RouterAnswers::machine);
+        if (issuer != routers.end() && issuer->reachable && &*issuer != &router) {
+            continue;  // a standby's share matters only without the issuer
+        }
+        for (const envelope::Json& token : list_at(certificate, "tokens")) {
+            const std::string pattern = text_at(token, "pattern");
+            const bool has_ended = flag_at(token, "ended");
+            if (has_ended ? std::ranges::count(routers, pattern, &RouterAnswers::pattern) > 0
+                          : flag_at(token, "endsSoon")) {
+                found.push_back(
+                    {flag_at(token, "endsSoon") ? Finding::Severity::warning
+                                                : Finding::Severity::note,
+                     router.machine,
+                     "the token for " + pattern +
+                         (has_ended ? " has expired or run out, so no such machine can be replaced"
+                                    : " will soon expire or run out") +
+                         ": make a new one, or cancel it",
+                     "jetway tokens"});
+            }
+        }
+    }
+}
+
 }  // namespace jetway::console

@@ -25,4 +25,9 @@ std::vector<std::string> names_by_pattern(const std::vector<std::string>& machin
 // One line for each role, with its machines, and one for the ephemeral members.
 std::string fleet_text(const std::vector<RouterAnswers>& routers);
 
+// Says what the absence of the issuer means for this mesh, as the end of a sentence.
+std::string issuer_absence_text(const std::vector<RouterAnswers>& routers);
+// Reports a stale standby, and the tokens of fleets that end.
+void find_issuer_risks(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found);
+
 }  // namespace jetway::console

@@ -214,7 +214,7 @@ void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector
                         "jetway members"};
         if (issuers.contains(router.machine)) {
             finding.severity = Finding::Severity::warning;
-            finding.what += ". It is the issuer, so no certificate is renewed";
+            finding.what += ". It is the issuer, " + issuer_absence_text(routers);
         }
         if (!lost.empty()) {
             finding.severity = Finding::Severity::error;

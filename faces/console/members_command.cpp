@@ -120,6 +120,7 @@ private:
                 member.is_up ? member.expires_unix_ms : number_at(row, "expiresUnixMs");
         }
         if (is_first) {
+            standby_ = text_at(object_at(answer, "certificate"), "standby");
             issuer_ = text_at(object_at(answer, "certificate"), "issuer");
             if (!issuer_.empty() && issuer_ != text_at(answer, "machineId")) {
                 questions_.push_back({"certificates", issuer_});
@@ -186,7 +187,9 @@ private:
         }
         return member.is_from_former_ca  ? Cell("certificate of a former CA", Tone::bad)
                : !member.pattern.empty() ? Cell("ephemeral")
-                                         : Cell(name == issuer_ ? "issuer" : "");
+                                         : Cell(name == issuer_    ? "issuer"
+                                                : name == standby_ ? "standby"
+                                                                   : "");
     }
 
     struct Row {
@@ -257,6 +260,7 @@ private:
     std::map<std::uint64_t, Question> asked_;
     std::map<std::string, Member> members_;
     std::string issuer_;
+    std::string standby_;
     RevocationCount revocations_;
 };
 

@@ -430,6 +430,29 @@ private:
         if (const Json& issuer = at(certificate, "issuer"); issuer.is_string() && issuer != "") {
             out_.add({}, at(certificate, "renewalOverdue") == true ? 1 : 0);
         }
+        gauge("jetway_issuer_reachable", "1 if this machine reaches the issuer or its standby.");
+        if (const Json& can_renew = at(certificate, "canRenew"); can_renew.is_boolean()) {
+            out_.add({}, can_renew == true ? 1 : 0);
+        }
+        gauge("jetway_standby_copy_age_seconds",
+              "How long ago the standby's copy was last known to be current.");
+        if (at(certificate, "copyAgeMs").is_number()) {
+            out_.add({}, number(certificate, "copyAgeMs") * milli);
+        }
+        const Json& tokens = at(certificate, "tokens");
+        gauge("jetway_token_expiry_timestamp_seconds", "When the best token of a fleet expires.");
+        for (const Json& token : tokens) {
+            out_.add({{"pattern", text(token, "pattern")}}, number(token, "expiresUnixMs") * milli);
+        }
+        gauge("jetway_token_uses_left", "How many more machines that token admits.");
+        for (const Json& token : tokens) {
+            out_.add({{"pattern", text(token, "pattern")}}, number(token, "usesLeft"));
+        }
+        gauge("jetway_token_ends_soon",
+              "1 if that token was made to last, and is in its last tenth of time or uses.");
+        for (const Json& token : tokens) {
+            out_.add({{"pattern", text(token, "pattern")}}, at(token, "endsSoon") == true ? 1 : 0);
+        }
     }
 
     void listeners() {

@@ -22,8 +22,9 @@ base::Error revoked_refusal() {
 }
 
 bool holds_name(const Member& member, const Facts& facts) {
-    return member.validity.until >= facts.now && !member.is_of_removed_ca &&
-           !is_revoked(member, facts);
+    return member.validity.until >=
+               std::min(facts.now, facts.standby_heard_at.value_or(facts.now)) &&
+           !member.is_of_removed_ca && !is_revoked(member, facts);
 }
 
 std::optional<Member> holder_of(const std::string& key_or_host, const Facts& facts) {
@@ -37,10 +38,18 @@ std::optional<Member> holder_of(const std::string& key_or_host, const Facts& fac
 
 // Routers take the certificate with the latest begin for the newest one. So the begin doesn't go
 // back, unless it came from a clock that was ahead.
-Member next_certificate(Member member, const Facts& facts) {
-    const Validity usual = new_validity(
-        facts.now, member.claims.is_ephemeral ? std::min(facts.lifetime, ephemeral_lifetime_max)
-                                              : facts.lifetime);
+Member next_certificate(Member member, const Facts& facts, std::int64_t token_lifetime = 0) {
+    const base::Duration lifetime = member.claims.is_ephemeral
+                                        ? std::min(facts.lifetime, ephemeral_lifetime_max)
+                                        : facts.lifetime;
+    Validity usual = new_validity(facts.now, lifetime);
+    if (token_lifetime > 0) {
+        usual.until = facts.now + token_lifetime;
+    }
+    // A revocation that the standby has not heard of must cover this certificate, too.
+    if (facts.copied_at) {
+        usual.from = std::min(usual.from, new_validity(*facts.copied_at, lifetime).from);
+    }
     const std::int64_t outdated = facts.key_revoked_before(envelope::renewal_key(member.name));
     member.claims.roles = remaining_roles(member, facts);
     member.validity = {
@@ -53,8 +62,9 @@ Member next_certificate(Member member, const Facts& facts) {
 
 // Only its invitation shows that a token still has ephemeral members, so their renewals keep it.
 Verdict renewed(const Member& member, std::optional<Invitation> invitation, const Facts& facts) {
-    Verdict verdict{.member = next_certificate(member, facts)};
-    if (invitation && member.claims.is_ephemeral &&
+    Verdict verdict{.member =
+                        next_certificate(member, facts, invitation ? invitation->lifetime : 0)};
+    if (invitation && (member.claims.is_ephemeral || invitation->lifetime > 0) &&
         std::max(invitation->expires, invitation->last_renewal) < facts.now - seconds_of_day) {
         invitation->last_renewal = facts.now;
         verdict.invitation = std::move(invitation);
@@ -111,7 +121,7 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
                                           .claims = {invitation.roles, invitation.is_ephemeral,
                                                      request.token, invitation.limits},
                                           .hosts = invitation.hosts},
-                                         facts)};
+                                         facts, invitation.lifetime)};
     if (!invitation.is_ephemeral) {  // a former machine of this name may have lost one of them
         verdict.member.claims.roles = invitation.roles;
     }
@@ -120,6 +130,13 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
     }
     if (const base::Result<void> open = check_is_open(invitation, facts.now); !open) {
         return open.error();
+    }
+    if (invitation.uses_left == 0) {
+        return facts.copied_at
+                   ? base::Error{"overloaded",
+                                 "the standby has used its share of the token, and the issuer has "
+                                 "the rest"}
+                   : base::Error{undecided, "the standby has the token's remaining uses"};
     }
     --invitation.uses_left;
     if (uses.size() >= Invitation::recent_uses_max) {
@@ -207,6 +224,11 @@ base::Result<Verdict> choose_member(const JoinRequest& request, const Facts& fac
             return revoked_refusal();
         }
     }
+    if (facts.copied_at && !(request.invitation && request.invitation->is_ephemeral)) {
+        return base::Error{
+            "overloaded",
+            "this is the standby, which admits only ephemeral members with tokens that it knows"};
+    }
     if (!request.invitation) {
         return refusal("the issuer doesn't know this token: get a new one with `jetway invite`");
     }
@@ -279,6 +301,10 @@ base::Result<void> check_name_is_free(const std::string& name, const Invitation&
 }
 
 base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts) {
+    // The other machine may have cancelled a token, or have been promoted.
+    if (facts.is_settling && (facts.copied_at || facts.standby_heard_at == 0)) {
+        return base::Error{undecided, "the issuer and its standby are reconnecting"};
+    }
     base::Result<Verdict> verdict = choose_member(request, facts);
     if (verdict && request.is_legacy_client && facts.is_mesh_file_large) {
         return base::Error{"too-large", "this mesh's mesh.yml needs Jetway 0.3.0: upgrade first"};
@@ -362,7 +388,9 @@ bool can_forget(const Member& member, std::int64_t confirmed_time, const Facts& 
     const bool has_ended =
         (!member.claims.token.empty() &&
          member.validity.from < facts.name_revoked_before(member.name)) ||
-        member.validity.until < std::min(confirmed_time, facts.now) - kept_after_expiry;
+        member.validity.until <
+            std::min({confirmed_time, facts.now, facts.standby_heard_at.value_or(facts.now)}) -
+                kept_after_expiry;
     return has_ended && facts.presence(member.name) == Presence::unknown;
 }
 

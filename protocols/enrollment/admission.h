@@ -47,6 +47,10 @@ struct Facts {
     bool is_mesh_file_large = false;
     bool is_mesh_file_damaged = false;
     bool is_restored = false;  // the folder is from a backup, so it may lack members
+    // At a standby: the issuer's time of its copy.
+    std::optional<std::int64_t> copied_at{};
+    // At an issuer with a standby: it knows the standby's renewals until this time.
+    std::optional<std::int64_t> standby_heard_at{};
 
     // The stored certificates: the latest one of a name, and all that have a key or a host.
     Lookup<std::optional<Member>> member_named = none<std::optional<Member>>;
@@ -85,7 +89,7 @@ struct Verdict {
 // This error code is no refusal: the caller asks again when the facts are complete.
 inline constexpr const char* undecided = "undecided";
 
-// Errors: `forbidden`, `too-large`, `certificate`, and `undecided`.
+// Errors: `forbidden`, `too-large`, `certificate`, `undecided`, and at a standby `overloaded`.
 base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts);
 // `key` is that of the signing request, and `invitation` that of the member's token.
 base::Result<Verdict> decide_renewal(const Member& present, const std::string& key,

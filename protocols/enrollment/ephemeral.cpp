@@ -68,4 +68,12 @@ std::string ephemeral_pattern(std::string_view name) {
     return std::string(name);
 }
 
+bool ends_soon(const Invitation& invitation, std::int64_t now) {
+    constexpr std::int64_t day = std::int64_t{24} * 3'600;
+    const std::int64_t span = invitation.expires - invitation.made;
+    return span >= day && invitation.uses >= 10 &&
+           (invitation.expires - now < std::min(span / 10, 14 * day) ||
+            invitation.all_uses_left() <= invitation.uses / 10);
+}
+
 }  // namespace jetway::enrollment

@@ -26,4 +26,8 @@ bool is_ephemeral_name(std::string_view name);
 // Returns the pattern of such a name, and any other name as it is.
 std::string ephemeral_pattern(std::string_view name);
 
+// True if a token that was made to last is in its last tenth of time or uses, or has ended. A token
+// for less than a day counts as one for a single batch. The warning begins at most 14 days ahead.
+bool ends_soon(const Invitation& invitation, std::int64_t now);
+
 }  // namespace jetway::enrollment

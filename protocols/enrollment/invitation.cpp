@@ -56,6 +56,12 @@ bool read_value(const envelope::Json& value, std::optional<envelope::Limits>& to
            check_limits(*to);
 }
 
+bool read_value(const envelope::Json& value, Invitation::Share& to) {
+    return value.is_array() && value.size() == 4 && read_value(value[0], to.copy_id) &&
+           read_value(value[1], to.given) && read_value(value[2], to.taken) &&
+           read_value(value[3], to.left_there);
+}
+
 bool read_fields(envelope::Json& fields, Invitation& to) {
     const auto optional = [&fields](const char* key, auto& field) {
         return !fields.contains(key) || read_value(fields[key], field);
@@ -67,7 +73,8 @@ bool read_fields(envelope::Json& fields, Invitation& to) {
            optional("roles", to.roles) && optional("ephemeral", to.is_ephemeral) &&
            optional("uses", to.uses) && optional("salt", to.salt) &&
            optional("cancelled", to.is_cancelled) && optional("lastRenewal", to.last_renewal) &&
-           optional("recentUses", to.recent_uses);
+           optional("recentUses", to.recent_uses) && optional("lifetime", to.lifetime) &&
+           optional("made", to.made) && optional("share", to.share);
 }
 
 }  // namespace
@@ -97,6 +104,11 @@ std::string invitation_text(const Invitation& invitation) {
                           {"lastRenewal", invitation.last_renewal},
                           {"recentUses", std::move(recent)},
                           {base::written_by_key, JETWAY_VERSION}};
+    fields["lifetime"] = invitation.lifetime;
+    fields["made"] = invitation.made;
+    if (const Invitation::Share& share = invitation.share; !share.copy_id.empty()) {
+        fields["share"] = {share.copy_id, share.given, share.taken, share.left_there};
+    }
     if (invitation.limits) {  // 0.3.0 would ignore them, but it refuses format 3
         fields["format"] = 3;
         fields["limits"] = {{"offer", invitation.limits->offer}, {"call", invitation.limits->call}};
@@ -168,7 +180,7 @@ base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now)
     if (invitation.is_cancelled) {
         return base::Error{"forbidden", "the token was cancelled" + remedy};
     }
-    if (invitation.uses_left == 0) {
+    if (invitation.all_uses_left() == 0) {
         return base::Error{"forbidden", "the token has been used" + remedy};
     }
     if (now >= invitation.expires) {

@@ -21,6 +21,16 @@ struct Invitation {
         friend bool operator==(const Use&, const Use&) = default;
     };
 
+    // The uses that this machine and the other one, its standby or issuer, have passed to each other.
+    // The totals only grow, so a lost or repeated message does no harm.
+    struct Share {
+        std::string copy_id{};  // a standby that has lost its copy begins with another ID
+        std::uint64_t given = 0;
+        std::uint64_t taken = 0;
+        std::uint64_t left_there = 0;  // as far as this machine knows
+        friend bool operator==(const Share&, const Share&) = default;
+    };
+
     std::string name{};        // of a machine, or a pattern
     std::int64_t expires = 0;  // seconds since 1970
     std::uint64_t uses_left = 0;
@@ -36,7 +46,11 @@ struct Invitation {
     // Its file is from a backup, so it may lack uses or a cancellation. This field isn't stored.
     bool is_restored = false;
     std::optional<envelope::Limits> limits{};
+    std::int64_t lifetime = 0;  // of its certificates, in seconds; 0 for the default
+    std::int64_t made = 0;      // 0 if a release before 0.4.0 has written the file
+    Share share{};
 
+    std::uint64_t all_uses_left() const { return uses_left + share.left_there; }
     bool is_pattern() const { return name.find('*') != std::string::npos; }
 
     friend bool operator==(const Invitation&, const Invitation&) = default;

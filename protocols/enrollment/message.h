@@ -21,6 +21,8 @@ struct Message {
     std::string large_mesh{};   // with `join`: not empty if the client takes a `mesh` of 1 MiB
     std::string listen{};       // with `join`: the host at which the machine listens
     std::string limits{};       // with `join`: not empty if the client can be a confined member
+    std::string appointment{};  // with `ca`: the signed Appointment, in Base64
+    std::string copy{};         // between the issuer and its standby: see folder_copy.h
 
     friend bool operator==(const Message&, const Message&) = default;
 };

@@ -36,6 +36,27 @@ struct ProcessFigures {
         bool is_renewal_overdue = false;
     };
     std::optional<Certificate> certificate{};
+    // The best token of one pattern of ephemeral members.
+    struct FleetToken {
+        std::string pattern{};
+        std::int64_t expires_unix_ms = 0;
+        std::uint64_t uses_left = 0;
+        bool has_ended = false;
+        bool ends_soon = false;  // see enrollment::ends_soon()
+    };
+    // What a member knows of the issuer and its standby.
+    struct IssuerState {
+        std::string standby{};
+        bool can_renew = false;   // one of the two has a route
+        bool is_issuing = false;  // this machine is one of them, and has its files
+        std::string problem{};
+        bool accepts_standby = false;
+        // At the issuer: the standby has all that was stored until this time.
+        std::int64_t copied_unix_ms = 0;
+        std::optional<std::int64_t> copy_age_ms{};
+        std::vector<FleetToken> tokens{};
+    };
+    std::function<IssuerState()> issuer_state{};
     struct Issued {
         std::int64_t expires_unix_ms = 0;
         bool is_from_former_ca = false;  // not from the last CA in the issuer's file

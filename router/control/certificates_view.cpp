@@ -12,11 +12,35 @@ nlohmann::ordered_json certificate_json(const ProcessFigures& figures) {
     if (!figures.certificate) {
         return nullptr;
     }
-    return {{"expiresUnixMs", figures.certificate->expires_unix_ms},
-            {"expiresInMs", std::max<std::int64_t>(0, figures.certificate->left_ms)},
-            {"expired", figures.certificate->left_ms < 0},
-            {"issuer", figures.certificate->issuer},
-            {"renewalOverdue", figures.certificate->is_renewal_overdue}};
+    nlohmann::ordered_json answer{
+        {"expiresUnixMs", figures.certificate->expires_unix_ms},
+        {"expiresInMs", std::max<std::int64_t>(0, figures.certificate->left_ms)},
+        {"expired", figures.certificate->left_ms < 0},
+        {"issuer", figures.certificate->issuer},
+        {"renewalOverdue", figures.certificate->is_renewal_overdue}};
+    if (!figures.issuer_state || figures.certificate->issuer.empty()) {
+        return answer;
+    }
+    const ProcessFigures::IssuerState state = figures.issuer_state();
+    answer["standby"] = state.standby;
+    answer["canRenew"] = state.can_renew;
+    answer["issuing"] = state.is_issuing;
+    answer["acceptsStandby"] = state.accepts_standby;
+    if (!state.problem.empty()) {
+        answer["problem"] = state.problem;
+    }
+    if (state.copy_age_ms) {
+        answer["copiedUnixMs"] = state.copied_unix_ms;
+        answer["copyAgeMs"] = *state.copy_age_ms;
+    }
+    for (const ProcessFigures::FleetToken& token : state.tokens) {
+        answer["tokens"].push_back({{"pattern", token.pattern},
+                                    {"expiresUnixMs", token.expires_unix_ms},
+                                    {"usesLeft", token.uses_left},
+                                    {"ended", token.has_ended},
+                                    {"endsSoon", token.ends_soon}});
+    }
+    return answer;
 }
 
 Answer answer_certificates(const RouterState& router, const ControlRequest& request) {

@@ -17,7 +17,9 @@ constexpr std::size_t refusals_reported_in_full = 8;
 
 base::Report revocation_report(const envelope::Revocation& revocation) {
     if (revocation.machine == envelope::claims_subject) {
-        return {base::Report::Level::info, "roles or token revoked", {}};
+        return {base::Report::Level::info,
+                revocation.issued_until == 0 ? "appointment received" : "roles or token revoked",
+                {}};
     }
     return {base::Report::Level::info, "machine revoked", {{"machine", revocation.machine}}};
 }

@@ -130,10 +130,15 @@ Server::Server(io::Loop& loop, Options options)
       discovery_(carriers_, [this] { state_.on_members_change(); }),
       direct_dials_(carriers_),
       issuing_(carriers_),
-      end_to_end_(
-          carriers_, streams_,
-          [this](std::unique_ptr<io::Stream> client) { issuing_.accept(std::move(client)); }),
-      renewal_(carriers_, end_to_end_, issuing_, std::bind_front(&Server::use_certificates, this)),
+      end_to_end_(carriers_, streams_,
+                  [this](std::unique_ptr<io::Stream> client, bool is_standby) {
+                      is_standby ? issuer_role_.accept(std::move(client))
+                                 : issuing_.accept(std::move(client));
+                  }),
+      issuer_role_(carriers_, end_to_end_, issuing_,
+                   [this] { state_.set_issuer(issuer_role_.is_issuer()); }),
+      renewal_(carriers_, end_to_end_, issuing_, issuer_role_,
+               std::bind_front(&Server::use_certificates, this)),
       mesh_config_(carriers_, [this] { follow_mesh_config(); }),
       state_(carriers_, discovery_,
              [this](const services::InstanceKey& instance) { return containers_.has(instance); }),
@@ -191,6 +196,7 @@ void Server::carry_out(const router::Router::Effects& effects) {
     }
     streams_.carry_out(effects.streams);
     if (effects.has_new_state) {
+        issuer_role_.on_records();
         state_.on_change();
     }
     if (effects.has_new_members) {
@@ -320,8 +326,9 @@ router::ProcessFigures Server::figures() {
         figures.certificate = {
             .expires_unix_ms = 1'000 * expires,
             .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms()),
-            .issuer = options_.machine.security.issuer,
+            .issuer = issuer_role_.appointment().issuer,
             .is_renewal_overdue = renewal_.is_overdue()};
+        figures.issuer_state = [this] { return issuer_role_.state(); };
         figures.issued = [this] { return issuing_.issued(); };
     }
     figures.mesh_config = mesh_config_.state();

@@ -98,6 +98,9 @@ public:
     const std::shared_ptr<const io::TlsContext>& tls() const { return tls_; }
     // For a joined machine that has got a new certificate for its key in another way than by a renewal.
     void take_certificate(const std::string& certificate) { renewal_.take(certificate); }
+    // The seeds, with those of mesh.yml.
+    const std::vector<base::Address>& seeds() const { return options_.machine.seeds; }
+    const enrollment::Appointment& appointment() const { return issuer_role_.appointment(); }
     // The totals since the start. After shut_down(), they include what the router has left behind.
     router::Dropped dropped() const { return dropped_.value_or(router::Dropped::of(router_)); }
     // How many connections finished their handshakes, and why the others did not.
@@ -146,6 +149,7 @@ private:
     DirectDials direct_dials_;
     Issuing issuing_;
     EndToEnd end_to_end_;
+    IssuerRole issuer_role_;
     Renewal renewal_;
     MeshConfigKeeper mesh_config_;
     StoredState state_;

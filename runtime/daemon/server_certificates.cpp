@@ -47,14 +47,13 @@ void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
 }
 
 void Server::configure_issuer() {
-    const config::MachineConfig& machine = options_.machine;
-    std::optional<CaFolder> folder;
-    if (machine.security.issuer == machine.name) {
-        folder.emplace(io::folder_of(certificate_files(machine, options_.folder).ca));
-    }
-    mesh_config_.configure(own_config_, options_.folder, folder,
-                           tls_ && peer_certificate(*tls_->own()).claims.is_ephemeral);
-    issuing_.configure(std::move(folder), machine.security.lifetime);
+    const CaFolder folder(io::folder_of(certificate_files(options_.machine, options_.folder).ca));
+    const router::PeerCertificate own =
+        tls_ ? peer_certificate(*tls_->own()) : router::PeerCertificate();
+    issuer_role_.configure(options_.machine, folder, own);
+    mesh_config_.configure(own_config_, options_.folder,
+                           issuer_role_.is_issuer() ? std::optional(folder) : std::nullopt,
+                           own.claims.is_ephemeral);
 }
 
 void Server::report_validity() {

@@ -70,12 +70,9 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         }
         has_new_members_ = true;
     }
-    HorizonSigner::Paths of_issuer;
-    if (machine.security.issuer == machine.name) {
-        of_issuer = {.ca_folder = io::folder_of(certificate_files(machine, folder).ca),
+    issuer_paths_ = {.ca_folder = io::folder_of(certificate_files(machine, folder).ca),
                      .ages = of_members.path(machine.name + ".revocation-ages.json")};
-    }
-    horizons_.configure(of_issuer);
+    set_issuer(is_issuer_);
     const std::string decisions = machine.name + ".decisions.json";
     const std::vector<std::string> earlier = state.existing(decisions);
     decisions_saved_.reset();

@@ -41,6 +41,10 @@ public:
     // Call it when either may have changed.
     void on_change();
     void on_members_change();
+    void set_issuer(bool is_issuer) {
+        is_issuer_ = is_issuer;
+        horizons_.configure(is_issuer ? issuer_paths_ : HorizonSigner::Paths());
+    }
     // Saves, and from then on keeps the decisions and members as they are: a shutdown drains and
     // disconnects everything.
     void freeze_decisions();
@@ -70,6 +74,8 @@ private:
     StoredFile revocations_;
     StoredFile members_;
     HorizonSigner horizons_{carriers_};
+    HorizonSigner::Paths issuer_paths_;
+    bool is_issuer_ = false;
     std::optional<services::Decisions> decisions_saved_;
     bool can_save_ = true;
     std::vector<std::pair<StoredFile*, OnCommitted>> new_commits_;  // not saved yet

@@ -5,6 +5,8 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iterator>
+#include <sstream>
 #include <utility>
 
 #include "base/plain_text.h"
@@ -25,16 +27,6 @@ namespace jetway::daemon {
 namespace {
 
 constexpr std::size_t ca_file_bytes_max = std::size_t{256} << 20U;
-
-std::vector<std::filesystem::path> files_in(const std::string& folder) {
-    std::vector<std::filesystem::path> files;
-    std::error_code failed;
-    for (std::filesystem::directory_iterator entry(folder, failed), end; !failed && entry != end;
-         entry.increment(failed)) {
-        files.push_back(entry->path());
-    }
-    return files;
-}
 
 // Backup programs restore a file's modification time, but they can't set its birth time.
 bool is_restored_file(const std::string& path) {
@@ -256,7 +248,7 @@ std::map<std::string, enrollment::Invitation> CaFolder::invitations() const {
 
 void CaFolder::remove_invitations_expired_before(std::int64_t time) const {
     for (const auto& [token, invitation] : invitations()) {
-        if (std::max(invitation.expires, invitation.last_renewal) < time) {
+        if (std::max(invitation.expires, invitation.last_renewal) + invitation.lifetime < time) {
             static_cast<void>(io::remove_file(path("invitations/" + token), io::Durable::no));
         }
     }
@@ -289,6 +281,50 @@ base::Result<void> CaFolder::add_revocation(const envelope::Revocation& revocati
     });
     all->push_back(revocation);
     return io::write_file(path("revocations.json"), config::revocations_text(*all), 0644);
+}
+
+std::vector<std::filesystem::path> files_in(const std::string& folder) {
+    std::vector<std::filesystem::path> files;
+    std::error_code failed;
+    for (std::filesystem::directory_iterator entry(folder, failed), end; !failed && entry != end;
+         entry.increment(failed)) {
+        files.push_back(entry->path());
+    }
+    return files;
+}
+
+std::optional<enrollment::Appointment> verify_appointment(const std::string& encoded,
+                                                          const std::string& cas) {
+    const auto record =
+        envelope::read_revocation(envelope::from_base64(encoded).value_or(base::Bytes()));
+    const auto trust = record ? io::TlsContext::trusting(cas) : record.error();
+    return trust && (*trust)->is_signed_by_ca(record->statement, record->signature)
+               ? enrollment::read_appointment(*record)
+               : std::nullopt;
+}
+
+std::vector<std::string> CaFolder::words_of(const std::string& file) const {
+    const base::Result<std::string> content = io::read_regular_file(path(file), ca_file_bytes_max);
+    std::istringstream text(content ? *content : "");
+    return {std::istream_iterator<std::string>(text), {}};
+}
+
+std::optional<enrollment::Appointment> CaFolder::appointment() const {
+    const std::vector<std::string> words = words_of("appointment");
+    const base::Result<std::string> cas = words.empty() ? base::Error{} : ca_text();
+    return cas ? verify_appointment(words.front(), *cas) : std::nullopt;
+}
+
+base::Result<envelope::Revocation> CaFolder::sign(
+    const enrollment::Appointment& appointment) const {
+    base::Result<envelope::Revocation> record = enrollment::record_of(appointment);
+    const base::Result<io::Issuer> ca = record ? issuer() : record.error();
+    const base::Result<base::Bytes> signature = ca ? ca->sign(record->statement) : ca.error();
+    if (!signature) {
+        return signature.error();
+    }
+    record->signature = *signature;
+    return record;
 }
 
 }  // namespace jetway::daemon

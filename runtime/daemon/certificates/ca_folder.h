@@ -5,8 +5,13 @@
 //   invitations/HASH     one for each token, by the SHA-256 of its secret
 //   revocations.json     what `jetway revoke` has signed, until it expires
 //   outlasting.crt       of the certificates that were replaced by shorter ones, the last to expire
+//   appointment          the newest Appointment, for the commands of this machine
+//   addresses/MACHINE    where tokens reach a standby, also after its promotion
+//   standby-consent      this machine may become a standby, at the addresses in the file
+//   standby/             a standby's copy of all this: see folder_copy.h
 #pragma once
 
+#include <filesystem>
 #include <map>
 #include <optional>
 #include <set>
@@ -14,6 +19,7 @@
 #include <vector>
 
 #include "envelope/records.h"
+#include "protocols/enrollment/appointment.h"
 #include "protocols/enrollment/invitation.h"
 #include "router/connections/arrival.h"
 #include "runtime/io/files/file_lock.h"
@@ -32,6 +38,11 @@ io::Issuer::Request machine_request(const std::string& machine,
 
 // Error `certificate` unless the CA is valid by this machine's clock.
 base::Result<void> check_ca_is_valid(const io::Certificate& ca);
+
+// Reads a record in Base64, if one of these CAs has signed it.
+std::optional<enrollment::Appointment> verify_appointment(const std::string& encoded,
+                                                          const std::string& cas);
+std::vector<std::filesystem::path> files_in(const std::string& folder);
 
 class CaFolder {
 public:
@@ -75,6 +86,14 @@ public:
     base::Result<std::vector<envelope::Revocation>> revocations() const;
     // Several processes may call it at once.
     base::Result<void> add_revocation(const envelope::Revocation& revocation) const;
+    // The stored appointment, if a CA in ca.pem has signed it.
+    std::optional<enrollment::Appointment> appointment() const;
+    base::Result<envelope::Revocation> sign(const enrollment::Appointment& appointment) const;
+    // The words of a small file; none if it is missing.
+    std::vector<std::string> words_of(const std::string& file) const;
+    CaFolder standby_copy() const { return CaFolder(path("standby")); }
+    std::string consent_path() const { return path("standby-consent"); }
+
     std::string outlasting_path() const { return path("outlasting.crt"); }
 
 private:

@@ -16,8 +16,9 @@ struct EndToEnd::Handshake {
     std::unique_ptr<io::TlsStream> stream;
 };
 
-EndToEnd::EndToEnd(Carriers& carriers, ByteStreams& streams,
-                   std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client)
+EndToEnd::EndToEnd(
+    Carriers& carriers, ByteStreams& streams,
+    std::function<void(std::unique_ptr<io::Stream>, bool is_standby)> on_issuer_client)
     : carriers_(carriers), streams_(streams), on_issuer_client_(std::move(on_issuer_client)) {
     streams_.on_router_stream([this](const auto& stream) { accept(stream); });
 }
@@ -86,7 +87,7 @@ void EndToEnd::accept(const std::shared_ptr<router::StreamEnd>& stream) {
     const std::string& machine = stream->use().machine;
     const std::string& purpose = stream->use().address;
     const base::Instant began = carriers_.loop().now();
-    if (!tls_ || (purpose != for_tunnel && purpose != for_issuer)) {
+    if (!tls_ || (purpose != for_tunnel && purpose != for_issuer && purpose != for_standby)) {
         return stream->reset({"forbidden", tls_ ? "its router doesn't know this purpose"
                                                 : "its router uses no certificates"},
                              began);
@@ -106,8 +107,8 @@ void EndToEnd::accept(const std::shared_ptr<router::StreamEnd>& stream) {
         --accepting_;
         if (!connected) {
             carriers_.report_tls(machine, connected.error());
-        } else if (purpose == for_issuer) {
-            on_issuer_client_(std::move(*connected));
+        } else if (purpose != for_tunnel) {
+            on_issuer_client_(std::move(*connected), purpose == for_standby);
         } else {
             router::Arrival arrival = arrival_of(router::Entry::network_listener, **connected);
             // The name in the stream is only a claim, and limits must not count for another machine.

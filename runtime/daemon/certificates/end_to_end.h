@@ -1,7 +1,7 @@
 // EndToEnd: mutual TLS with the router of any machine, inside a byte stream of the mesh. It opens
 // and accepts the router's tunnels, and the connections for renewals.
 //
-// A stream to the service `router` asks for this. Its `address` is the purpose: `tunnel` or `issuer`.
+// A stream to the service `router` asks for this. Its `address` is the purpose: `tunnel`, `issuer` or `standby`.
 #pragma once
 
 #include <functional>
@@ -19,14 +19,15 @@ class EndToEnd {
 public:
     static constexpr std::string_view for_tunnel = "tunnel";
     static constexpr std::string_view for_issuer = "issuer";
+    static constexpr std::string_view for_standby = "standby";
     // Until TLS is done, nothing is known about who asks.
     static constexpr std::size_t accepted_handshakes_max = 1'024;
 
     using Connected = base::Result<std::unique_ptr<io::Stream>>;
-    // `on_issuer_client` gets the connections that others have opened `for_issuer`. Both references
+    // `on_issuer_client` gets the connections that others have opened `for_issuer` or `for_standby`. Both references
     // are borrowed.
     EndToEnd(Carriers& carriers, ByteStreams& streams,
-             std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client);
+             std::function<void(std::unique_ptr<io::Stream>, bool is_standby)> on_issuer_client);
     ~EndToEnd();
     EndToEnd(const EndToEnd&) = delete;
     EndToEnd& operator=(const EndToEnd&) = delete;
@@ -47,7 +48,7 @@ private:
 
     Carriers& carriers_;
     ByteStreams& streams_;
-    std::function<void(std::unique_ptr<io::Stream>)> on_issuer_client_;
+    std::function<void(std::unique_ptr<io::Stream>, bool is_standby)> on_issuer_client_;
     std::shared_ptr<const io::TlsContext> tls_;
     std::list<std::unique_ptr<Handshake>> handshakes_;
     std::size_t accepting_ = 0;  // of `handshakes_`

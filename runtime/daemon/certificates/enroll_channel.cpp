@@ -68,10 +68,16 @@ void EnrollChannel::expect_queueing() {
     deadline_.set(until_);
 }
 
+void EnrollChannel::expect_copy() {
+    expect_mesh_document();
+    expect_queueing();
+    reader_.set_max_frame(64U << 20U);
+}
+
 void EnrollChannel::finish(const enrollment::Message& last) {
     deadline_.cancel();
     stream_->end_with(frame_of(envelope::Kind::enroll, pack_message(last)),
-                      enroll_timeout + slow_transfer_time(last.mesh.size()));
+                      enroll_timeout + slow_transfer_time(last.mesh.size() + last.copy.size()));
 }
 
 void EnrollChannel::refuse(const base::Error& why) {

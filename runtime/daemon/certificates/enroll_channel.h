@@ -29,6 +29,8 @@ public:
     void expect_mesh_document();
     // Adds `queue_timeout` to the timeout. Each end calls it once for a `join` or `renew`.
     void expect_queueing();
+    // Both of the above, with room for the files that a standby gets.
+    void expect_copy();
     // These close the connection.
     void finish(const enrollment::Message& last);
     void refuse(const base::Error& why);

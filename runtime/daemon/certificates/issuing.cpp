@@ -38,7 +38,8 @@ Issuing::~Issuing() {
     }
 }
 
-void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime) {
+void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime,
+                        const IssuerPartner& partner) {
     if (!folder) {
         registrar_.reset();
         sessions_.clear();
@@ -47,7 +48,18 @@ void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime)
     if (!registrar_ || registrar_->members().folder().path("") != folder->path("")) {
         registrar_ = std::make_unique<Registrar>(carriers_, std::move(*folder));
     }
-    registrar_->configure(lifetime);
+    registrar_->configure(lifetime, partner);
+}
+
+void Issuing::on_copy_updated() {
+    if (registrar_) {
+        registrar_->on_copy_updated();
+    }
+}
+
+std::vector<router::ProcessFigures::FleetToken> Issuing::fleet_tokens() const {
+    return registrar_ ? registrar_->fleet_tokens()
+                      : std::vector<router::ProcessFigures::FleetToken>();
 }
 
 void Issuing::accept(std::unique_ptr<io::Stream> stream) {
@@ -89,7 +101,9 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
     } else if (message.request == "ca" && !std::exchange(session.has_sent_ca, true)) {
         const base::Result<std::string> ca = registrar_->members().folder().ca_text();
         if (ca) {
-            session.channel->send({.ca = *ca, .time = std::to_string(unix_seconds())});
+            session.channel->send({.ca = *ca,
+                                   .time = std::to_string(unix_seconds()),
+                                   .appointment = registrar_->partner().appointment});
             return true;
         }
         why = ca.error();
@@ -225,8 +239,9 @@ base::Result<std::string> Issuing::renew(const io::Certificate& present, const s
 }
 
 std::map<std::string, router::ProcessFigures::Issued> Issuing::issued() const {
-    return registrar_ ? registrar_->issued()
-                      : std::map<std::string, router::ProcessFigures::Issued>();
+    return registrar_ && !registrar_->partner().is_standby
+               ? registrar_->issued()
+               : std::map<std::string, router::ProcessFigures::Issued>();
 }
 
 }  // namespace jetway::daemon

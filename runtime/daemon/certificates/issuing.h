@@ -27,6 +27,13 @@ namespace jetway::daemon {
 struct Grant;
 class Registrar;
 
+// What the issuer and its standby know of each other.
+struct IssuerPartner {
+    std::string appointment{};                         // as Message has it
+    bool is_standby = false;                           // this machine is
+    std::function<std::int64_t()> standby_heard_at{};  // see Facts
+};
+
 class Issuing {
 public:
     static constexpr std::size_t sessions_max = 128;
@@ -37,8 +44,11 @@ public:
     Issuing(const Issuing&) = delete;
     Issuing& operator=(const Issuing&) = delete;
 
-    // Without a folder, this router is not the issuer.
-    void configure(std::optional<CaFolder> folder, base::Duration lifetime);
+    // Without a folder, this router is neither the issuer nor its standby.
+    void configure(std::optional<CaFolder> folder, base::Duration lifetime,
+                   const IssuerPartner& partner = {});
+    void on_copy_updated();
+    std::vector<router::ProcessFigures::FleetToken> fleet_tokens() const;
     bool is_on() const { return registrar_ != nullptr; }
 
     // A connection with TLS, whose peer may have shown a certificate.

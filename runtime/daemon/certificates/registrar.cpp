@@ -6,6 +6,8 @@
 
 #include "base/spelling.h"
 #include "base/units.h"
+#include "protocols/enrollment/ephemeral.h"
+#include "runtime/daemon/certificates/folder_copy.h"
 #include "runtime/io/files/file.h"
 #include "terminal/backoff.h"
 
@@ -43,6 +45,12 @@ base::Result<void> Grant::store() {
     if (!done || member.claims.is_ephemeral) {
         return done;
     }
+    if (is_of_standby) {
+        done = io::make_folders(folder.path("renewed"));
+        return done ? io::write_file(folder.path("renewed/" + member.name + ".pem"), certificate,
+                                     0644)
+                    : done;
+    }
     // The attempt that wrote a stored certificate may have failed at its last step.
     return verdict.is_stored ? io::sync_folder(folder.path("."))
                              : folder.store_certificate(member.name, certificate);
@@ -54,9 +62,10 @@ Registrar::Registrar(Carriers& carriers, CaFolder folder)
       settled_at_(carriers.loop().now() + issuer_settling_time),
       sweep_timer_(carriers.loop(), [this] { sweep(); }) {}
 
-void Registrar::configure(base::Duration lifetime) {
+void Registrar::configure(base::Duration lifetime, IssuerPartner partner) {
     constexpr std::uint64_t new_mesh_ms = 60'000;
     lifetime_ = lifetime;
+    partner_ = std::move(partner);
     unswept_ = members_.list();
     sweep_timer_.set(carriers_.loop().now());
     const base::Result<io::Issuer> issuer = members_.folder().issuer();
@@ -80,8 +89,8 @@ void Registrar::sweep() {
         unswept_ = members_.list();
     }
     // Without the lock, somebody may be replacing a file. A later sweep removes it then.
-    const base::Result<io::FileLock> lock = folder.lock({});
-    enrollment::Facts known = members_.facts();
+    const base::Result<io::FileLock> lock = partner_.is_standby ? base::Error{} : folder.lock({});
+    enrollment::Facts known = facts();
     known.presence = [this](const std::string& name) {
         return carriers_.router().records().roster().has(name) ? enrollment::Presence::missing
                                                                : enrollment::Presence::unknown;
@@ -152,6 +161,11 @@ enrollment::Facts Registrar::facts() {
     const router::NewestDocument& mesh = carriers_.router().records().document();
     enrollment::Facts known = members_.facts();
     known.lifetime = lifetime_;
+    if (partner_.is_standby) {
+        known.copied_at = copied_at(members_.folder()).value_or(0);
+    } else if (partner_.standby_heard_at) {
+        known.standby_heard_at = partner_.standby_heard_at();
+    }
     known.is_indexed = is_indexed_;
     known.is_restored = members_.folder().is_restored();
     known.is_settling = carriers_.loop().now() < settled_at_;
@@ -184,7 +198,7 @@ base::Result<Grant> Registrar::grant(const Decide& decide, const std::string& cs
     if (!certificate) {
         return certificate.error();
     }
-    return Grant{folder, std::move(*lock), *verdict, *certificate};
+    return Grant{folder, std::move(*lock), *verdict, *certificate, partner_.is_standby};
 }
 
 base::Result<Grant> Registrar::join(const enrollment::Message& message,
@@ -239,6 +253,43 @@ std::map<std::string, router::ProcessFigures::Issued> Registrar::issued() {
         }
     }
     return all;
+}
+
+void Registrar::on_copy_updated() {
+    settled_at_ = std::min(settled_at_, carriers_.loop().now());
+    members_.list();
+}
+
+// A standby counts only its own share, which is all that it has while the issuer is off.
+std::vector<router::ProcessFigures::FleetToken> Registrar::fleet_tokens() {
+    constexpr std::size_t patterns_max = 64;
+    const auto rank_of = [](const auto& token) {
+        return std::tuple(!token.has_ended, !token.ends_soon, token.expires_unix_ms);
+    };
+    std::vector<router::ProcessFigures::FleetToken> best;
+    const std::set<std::string> skipped = std::exchange(other_tokens_, {});
+    for (const std::string& id : members_.folder().tokens()) {
+        auto invitation =
+            skipped.contains(id) ? base::Error{} : members_.folder().invitation_of(id);
+        if (!invitation || !invitation->is_ephemeral || invitation->is_cancelled ||
+            invitation->uses < 2) {
+            other_tokens_.insert(id);
+            continue;
+        }
+        invitation->share.left_there = partner_.is_standby ? 0 : invitation->share.left_there;
+        const router::ProcessFigures::FleetToken token{
+            invitation->name, 1'000 * invitation->expires, invitation->all_uses_left(),
+            !enrollment::check_is_open(*invitation, unix_seconds()),
+            enrollment::ends_soon(*invitation, unix_seconds())};
+        const auto rival =
+            std::ranges::find(best, token.pattern, &router::ProcessFigures::FleetToken::pattern);
+        if (rival != best.end()) {
+            *rival = std::ranges::max(*rival, token, {}, rank_of);
+        } else if (best.size() < patterns_max) {
+            best.push_back(token);
+        }
+    }
+    return best;
 }
 
 }  // namespace jetway::daemon

@@ -12,6 +12,7 @@
 
 #include "protocols/enrollment/message.h"
 #include "runtime/daemon/carriers.h"
+#include "runtime/daemon/certificates/issuing.h"
 #include "runtime/daemon/certificates/member_index.h"
 
 namespace jetway::daemon {
@@ -22,6 +23,7 @@ struct Grant {
     io::FileLock lock;
     enrollment::Verdict verdict;
     std::string certificate;
+    bool is_of_standby = false;
 
     // Any thread may call it.
     base::Result<void> store();
@@ -33,7 +35,10 @@ public:
     Registrar(Carriers& carriers, CaFolder folder);
 
     // Also begins a sweep.
-    void configure(base::Duration lifetime);
+    void configure(base::Duration lifetime, IssuerPartner partner);
+    const IssuerPartner& partner() const { return partner_; }
+    void on_copy_updated();
+    std::vector<router::ProcessFigures::FleetToken> fleet_tokens();
     MemberIndex& members() { return members_; }
 
     // Both fail with enrollment::undecided if the caller should ask again soon.
@@ -56,6 +61,8 @@ private:
     Carriers& carriers_;
     MemberIndex members_;
     base::Duration lifetime_{};
+    IssuerPartner partner_;
+    std::set<std::string> other_tokens_;  // those that fleet_tokens() needn't read again
     std::uint64_t ca_made_unix_ms_ = 0;
     base::Instant settled_at_{};
     std::int64_t confirmed_time_ = 0;                   // see enrollment::can_forget()

@@ -13,16 +13,14 @@ namespace {
 // Timers stand still while a laptop sleeps, and the wall clock can be set.
 constexpr base::Duration renewal_check_interval = std::chrono::seconds(1);
 
-enrollment::Validity validity_of(const io::TlsContext& tls) {
-    return {.from = tls.own()->not_before, .until = tls.own()->not_after};
-}
-
 }  // namespace
 
-Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, OnRenewed on_renewed)
+Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, const IssuerRole& role,
+                 OnRenewed on_renewed)
     : carriers_(carriers),
       end_to_end_(end_to_end),
       issuing_(issuing),
+      role_(role),
       on_renewed_(std::move(on_renewed)),
       timer_(carriers.loop(), [this] { on_time(); }) {}
 
@@ -37,8 +35,15 @@ void Renewal::configure(std::string issuer, io::TlsFiles files,
     timer_.set(tls_ ? carriers_.loop().now() : base::never);
 }
 
+// A certificate of a standby, or with a token's short lifetime, can begin long before it is made.
+enrollment::Validity Renewal::validity() const {
+    return {.from = std::max(tls_->own()->not_before,
+                             prolonged_at_ <= unix_seconds() ? prolonged_at_ : 0),
+            .until = tls_->own()->not_after};
+}
+
 bool Renewal::is_overdue() const {
-    return tls_ && unix_seconds() >= validity_of(*tls_).overdue_at();
+    return tls_ && unix_seconds() >= validity().overdue_at();
 }
 
 // True if `jetway roles` has changed this machine's roles.
@@ -51,12 +56,21 @@ bool Renewal::is_outdated() const {
 // can't: with such a certificate it doesn't reach the issuer.
 bool Renewal::is_due() const {
     const std::int64_t now = unix_seconds();
-    const enrollment::Validity validity = validity_of(*tls_);
-    return now >= validity.renew_at() || !is_from_newest_ca_ || is_outdated() ||
-           (issuing_.is_on() && validity.from > now + enrollment::clock_skew_max);
+    return now >= validity().renew_at() || !is_from_newest_ca_ || is_outdated() ||
+           (issuing_.is_on() && tls_->own()->not_before > now + enrollment::clock_skew_max);
 }
 
 void Renewal::on_time() {
+    // The machine has fallen silent, and the other one can answer.
+    if (const std::vector<std::string> others =
+            is_asking_ ? role_.reachable_issuers() : std::vector<std::string>();
+        !others.empty() && std::ranges::count(others, issuer_) == 0) {
+        ++attempt_;
+        return finish(base::Error{"no-route", issuer_ + " can't be reached"});
+    }
+    if (is_asking_) {
+        timer_.set_next_poll(renewal_check_interval);
+    }
     if (is_asking_ || storing_) {
         return;
     }
@@ -65,9 +79,12 @@ void Renewal::on_time() {
         return;
     }
     const base::Result<std::string> csr = io::signing_request(tls_->key_text());
+    const std::vector<std::string> issuers = role_.reachable_issuers();
+    issuer_ =
+        issuers.empty() ? role_.appointment().issuer : issuers[failures_in_row_ % issuers.size()];
     if (!csr) {
         finish(csr);
-    } else if (issuing_.is_on()) {
+    } else if (issuing_.is_on() && issuer_ == carriers_.router().options().machine) {
         finish(issuing_.renew(*tls_->own(), *csr));
     } else {
         ask_issuer(*csr);
@@ -76,18 +93,25 @@ void Renewal::on_time() {
 
 void Renewal::ask_issuer(const std::string& csr) {
     is_asking_ = true;
-    end_to_end_.connect(issuer_, EndToEnd::for_issuer, [this, csr](EndToEnd::Connected stream) {
-        if (!stream) {
-            return finish(stream.error());
-        }
-        channel_ = std::make_unique<EnrollChannel>(
-            carriers_.loop(), std::move(*stream),
-            [this](const base::Result<enrollment::Message>& answer) {
-                finish(answer ? base::Result<std::string>(answer->certificate) : answer.error());
-            });
-        channel_->expect_queueing();
-        channel_->send({.request = "renew", .csr = csr, .time = std::to_string(unix_seconds())});
-    });
+    timer_.set_next_poll(renewal_check_interval);
+    end_to_end_.connect(
+        issuer_, EndToEnd::for_issuer, [this, csr, attempt = attempt_](EndToEnd::Connected stream) {
+            if (attempt != attempt_) {
+                return;
+            }
+            if (!stream) {
+                return finish(stream.error());
+            }
+            channel_ = std::make_unique<EnrollChannel>(
+                carriers_.loop(), std::move(*stream),
+                [this](const base::Result<enrollment::Message>& answer) {
+                    finish(answer ? base::Result<std::string>(answer->certificate)
+                                  : answer.error());
+                });
+            channel_->expect_queueing();
+            channel_->send(
+                {.request = "renew", .csr = csr, .time = std::to_string(unix_seconds())});
+        });
 }
 
 base::Result<void> Renewal::check(const std::string& certificate) const {
@@ -170,7 +194,15 @@ void Renewal::take(const base::Result<std::string>& certificate) {
 void Renewal::install(const base::Result<std::shared_ptr<const io::TlsContext>>& installed) {
     using Level = base::Report::Level;
     const base::Instant now = carriers_.loop().now();
+    failures_in_row_ = installed ? 0 : failures_in_row_ + 1;
     if (installed) {
+        if (const io::Certificate& fresh = *(*installed)->own();
+            fresh.not_after > tls_->own()->not_after) {
+            prolonged_at_ =
+                enrollment::new_validity(unix_seconds(),
+                                         std::chrono::seconds(fresh.not_after - unix_seconds()))
+                    .from;
+        }
         on_renewed_(*installed);
         carriers_.report({Level::info,
                           "certificate renewed",
@@ -184,8 +216,7 @@ void Renewal::install(const base::Result<std::shared_ptr<const io::TlsContext>>&
         carriers_.report(*report);
     }
     // A machine that was offline can learn of new roles before it has a route to the issuer.
-    const base::Duration delay =
-        is_due() ? validity_of(*tls_).retry_delay() : renewal_check_interval;
+    const base::Duration delay = is_due() ? validity().retry_delay() : renewal_check_interval;
     backoff_ = is_outdated() ? base::next_backoff(backoff_, renewal_check_interval, delay)
                              : base::Duration();
     timer_.set(now + (is_outdated() ? backoff_ : delay));

@@ -7,7 +7,9 @@
 #include <memory>
 #include <string>
 
+#include "protocols/enrollment/validity.h"
 #include "runtime/daemon/certificates/end_to_end.h"
+#include "runtime/daemon/certificates/issuer_role.h"
 #include "runtime/daemon/certificates/issuing.h"
 #include "runtime/daemon/stored_file.h"
 #include "runtime/io/loop/background.h"
@@ -18,7 +20,8 @@ class Renewal {
 public:
     using OnRenewed = std::function<void(std::shared_ptr<const io::TlsContext>)>;
     // `on_renewed` calls configure(). The references are borrowed.
-    Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, OnRenewed on_renewed);
+    Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, const IssuerRole& role,
+            OnRenewed on_renewed);
 
     // Without an issuer or a certificate, nothing is renewed.
     void configure(std::string issuer, io::TlsFiles files,
@@ -28,6 +31,7 @@ public:
     void take(const base::Result<std::string>& certificate);
 
 private:
+    enrollment::Validity validity() const;
     bool is_outdated() const;
     bool is_due() const;
     void on_time();
@@ -40,8 +44,12 @@ private:
     Carriers& carriers_;
     EndToEnd& end_to_end_;
     Issuing& issuing_;
+    const IssuerRole& role_;
     OnRenewed on_renewed_;
-    std::string issuer_;
+    std::string issuer_;  // the machine that was asked last
+    std::size_t failures_in_row_ = 0;
+    std::int64_t prolonged_at_ = 0;
+    std::uint64_t attempt_ = 0;  // grows when a connection is given up
     io::TlsFiles files_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if nothing is renewed
     std::unique_ptr<EnrollChannel> channel_;
