@@ -342,7 +342,10 @@ void Streams::on_way_changed(std::string_view machine, base::Instant now, bool o
         return;
     }
     peer->second.no_way = false;  // the new way may be full for a while, as when a tunnel opens
-    peer->second.budget = {};
+    const base::Duration round_trip = std::exchange(peer->second.budget, {}).round_trip();
+    if (old_way_delivers && round_trip > base::Duration{}) {
+        peer->second.budget.on_answer(round_trip);  // until new bytes have measured the new way
+    }
     peer->second.measure = {};
     peer->second.sound_since = now;
     for (const StreamId id : peer->second.streams) {

@@ -225,7 +225,12 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
         peer.under_way > stream.under_way + End::few) {
         peer.budget.on_interactive(now_);
     }
-    if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask)) {
+    // The answer to repeated bytes may be for their copy on the old way, and would look too fast.
+    const bool is_ambiguous = message.sequence + message.bytes.size() <= sent_before &&
+                              peer.budget.is_measured() &&
+                              now_ < peer.sound_since + End::longest_wait;
+    if (peer.measure.stream == 0 && !message.bytes.empty() && message.has(Message::ask) &&
+        !is_ambiguous) {
         peer.measure = {.stream = stream.end.number(),
                         .place = message.sequence + message.bytes.size()};
         peer.budget.begin_round(peer.under_way, now_);

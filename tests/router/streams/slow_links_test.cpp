@@ -91,6 +91,13 @@ TEST_SUITE("streams.slow-links") {
         CHECK(link.upload(10s) > 0.9);
     }
 
+    TEST_CASE("answers to what took the old way don't make the new one look short") {
+        SlowLink link(50'000, 80ms);
+        link.upload(3s);
+        link.a.streams().on_way_changed("b", link.mesh.now, true);
+        CHECK(link.upload(3s) > 0.7);
+    }
+
     TEST_CASE("the queue gets short again after the rate has fallen") {
         SlowLink link(10'000, 30ms);
         link.upload(2s);
