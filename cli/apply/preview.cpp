@@ -140,6 +140,13 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
             warn_unless_matched(pattern, kind, names, warnings);
         }
     };
+    const auto check_machines = [&](const std::optional<std::vector<std::string>>& list) {
+        for (const std::string& pattern : list.value_or(std::vector<std::string>())) {
+            envelope::role_of_entry(pattern).empty() ? check(pattern, "machine", machines)
+                                                     : check(pattern, "running machine", roles);
+        }
+    };
+    check_machines(file.state_readers);
     // A pool is often defined before its first worker runs.
     for (const auto& [service, policy] : file.policies) {
         if (policy.kind == services::Policy::Kind::pool &&
@@ -162,12 +169,8 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
             }
             patterns.push_back(rule.service);
         }
-        for (const auto& list : {rule.call, rule.offer}) {
-            for (const std::string& pattern : list.value_or(std::vector<std::string>())) {
-                envelope::role_of_entry(pattern).empty() ? check(pattern, "machine", machines)
-                                                         : check(pattern, "running machine", roles);
-            }
-        }
+        check_machines(rule.call);
+        check_machines(rule.offer);
     }
     for (const auto& [service, policy] : file.policies) {
         check(service, "service", services);

@@ -67,6 +67,10 @@ base::Result<RevocationOrder> order_of(const RevokeOptions& options, const CaPla
     const AsOwnerOf owner(place.folder);
     const daemon::CaFolder folder(place.folder);
     const base::Result<io::Issuer> ca = folder.issuer();
+    if (!ca && ca.error().code == "ENOENT" && folder.appointment()) {
+        return base::Error{
+            "forbidden", "only the issuer " + place.issuer + " can revoke: run this command there"};
+    }
     if (!ca) {
         return base::Error{ca.error().code,
                            ca.error().detail +

@@ -117,6 +117,9 @@ private:
 
     std::string problem_at(const std::string& machine) {
         const auto state = issuer_state_at(router_, machine, timeout_);
+        if (!state && state.error().code == "forbidden") {
+            return {};  // by `state_readers`
+        }
         const std::string problem = !state ? state.error().detail
                                     : console::flag_at(*state, "acceptsStandby")
                                         ? console::text_at(*state, "problem")
@@ -253,9 +256,12 @@ private:
                 "forbidden",
                 self_ + " is no standby with a complete copy, or this user can't read it"};
         }
-        if (!options_.force &&
-            issuer_state_at(router_, present_.issuer,
-                            std::min<base::Duration>(timeout_, std::chrono::seconds(5)))) {
+        if (const auto answer =
+                options_.force
+                    ? base::Error{}
+                    : issuer_state_at(router_, present_.issuer,
+                                      std::min<base::Duration>(timeout_, std::chrono::seconds(5)));
+            answer || answer.error().code == "forbidden" || answer.error().code == "overloaded") {
             return base::Error{"forbidden", "the issuer " + present_.issuer +
                                                 " still answers: add --force to replace it anyway"};
         }

@@ -364,7 +364,10 @@ private:
                 " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                 format_age(number_at(row, "lastMs")) + " ago)";
             const bool by_access_rule = cause_at(row).code == base::cause::access_rule;
-            if (by_rule) {
+            if (by_rule && (what.find("(its token: ") != std::string::npos ||
+                            what.find(" is confined, ") != std::string::npos)) {
+                what += "; only another token changes what a confined machine may do";
+            } else if (by_rule) {
                 const bool is_shared =
                     number_at(object_at(router.status, "meshConfig"), "serial") > 0;
                 what += "; if that should be allowed, change the rule in the deployment file";

@@ -177,7 +177,7 @@ private:
     }
 
     Cell note_of(const std::string& name, const Member& member) const {
-        if (member.is_up && member.revocations < revocations_.expected()) {
+        if (!member.version.empty() && member.revocations < revocations_.expected()) {
             return {"lacks " +
                         format_plural(revocations_.expected() - member.revocations, "revocation"),
                     Tone::bad};

@@ -133,7 +133,13 @@ void Trace::on_answer(std::uint64_t id, std::string_view source, const Json& dat
 void Trace::on_error(std::uint64_t id, const std::string& code, const std::string& message,
                      const std::string& at, base::Instant now) {
     Leg& leg = legs_.back();
-    if (id == way_id_ && (step_ == Step::way || step_ == Step::missing || step_ == Step::answer)) {
+    if (id == way_id_ && legs_.size() == 2 && step_ == Step::way && code == "unsupported" &&
+        message.find("confined") != std::string::npos) {
+        legs_.pop_back();  // a confined machine may not trace the way back
+        step_ = Step::done;
+        deadline_ = base::never;
+    } else if (id == way_id_ &&
+               (step_ == Step::way || step_ == Step::missing || step_ == Step::answer)) {
         leg.code = code;
         leg.message = message;
         leg.at = at;
@@ -325,14 +331,16 @@ Json Trace::json() const {
         }
     }
     const std::string outcome = legs_.back().outcome;
-    return {{"schema", "jetway.trace/1"},
-            {"machineId", options_.from},
-            {"destination", options_.destination},
-            {"replyTo", options_.reply_to.empty() ? options_.asker : options_.reply_to},
-            {"dry", !options_.deliver},
-            {"outcome", legs_.size() == 2 || outcome != "delivered" ? outcome : "silent"},
-            {"gaps", gaps},
-            {"legs", std::move(legs)}};
+    return {
+        {"schema", "jetway.trace/1"},
+        {"machineId", options_.from},
+        {"destination", options_.destination},
+        {"replyTo", options_.reply_to.empty() ? options_.asker : options_.reply_to},
+        {"dry", !options_.deliver},
+        {"outcome",
+         legs_.size() == 2 || step_ == Step::done || outcome != "delivered" ? outcome : "silent"},
+        {"gaps", gaps},
+        {"legs", std::move(legs)}};
 }
 
 }  // namespace jetway::console

@@ -199,6 +199,9 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
         !may_send(*from->rules, destination, state_.options.machine)) {
         return Error{"forbidden", "this terminal may not send there (allow.send)"};
     }
+    if (state_.options.access.is_confined && transit.trust != Trust::local) {
+        return Error{"unsupported", "a confined machine traces no path for others"};
+    }
     // The path of a connection, and that to a machine, ends at a router.
     const RouteTable& table = state_.forwarder.table();
     const ServiceEntry* service = table.service(envelope::split_address(destination).service);

@@ -114,6 +114,10 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection&
     if (machine == options_.machine) {
         return std::nullopt;
     }
+    if (options_.access.is_confined) {
+        return because(Refusal::forbidden,
+                       options_.machine + " is confined, so it may not ask other routers");
+    }
     if (transit.view.data.size() > longest_request) {
         return because(Refusal::too_large, too_long_request());
     }

@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/cursor.h"
+#include "envelope/packer.h"
 #include "envelope/stream_request.h"
 #include "router/jobs/job_wire.h"
 #include "router/streams/message.h"

@@ -35,12 +35,14 @@ TEST_SUITE("sim.confined") {
     }
 
     TEST_CASE("every control request is refused") {
-        Mesh mesh(Mesh::Way::tunnel);
         for (const router::RequestKind& kind : router::request_kinds()) {
             CAPTURE(kind.name);
-            mesh.render.write(mesh.world, Kind::envelope, control_request(mesh, kind.name).body());
-            mesh.pass(1);
-            CHECK(std::exchange(mesh.render.got, {}).find("forbidden") != std::string::npos);
+            Mesh mesh(Mesh::Way::tunnel);
+            const router::Counters& counters = mesh.world.host(app).router->forwarder().counters();
+            const std::uint64_t taken = counters.by_router;
+            mesh.post(control_request(mesh, kind.name));
+            CHECK(counters.by_router == taken);
+            CHECK(counters.refused[static_cast<std::size_t>(router::Refusal::forbidden)] == 1);
         }
     }
 

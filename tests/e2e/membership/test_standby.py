@@ -26,6 +26,8 @@ class Standby(StandbyMesh):
         self.assertTrue(self.has_key("second"))
         self.fails(self.on("second", "invite", "other"), 6, "only hub has the CA")
         self.fails(self.on("second", "standby", "--promote"), 6, "still answers")
+        self.succeeds(self.apply("state_readers: []"))
+        self.fails(self.on("second", "standby", "--promote"), 6, "still answers")
         self.fails(self.on("hub", "revoke", "second"), 6, "is the standby")
         self.succeeds(self.on("hub", "standby", "--remove"))
         until(lambda: not self.has_key("second"))
