@@ -84,4 +84,20 @@ ExitCode fail(const std::string& about, const base::Error& error) {
     return exit_code_of(error.code);
 }
 
+void print_error(std::string_view text) {
+    QueuedOutput::write(stderr, text);
+}
+
+std::string indented_lines(std::string_view text, std::string_view indent) {
+    std::string lines;
+    while (!text.empty()) {
+        const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
+        text.remove_prefix(std::min(text.size(), line.size() + 1));
+        if (!line.empty()) {
+            lines.append(indent).append(console::printable(line)).append("\n");
+        }
+    }
+    return lines;
+}
+
 }  // namespace jetway::cli

@@ -40,6 +40,10 @@ void print(std::string_view text);
 
 // Prints "jetway: <line>" to stderr, without control characters.
 void complain(std::string_view line);
+// Prints to stderr as it is.
+void print_error(std::string_view text);
+// Each line of the text that isn't empty, indented and without control characters.
+std::string indented_lines(std::string_view text, std::string_view indent);
 
 // Complains "<about>: <code>: <detail>", adds what the user can do, and returns the exit code.
 ExitCode fail(const std::string& about, const base::Error& error);

@@ -37,6 +37,7 @@
     ROW(send, "send", use, "Send data to a service, without waiting for an answer")        \
     ROW(request, "request", use, "Send a request, and print the answer")                   \
     ROW(listen, "listen", use, "Attach a service, and print its messages")                 \
+    ROW(map, "map", use, "Put files or lines through a pool of workers")                   \
     ROW(serve, "serve", use, "Attach a service, and answer its requests")                  \
     ROW(watch, "watch", use, "Watch the instances of a service for changes")               \
     ROW(connect, "connect", use, "Connect stdin and stdout to a TCP service")              \

@@ -3,12 +3,27 @@
 #include <algorithm>
 #include <csignal>
 
+#include "cli/output.h"
+#include "faces/console/text.h"
+
 namespace jetway::cli {
 
 namespace {
 constexpr base::Duration kill_timeout = std::chrono::seconds(2);
 // A platform that signals all processes may reach the command before this process.
 constexpr base::Duration own_signal_timeout = std::chrono::milliseconds(250);
+
+constexpr std::size_t error_tail_bytes = 4'096;
+
+// The result is UTF-8, and has no control character but the newline.
+std::string printable_tail(std::string_view text) {
+    std::string lines = indented_lines(text, "");
+    std::size_t cut = lines.size() - std::min(lines.size(), error_tail_bytes);
+    while (cut < lines.size() && (static_cast<unsigned char>(lines[cut]) & 0xc0U) == 0x80U) {
+        ++cut;
+    }
+    return lines.erase(0, cut);
+}
 
 bool is_terminated(int status, int signal) {
     constexpr int shell_status_of_signal = 128;
@@ -20,6 +35,13 @@ ExecPool::ExecPool(io::Loop& loop, ExecOptions options)
     : loop_(loop), options_(std::move(options)) {}
 
 ExecPool::~ExecPool() = default;
+
+void ExecPool::ErrorTail::on_read(base::ByteView bytes,
+                                  const std::shared_ptr<base::Bytes>& /*owner*/) {
+    print_error(base::as_text(bytes));
+    text += base::as_text(bytes);
+    text.erase(0, text.size() - std::min(text.size(), error_tail_bytes));
+}
 
 void ExecPool::start(std::uint64_t number, Job job) {
     const bool is_streamed = job.output_socket >= 0;
@@ -33,6 +55,15 @@ void ExecPool::start(std::uint64_t number, Job job) {
     spawn.own_group = true;
     spawn.input = std::move(job.input);
     spawn.output_limit = options_.output_limit;
+    std::unique_ptr<ErrorTail> errors;
+    if (auto pipe = options_.sends_stderr ? io::ChildPipe::open(loop_, io::ChildPipe::Use::output)
+                                          : base::Error{}) {
+        errors = std::make_unique<ErrorTail>();
+        errors->pipe = std::move(*pipe);
+        errors->pipe.stream->set_handler(errors.get());
+        errors->pipe.stream->start_reading();
+        spawn.error_socket = errors->pipe.child_side->get();
+    }
     auto process = io::Process::spawn(
         loop_, std::move(spawn),
         [this, number](int status, int signal) { on_exit(number, status, signal); });
@@ -42,6 +73,7 @@ void ExecPool::start(std::uint64_t number, Job job) {
         return;
     }
     Running& running = running_[number];
+    running.errors = std::move(errors);
     running.on_done = std::move(job.on_done);
     running.process = std::move(process.value());
     running.limit = std::make_unique<io::Timer>(loop_, [this, number, deadline = job.deadline] {
@@ -85,7 +117,12 @@ void ExecPool::finished(std::uint64_t number, int status, int signal) {
     // Removed first, because on_done may start the next job.
     const Running job = std::move(found->second);
     running_.erase(found);
+    if (job.errors) {
+        job.errors->on_read(job.errors->pipe.take_rest(), nullptr);
+        detail_ = {io::host_name(), printable_tail(job.errors->text)};
+    }
     job.on_done(outcome(job, status, signal));
+    detail_ = {};
 }
 
 base::Result<base::Bytes> ExecPool::outcome(const Running& job, int status, int signal) const {

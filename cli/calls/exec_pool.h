@@ -15,7 +15,9 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "runtime/client/client.h"
 #include "runtime/io/loop/timer.h"
+#include "runtime/io/processes/child_pipe.h"
 #include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
@@ -27,6 +29,7 @@ struct ExecOptions {
     std::size_t output_limit = std::size_t{15} << 20U;  // bytes; a frame is 16 MiB
     // While this returns true, a command that SIGTERM has ended counts as given up.
     std::function<bool()> is_stopping{};
+    bool sends_stderr = false;  // a failure's detail has the end of it
 };
 
 class ExecPool {
@@ -54,9 +57,20 @@ public:
     void start(std::uint64_t number, Job job);
     // Sends SIGTERM to the command and its children, and SIGKILL soon after. on_done gets `why`.
     void cancel(std::uint64_t number, const base::Error& why);
+    // During on_done: the detail of that job. It is empty without `sends_stderr`.
+    const client::FailureDetail& detail() const { return detail_; }
 
 private:
+    // Passes a command's stderr on to ours, and keeps its end.
+    struct ErrorTail final : io::StreamHandler {
+        void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) override;
+        void on_writable() override {}
+        void on_closed(const base::Error& /*why*/) override {}
+        io::ChildPipe pipe;
+        std::string text;
+    };
     struct Running {
+        std::unique_ptr<ErrorTail> errors;
         OnDone on_done;
         std::optional<base::Error> ended_by;
         std::unique_ptr<io::Process> process;
@@ -69,6 +83,7 @@ private:
 
     io::Loop& loop_;
     ExecOptions options_;
+    client::FailureDetail detail_;
     std::uint64_t next_ = 1;
     std::map<std::uint64_t, Running> running_;
 };

@@ -200,7 +200,17 @@ public:
             return client_.request(fields_, options_.router.timeout);
         }();
         if (!answer) {
-            return fail("request to " + options_.envelope.destination, answer.error());
+            const int exit_code =
+                fail("request to " + options_.envelope.destination, answer.error());
+            if (const client::FailureDetail& detail = client_.failure_detail();
+                !detail.host.empty()) {
+                print_error(
+                    indented_lines("on the host " + detail.host + ":\n" + detail.text, "  "));
+            } else if (::isatty(STDERR_FILENO) == 1 &&
+                       answer.error().detail.starts_with("the command ")) {
+                complain("to see why, start the worker with `jetway serve --send-stderr`");
+            }
+            return exit_code;
         }
         if (options_.json) {
             print_json(answer->source, answer->headers, answer->data,

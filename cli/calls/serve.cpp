@@ -11,6 +11,7 @@
 #include "cli/calls/payload.h"
 #include "cli/calls/streamed_command.h"
 #include "cli/find_router.h"
+#include "cli/map/file_jobs.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
@@ -44,6 +45,9 @@ public:
                         : runtime_.now() + options_.time_limit),
           signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int number) {
               stopping_ = true;
+              if (on_stop_) {
+                  on_stop_();
+              }
               if (client_) {
                   client_->on_stop_signal(number, options_.shutdown_timeout);
               }
@@ -57,6 +61,7 @@ public:
         on_cancelled_ = std::move(callback);
     }
 
+    void on_stop(std::function<void()> callback) { on_stop_ = std::move(callback); }
     // Finishes what has come, and then lets run() return.
     void stop() {
         stopping_ = true;
@@ -143,6 +148,7 @@ private:
     const base::Instant deadline_;
     io::Signals signals_;
     std::function<void(std::uint64_t job)> on_cancelled_;
+    std::function<void()> on_stop_;
     bool stopping_ = false;
     std::optional<base::Result<void>> attached_;
     std::optional<client::Client> client_;
@@ -238,6 +244,7 @@ struct ServeOptions {
     bool json = false;
     bool raw = false;
     bool always_finishes = false;
+    bool has_files = false;
     base::Duration shutdown_timeout{};
 };
 
@@ -296,7 +303,8 @@ void add_header_variables(base::ByteView headers, ExecPool::Job& job) {
 
 // Runs the command for one envelope, and answers with its output. An answer gets no answer.
 ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
-                          client::Client& client, const ServeOptions& options) {
+                          client::Client& client, const ExecPool& pool,
+                          const ServeOptions& options) {
     const std::string input = show_exactly(view.data);
     // `jetway send` directs answers to `echo`, which drops them.
     const std::string asker(view.reply_to.starts_with("echo@") || view.reply_to == "echo"
@@ -312,7 +320,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
                         {"JETWAY_DESTINATION", std::string(view.destination)},
                         {"JETWAY_REPLY_TO", std::string(view.answer_to())},
                         {"JETWAY_ATTEMPT", std::to_string(client.attempt())}},
-        .on_done = [&client, &options, job, asker, is_answer, is_streamed,
+        .on_done = [&client, &pool, &options, job, asker, is_answer, is_streamed,
                     headers = headers_for(view, options)](const base::Result<base::Bytes>& output) {
             if (is_streamed) {
                 if (!output) {
@@ -334,7 +342,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
             }
             const base::Error& error = data.error();
             complain(error.code + ": " + error.detail + " (asked by " + asker + ")");
-            client.answer(job, error, headers);
+            client.fail(job, error, pool.detail(), headers);
         }};
     add_header_variables(view.headers, command);
     if (view.timeout_at != 0 && !is_answer && !is_streamed && !options.always_finishes) {
@@ -368,21 +376,28 @@ int run_serve(const ServeOptions& options) {
                      .shutdown_timeout = options.shutdown_timeout});
     QueuedOutput output(service.loop());
     std::map<std::uint64_t, StreamedCommand> streams;  // their commands end before they do
+    std::optional<FileJobs> files;
     ExecOptions exec = options.exec;
+    exec.sends_stderr = exec.sends_stderr || options.has_files;
     exec.is_stopping = [&service] { return service.is_stopping(); };
     ExecPool pool(service.loop(), std::move(exec));
+    service.on_stop([&files] {
+        if (files) {
+            files->stop();
+        }
+    });
     service.on_cancelled([&](std::uint64_t job) {
         const auto stream = streams.find(job);
         if (stream != streams.end()) {
             stream->second.cancel();
-        } else if (!options.always_finishes) {
+        } else if (!options.always_finishes && !(files && files->cancel(job))) {
             pool.cancel(job, {"cancelled", "the caller has cancelled"});
         }
     });
     const auto start_stream = [&](const envelope::EnvelopeView& view, std::uint64_t job) {
         client::Client& client = service.client();
         streams.try_emplace(job, service.loop(), client.access(), std::string(view.stream), pool,
-                            job, command_for(view, job, client, options),
+                            job, command_for(view, job, client, pool, options),
                             [&streams, &client, job](const base::Result<void>& done) {
                                 client.answer(job,
                                               done ? base::Result(base::ByteView()) : done.error());
@@ -402,10 +417,18 @@ int run_serve(const ServeOptions& options) {
         } else if (const base::Result<void> showable = check_showable(view.data); !showable) {
             fail("data from " + std::string(view.source), showable.error());
             service.client().answer(job, showable.error());
+        } else if (options.has_files ||
+                   (!view.stream.empty() &&
+                    !envelope::find_header(view.headers, map_header).empty())) {
+            if (!files) {
+                files.emplace(service.client(), pool,
+                              FileJobs::Options{options.entry, options.jobs, options.has_files});
+            }
+            files->add(job, view, command_for(view, job, service.client(), pool, options));
         } else if (!view.stream.empty()) {
             start_stream(view, job);
         } else {
-            pool.start(job, command_for(view, job, service.client(), options));
+            pool.start(job, command_for(view, job, service.client(), pool, options));
         }
     });
 }
@@ -429,6 +452,7 @@ void add_serve(CLI::App& verb, Context& context) {
         "Examples:\n"
         "  jetway serve pty-server --echo\n"
         "  jetway serve upper --exec 'tr a-z A-Z'\n"
+        "  jetway serve encode --files --exec 'ffmpeg -i \"$JETWAY_IN\" \"$JETWAY_OUT\"'\n"
         "  jetway serve sums --exec 'jq add' --json-data --jobs 8 --limit 2s");
     const auto options = std::make_shared<ServeOptions>();
     verb.add_option("NAME", options->entry.name, "the name of the service")
@@ -439,12 +463,19 @@ void add_serve(CLI::App& verb, Context& context) {
     how->add_option("--exec", options->exec.command, "answer with the output of this command")
         ->type_name("CMD");
     how->require_option(1);
+    verb.add_flag(
+            "--files", options->has_files,
+            "the command reads the file $JETWAY_IN and writes $JETWAY_OUT; implies --send-stderr")
+        ->excludes(how->get_option("--echo"));
+    verb.add_flag("--send-stderr", options->exec.sends_stderr,
+                  "a failure tells its caller this host and the last 4 KiB of stderr");
     verb.add_option("--jobs", options->jobs, "how many commands run at once; 1 keeps the order")
         ->type_name("N")
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000));
-    const CLI::Option* limit = add_duration(verb, "--limit", options->exec.time_limit,
-                                            "how long a command may run; streams have no default");
+    const CLI::Option* limit =
+        add_duration(verb, "--limit", options->exec.time_limit,
+                     "how long a command may run; streams and --files have no default");
     add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
                  "how long jobs may go on after SIGTERM; by default they all finish")
         ->default_str("");

@@ -2,6 +2,7 @@
 #include "router/pools/worker_pools.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "base/units.h"
 
@@ -31,6 +32,26 @@ bool hold_would_stop_answer(const Transit& job, const ServiceEntry* service) {
         return true;
     }
     return pool.service == receiver.service && pool.machine.empty() == receiver.machine.empty();
+}
+
+// A map keeps only a few calls waiting. The newest one of each says how many items follow.
+std::size_t announced_jobs(const WaitingQueue& queue) {
+    constexpr std::size_t searched_max = 1'024;
+    std::map<std::string_view, std::uint64_t> by_caller;
+    for (std::size_t i = queue.size() - std::min(queue.size(), searched_max); i < queue.size();
+         ++i) {
+        const envelope::EnvelopeView job = queue.entries()[i].view();
+        if (const std::string_view count =
+                job.stream.empty() ? "" : envelope::find_header(job.headers, "jetway:map");
+            !count.empty()) {
+            std::from_chars(count.data(), count.data() + count.size(), by_caller[job.source]);
+        }
+    }
+    std::size_t sum = 0;
+    for (const auto& [caller, count] : by_caller) {
+        sum += std::min(count, unsent_jobs_max);
+    }
+    return sum;
 }
 
 }  // namespace
@@ -619,7 +640,7 @@ std::map<std::string, WorkerPools::Backlog> WorkerPools::backlogs() const {
         for (const WaitingQueue* queue : {&pool.unbound, &pool.bound}) {
             if (queue->size() > 0) {
                 Backlog& backlog = all[service_of(pool.key)];
-                backlog.jobs += queue->size();
+                backlog.jobs += queue->size() + announced_jobs(*queue);
                 backlog.bytes += queue->bytes();
                 backlog.held_since = std::min(backlog.held_since, pool.hold.since);
                 backlog.oldest = std::min(backlog.oldest, queue->entries().front().transit.arrived);

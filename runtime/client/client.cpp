@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "envelope/packer.h"
 
 namespace jetway::client {
@@ -318,6 +319,9 @@ std::uint64_t Client::ask(const envelope::EnvelopeFields& fields, base::Instant 
     call.each = [this, id](detail::Incoming incoming) {
         later([this, id, incoming = std::move(incoming)] {
             const std::optional<JetwayError>& error = incoming.envelope.error;
+            if (const auto view = error ? view_of(incoming) : base::Error{}) {
+                failure_detail_ = FailureDetail::of(view->error);
+            }
             on_answer(id, error ? error_from(*error) : view_of(incoming), false);
         });
     };
@@ -377,6 +381,57 @@ void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handl
     wake();
 }
 
+void Client::set_concurrency(const envelope::ServiceEntry& service, int concurrency) {
+    later([this, service, concurrency] {
+        if (!is_stopping_) {
+            serve(service, concurrency, handler_, [](const base::Result<void>&) {});
+        }
+    });
+}
+
+FailureDetail FailureDetail::of(base::ByteView error) {
+    constexpr std::size_t text_bytes_max = 4'096;
+    FailureDetail detail;
+    envelope::Cursor cursor(error);
+    std::uint32_t count = 0;
+    std::string_view key;
+    base::ByteView raw;
+    for (cursor.read_map(count); count > 0 && cursor.read_text(key) && cursor.read_raw(raw);
+         --count) {
+        if (std::string_view text;
+            (key == "host" || key == "detail") && envelope::Cursor(raw).read_text(text)) {
+            (key == "host" ? detail.host : detail.text) = text.substr(0, text_bytes_max);
+        }
+    }
+    return detail;
+}
+
+base::Bytes pack_failure(const base::Error& error, const FailureDetail& detail) {
+    base::Bytes bytes;
+    envelope::Packer packer(bytes);
+    packer.map(5)
+        .text("code")
+        .text(error.code)
+        .text("message")
+        .text(error.detail)
+        .text("begun")
+        .boolean(true);
+    packer.text("host").text(detail.host).text("detail").text(detail.text);
+    return bytes;
+}
+
+void Client::fail(std::uint64_t job, const base::Error& error, const FailureDetail& detail,
+                  base::ByteView headers) {
+    if (detail.host.empty() || error.cause.code == base::cause::given_up) {
+        return answer(job, error, headers);
+    }
+    Call call;
+    add_field(call, "headers", headers);
+    add_field(call, "error", pack_failure(error, detail));
+    core_->services.answer(job, std::move(call), core_->now());
+    wake();
+}
+
 void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
                     base::ByteView headers) {
     Call call;
@@ -399,6 +454,7 @@ void Client::skip(std::uint64_t job) {
 }
 
 void Client::stop(base::Duration timeout) {
+    is_stopping_ = true;
     core_->services.on_stop_signal(core_->now(), timeout_of(timeout));
     wake();
 }

@@ -44,6 +44,16 @@ struct Answer {
     base::Bytes data;
 };
 
+// Why and where a handler has failed. It isn't part of base::Error, so that no gateway passes it on.
+struct FailureDetail {
+    std::string host{};
+    std::string text{};
+
+    // From the msgpack map of an error.
+    static FailureDetail of(base::ByteView error);
+};
+base::Bytes pack_failure(const base::Error& error, const FailureDetail& detail);
+
 class Client final : private io::StreamHandler, private TurnEnd {
 public:
     // Called with an answer, or with the error that came instead. Return true to wait for more
@@ -104,9 +114,14 @@ public:
     // version. `done` hears when the router has taken or refused the name.
     void serve(const envelope::ServiceEntry& service, int concurrency, Handler handler,
                std::function<void(const base::Result<void>&)> done);
+    void set_concurrency(const envelope::ServiceEntry& service, int concurrency);
     // Ends a job. The answer is sent if the envelope asked for one. Data is raw msgpack.
     void answer(std::uint64_t job, const base::Result<base::ByteView>& data,
                 base::ByteView headers = {});
+    void fail(std::uint64_t job, const base::Error& error, const FailureDetail& detail,
+              base::ByteView headers = {});
+    // That of the latest error that a request has got.
+    const FailureDetail& failure_detail() const { return failure_detail_; }
     // Ends a job without an answer.
     void skip(std::uint64_t job);
     // The first call finishes all jobs, within `timeout` unless that is zero, and then ends the
@@ -169,9 +184,11 @@ private:
     bool may_have_lost_ = false;  // a connection broke since the last settle()
 
     base::Error why_closed_;
+    FailureDetail failure_detail_;
     std::string address_;
     std::string machine_id_;
     bool is_woken_ = false;
+    bool is_stopping_ = false;
     bool is_reading_ = false;
     base::Instant dial_until_{};
     io::Timer redial_;

@@ -94,8 +94,8 @@ export class Channel implements Listener {
     await this.#writePart(VALUE, packed);
   }
 
-  greetCaller(): void {
-    this.#write(nested(HELLO, encode({ protocol: [1], role: "service" })));
+  greetCaller(address?: string): void {
+    this.#write(nested(HELLO, encode({ protocol: [1], role: "service", ...(address && { address }) })));
   }
 
   /** No more parts follow from this end. */

@@ -5,9 +5,12 @@ import { CatchUp } from "./catch_up.js";
 import type { Channel } from "./channel.js";
 import { Dialer } from "./dialer.js";
 import { type Arrived, type Asked, type Envelope, type Id, Reply, type Served } from "./envelope.js";
-import { JetwayError } from "./error.js";
+import { JetwayError, tailOf } from "./error.js";
 import type { Job, Service } from "./inbox.js";
+import { MAP_HEADER } from "./items.js";
 import { Log } from "./log.js";
+import { type Mapping, MapRun } from "./map.js";
+import { answerItems } from "./map_worker.js";
 import type { Call as ProtocolCall } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import type { Fields } from "./outbox.js";
@@ -50,6 +53,8 @@ export interface Call {
 }
 
 export interface Serving {
+  /** The caller of a handler that throws gets this host's name and the stack. */
+  tracebacks?: boolean;
   /** How many envelopes the handler works on at once. The default is 1, which keeps their order. */
   concurrency?: number;
   weight?: number;
@@ -88,6 +93,7 @@ export class BaseClient {
   readonly #protocol: Protocol;
   readonly #log = new Log();
   readonly #dialers = new Set<Dialer>(); // of streamed calls
+  readonly #withTracebacks = new WeakSet<Service>();
   readonly #catchUp: CatchUp;
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
@@ -147,6 +153,9 @@ export class BaseClient {
         failed: reject,
         handle: this.#starter(handler, concurrency),
       };
+      if (options.tracebacks) {
+        this.#withTracebacks.add(service);
+      }
       this.#protocol.serve(service, performance.now());
       return () => this.#protocol.withdraw(service);
     }));
@@ -195,6 +204,15 @@ export class BaseClient {
     } finally {
       this.#dialers.delete(dialer);
     }
+  }
+
+  /**
+   * Runs the service's handler for each item, on all its workers, and yields the results in order. It reads `items`
+   * lazily. An item whose worker is lost runs again. Leaving the loop cancels the rest.
+   */
+  map<T = any>(destination: string, items: Iterable<unknown> | AsyncIterable<unknown>, options: Mapping = {}): AsyncGenerator<T, void> {
+    const stream = (call: Call) => BaseClient.prototype.stream.call(this, destination, null, call);
+    return new MapRun(stream, options).results(items) as AsyncGenerator<T, void>;
   }
 
   /**
@@ -383,6 +401,11 @@ export class BaseClient {
       throw new JetwayError(job.cancelled ? "cancelled" : "timeout", "it has not started");
     }
     const asked = work.attach(open(job.arrived));
+    if (job.arrived.ticket !== undefined && asked.headers?.[MAP_HEADER] !== undefined) {
+      const worker = { address: this.address || "restarting", host: this.#platform.host ?? "", stopping: this.#stopping.signal, handler,
+        errorOf: (thrown: unknown) => this.#errorOf(thrown, work) };
+      return this.#answerInParts(() => answerItems(asked, worker), work, job.arrived.ticket, worker.address);
+    }
     if (job.arrived.ticket !== undefined) {
       return this.#answerInParts(() => handler(asked), work, job.arrived.ticket);
     }
@@ -422,7 +445,7 @@ export class BaseClient {
     this.#turn();
   }
 
-  async #answerInParts(run: () => unknown, work: Work, ticket: string): Promise<void> {
+  async #answerInParts(run: () => unknown, work: Work, ticket: string, address?: string): Promise<void> {
     const dialer = new Dialer(this.#platform, { connect: ticket });
     work.job.deadline = undefined; // it was for the beginning
     work.onCancel = () => dialer.close(new JetwayError("cancelled", "the caller has cancelled"));
@@ -431,7 +454,7 @@ export class BaseClient {
     const failure = await streams.answer(dialer, (parts) => {
       work.parts = parts;
       return run();
-    }, (error) => this.#errorOf(error, work)).finally(() => this.#dialers.delete(dialer));
+    }, (error) => this.#errorOf(error, work), address).finally(() => this.#dialers.delete(dialer));
     if (failure !== undefined) {
       throw new JetwayError(failure.code, failure.message, failure.at); // for the answer to the request
     }
@@ -445,7 +468,9 @@ export class BaseClient {
       return { code: String(code), message: String(message), ...(at && { at: String(at) }), ...marks };
     }
     this.#log.error("handler", `a handler of ${work.job.at.service.name} failed`, error);
-    return { code: "failed", message: typeName(error), ...marks }; // the rest is nobody else's business
+    const traceback = this.#withTracebacks.has(work.job.at.service)
+      && { host: this.#platform.host ?? "", detail: tailOf(error instanceof Error ? error.stack : typeName(error)) };
+    return { code: "failed", message: typeName(error), ...marks, ...traceback }; // the rest is nobody else's business
   }
 
   // Calls a function of the program. Its errors are its own.

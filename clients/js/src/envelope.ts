@@ -1,4 +1,4 @@
-import { fromHandler, JetwayError } from "./error.js";
+import { explained, fromHandler, JetwayError } from "./error.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
 import { copy, decode, Packed, Reader } from "./msgpack.js";
 import { type Trace, traceOf } from "./trace.js";
@@ -156,6 +156,9 @@ function readFields(frame: Frame): Arrived {
   if (error != null) {
     const told = error as Record<string, unknown>;
     envelope.error = new JetwayError(String(told.code ?? "failed"), String(told.message ?? ""), String(told.at || source));
+    if (told.host !== undefined) {
+      explained(envelope.error, told.host, told.detail ?? "");
+    }
     if (told.begun === true) {
       fromHandler(envelope.error);
     }

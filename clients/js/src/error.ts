@@ -28,3 +28,20 @@ export function fromHandler(error: JetwayError): JetwayError {
 export function describe(error: JetwayError): string {
   return error.message === error.code ? error.code : `${error.code}: ${error.message}`;
 }
+
+/** What a worker with `tracebacks` adds to its error. In a map, `index` is that of the item. */
+export interface Failure extends JetwayError {
+  readonly host?: string;
+  readonly detail?: string;
+  readonly index?: number;
+}
+
+/** The last 4 KiB of a text, without control characters. */
+export function tailOf(text: unknown): string {
+  const bytes = new TextEncoder().encode(String(text).slice(-4096).replace(/[^\P{C}\n]/gu, "?"));
+  return new TextDecoder().decode(bytes.slice(-4096)).replace(/^\uFFFD+/, "");
+}
+
+export function explained(error: JetwayError, host: unknown, detail: unknown): Failure {
+  return Object.assign(error, { host: tailOf(host), detail: tailOf(detail) });
+}

@@ -2,7 +2,8 @@
 export type { AskedHandler, Call, Handler, Options, Serving } from "./client.js";
 export { type Asked, type Envelope, type Id, Reply, type Served } from "./envelope.js";
 export type { Parts } from "./streams.js";
-export { JetwayError } from "./error.js";
+export { type Failure, JetwayError } from "./error.js";
+export type { Mapping } from "./map.js";
 export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
 

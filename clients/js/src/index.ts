@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
+import { hostname } from "node:os";
 import { performance } from "node:perf_hooks";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
 
@@ -31,6 +32,7 @@ export class Client extends BaseClient {
 
 class Node implements Platform {
   readonly where: string;
+  readonly host = hostname();
   readonly network: boolean;
   readonly token: string | undefined;
   readonly session = randomBytes(16);

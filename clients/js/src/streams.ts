@@ -99,14 +99,14 @@ async function isJoined(channel: Channel): Promise<boolean> {
 
 /** Runs a handler for a streamed call, and resolves with its error, if any. Rejects only if the caller wasn't reached. */
 export async function answer<Failure extends { code: string; message: string }>(dialer: Dialer,
-  run: (parts: AsyncIterable<unknown>) => unknown, errorOf: (error: unknown) => Failure): Promise<Failure | undefined> {
+  run: (parts: AsyncIterable<unknown>) => unknown, errorOf: (error: unknown) => Failure, address?: string): Promise<Failure | undefined> {
   const late = new JetwayError("no-route", "the caller can't be reached");
   const deadline = performance.now() + JOIN_TIMEOUT;
   const stopTimer = setDeadline(deadline, () => dialer.close(late));
   try {
     const channel = await dialer.dial(deadline).finally(stopTimer);
     let failure: Failure | undefined;
-    channel.greetCaller();
+    channel.greetCaller(address);
     try {
       const returned = await run(channel.read());
       const result = returned instanceof Reply ? returned.data : returned;

@@ -25,6 +25,7 @@ export interface Platform {
   /** True if packets can get lost without a word. */
   readonly network: boolean;
   readonly token: string | undefined;
+  readonly host?: string;
   /** Secret random bytes that name the client's session. Undefined if the platform has no source for them. */
   readonly session: Uint8Array | undefined;
   /** Throws an Error if there is nothing to connect to. */

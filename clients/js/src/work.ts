@@ -13,7 +13,7 @@ export function setDeadline(deadline: number, action: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-async function* noParts(): AsyncGenerator<never, void> {}
+export async function* noParts(): AsyncGenerator<never, void> {}
 
 /** One run of a handler. The signal is made only if the handler looks at it, because that takes long. */
 export class Work {

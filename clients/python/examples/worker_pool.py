@@ -24,6 +24,6 @@ with Client(timeout=60) as client:
             for answer in threads.map(lambda limit: client.request("primes", limit), range(1000, 21000, 1000)):
                 print(f"{answer.data['primes']} primes, says worker {answer.data['worker']} at {answer.source}")
     else:
-        client.serve("primes", count_primes)
+        client.serve("primes", count_primes, tracebacks=True)
         print("ready", flush=True)
         client.run()

@@ -12,10 +12,10 @@ import ssl
 import threading
 from collections import deque
 from types import TracebackType
-from typing import Any, Callable, Deque, Dict, Generator, Iterator, List, Optional, Sequence, Tuple, Type
+from typing import Any, Callable, Deque, Dict, Generator, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
-from . import forks, greenlets, streams, trace
+from . import forks, greenlets, maps, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
@@ -63,14 +63,15 @@ class Client:
 
     def serve(self, name: str, handler: Callable[[Envelope], Any], *, concurrency: int = 1, weight: int = WEIGHT,
               version: Optional[str] = None, capabilities: Sequence[str] = CAPABILITIES,
-              timeout: Optional[float] = None) -> None:
+              timeout: Optional[float] = None, tracebacks: bool = False) -> None:
         """Serves a name. What handler(envelope) returns is the answer.
 
         Returns when the router has the name. Without a `timeout`, it waits for the router as long as it takes.
         The handler gets one envelope at a time, or up to `concurrency`, in threads of the client's own.
+        With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         self._call(lambda engine, waiter: engine.serve(name, handler, concurrency, weight, version, capabilities,
-                                                       timeout, waiter))
+                                                       timeout, waiter, tracebacks=tracebacks))
 
     def request(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                 timeout: Optional[float] = None) -> Envelope:
@@ -93,6 +94,22 @@ class Client:
         headers = trace.outgoing(headers)
         return streams.call_from_thread(
             loop, lambda: self._client.stream(destination, data, parts=parts, headers=headers, timeout=timeout))
+
+    def map(self, destination: str, items: Iterable[Any], *, ordered: bool = True,
+            return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
+            timeout: Optional[float] = None) -> Generator[Any, None, None]:
+        """Runs the service's handler for each item, on all its workers, and yields the results in order.
+
+        It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
+        A failure raises its JetwayError, or with `return_errors` takes the place of the result. An item whose worker is
+        lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
+        """
+        self._start()
+        loop = self._loop
+        if loop is None:
+            raise JetwayError("closed", "this client was closed")
+        return maps.run_from_thread(loop, self._client.engine, maps.Window(items, ordered, return_errors, window),
+                                    destination, trace.outgoing(headers), timeout)
 
     def request_all(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                     timeout: Optional[float] = None) -> List[Envelope]:

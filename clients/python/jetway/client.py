@@ -8,9 +8,9 @@ import os
 import ssl
 import weakref
 from types import TracebackType
-from typing import Any, AsyncGenerator, Callable, Dict, List, Optional, Sequence, Type, TypeVar
+from typing import Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional, Sequence, Type, TypeVar
 
-from . import streams, trace
+from . import map_worker, maps, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
 from .find_router import named_router
@@ -61,17 +61,18 @@ class Client:
 
     async def serve(self, name: str, handler: Handler, *, concurrency: int = 1, weight: int = WEIGHT,
                     version: Optional[str] = None, capabilities: Sequence[str] = CAPABILITIES,
-                    timeout: Optional[float] = None, interrupt: bool = False) -> None:
+                    timeout: Optional[float] = None, interrupt: bool = False, tracebacks: bool = False) -> None:
         """Serves a name. What handler(envelope) returns is the answer.
 
         Returns when the router has the name. Without a `timeout`, it waits for the router as long as it takes.
         The handler gets one envelope at a time, or up to `concurrency`. If it is an `async def`, it runs on the loop,
         and otherwise in a thread. With `interrupt`, its task is cancelled when the caller cancels or times out.
+        With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         engine = self.engine()
         waiter = engine.loop.create_future()
         await self._end(engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter,
-                                     interrupt), waiter)
+                                     interrupt, tracebacks), waiter)
 
     async def request(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                       timeout: Optional[float] = None) -> Envelope:
@@ -93,6 +94,18 @@ class Client:
         """
         return streams.call(self.engine(), destination, data, parts, trace.outgoing(headers),
                             self.timeout if timeout is None else timeout)
+
+    def map(self, destination: str, items: Iterable[Any] | AsyncIterable[Any], *, ordered: bool = True,
+            return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
+            timeout: Optional[float] = None) -> AsyncGenerator[Any, None]:
+        """Runs the service's handler for each item, on all its workers, and yields the results in order.
+
+        It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
+        A failure raises its JetwayError, or with `return_errors` takes the place of the result. An item whose worker is
+        lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
+        """
+        return maps.run(self.engine(), maps.Window(items, ordered, return_errors, window), destination,
+                        trace.outgoing(headers), timeout)
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                           timeout: Optional[float] = None) -> List[Envelope]:
@@ -171,7 +184,7 @@ class Client:
         if engine is None:
             if self.closed:
                 raise JetwayError("closed", "this client was closed")
-            engine = self._engine = Engine(*self._options, answer_stream=streams.answer)
+            engine = self._engine = Engine(*self._options, answer_stream=map_worker.answer)
         if asyncio.get_running_loop() is not engine.loop:
             raise RuntimeError("this client belongs to another event loop: make one Client for each loop")
         return engine

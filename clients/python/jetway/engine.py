@@ -12,6 +12,7 @@ import select
 import socket
 import ssl
 import threading
+import traceback
 import weakref
 from collections import deque
 from types import AsyncGeneratorType, GeneratorType
@@ -22,7 +23,7 @@ from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
-from .messages import cancellation_of, trace_of
+from .messages import cancellation_of, explain, trace_of
 from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
 from .records import Service
 
@@ -59,7 +60,7 @@ class Engine:
         self._in_threads: Set[Any] = set()  # tasks of handlers that wait for a thread, which nothing can interrupt
         self._on_connect = _Function.of(on_connect) if on_connect else None
         self._on_error = _Function.of(on_error) if on_error else None
-        self._answer_stream = answer_stream  # runs the handler of a streamed call: `jetway.streams.answer`
+        self._answer_stream = answer_stream  # runs the handler of a streamed call: `jetway.map_worker.answer`
         self._log = _Log()
         self.workers = _Workers(self.loop)
         self.lending: Optional[Lending] = None  # only for the blocking client
@@ -234,9 +235,9 @@ class Engine:
         await asyncio.wait_for(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
                                                            server_hostname=name), DIALLING)
 
-    def channel(self, hello: Dict[str, Any], broken_code: str) -> Channel:
+    def channel(self, hello: Dict[str, Any], broken_code: str, kind: type[Channel] = Channel) -> Channel:
         """A further connection, for a streamed call. It ends with the client."""
-        channel = Channel({**hello, "token": self._token} if self._token else hello, broken_code)
+        channel = kind({**hello, "token": self._token} if self._token else hello, broken_code)
         self._channels.add(channel)
         if "connect" in hello:
             self._job_channels[asyncio.current_task()] = channel
@@ -323,7 +324,7 @@ class Engine:
 
     def serve(self, name: str, handler: Callable[[Envelope], Any], concurrency: int, weight: int,
               version: Optional[str], capabilities: Sequence[str], timeout: Optional[float], waiter: Any,
-              interrupt: bool = False) -> Call:
+              interrupt: bool = False, tracebacks: bool = False) -> Call:
         if not callable(handler):
             raise TypeError(f"the handler of {name} must be a function, not {type(handler).__name__}")
         if concurrency < 1:
@@ -338,7 +339,8 @@ class Engine:
         if own := own_values(weight, capabilities):
             entry["own"] = own
         deadline = float("inf") if timeout is None else self.loop.time() + timeout
-        return self.core.serve(name, _Function.of(handler)._replace(interrupt=interrupt), entry, concurrency, deadline, waiter)
+        function = _Function.of(handler)._replace(interrupt=interrupt, tracebacks=tracebacks)
+        return self.core.serve(name, function, entry, concurrency, deadline, waiter)
 
     async def _handle(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]]) -> None:
         function, envelope = job.service.handler, job.envelope
@@ -346,7 +348,7 @@ class Engine:
         trace.enter(trace_of(envelope))
         try:
             if hasattr(envelope, "_ticket"):
-                await self._answer_stream(self, envelope, lambda asked: self._run(function, asked),
+                await self._answer_stream(self, job, lambda asked: self._run(function, asked),
                                           lambda error: self._error_of(job, error), lambda: self._interrupt(job))
                 return
             if function.interrupt:
@@ -386,7 +388,10 @@ class Engine:
         if not is_given_up:
             self._log(logging.ERROR, f"failed {job.service.name} {name}",
                       f"the handler of {job.service.name} raised {name}", error)
-        return JetwayError("failed", name)
+        failure = JetwayError("failed", name)
+        if job.service.handler.tracebacks:
+            explain(failure, socket.gethostname(), "".join(traceback.format_exception(type(error), error, error.__traceback__)))
+        return failure
 
     def _interrupt(self, job: Job) -> None:
         cancellation_of(job.envelope).set()
@@ -607,6 +612,7 @@ class _Function(NamedTuple):
     function: Callable[[Any], Any]
     on_loop: bool
     interrupt: bool = False
+    tracebacks: bool = False
 
     @classmethod
     def of(cls, function: Callable[[Any], Any]) -> _Function:

@@ -18,6 +18,7 @@ POSSIBLE_DUPLICATE = 4            # a flag
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
 MAX_FRAME = 16 << 20              # until the router has said what it takes
+DETAIL_SIZE_MAX = 4096
 NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
 
@@ -28,9 +29,13 @@ class JetwayError(Exception):
     Raise it in a handler, and whoever asked gets it with the same code and message.
     `at` says who refused: a machine or a service. `destination` is the address that was refused, if it is known.
     `begun` is true if the handler had begun. A retry may then repeat its work, whatever the code.
+    A worker with `tracebacks` adds its `host`, and the traceback as `detail`. In a map, `index` is that of the item.
     """
 
     begun = False
+    host: Any = ""  # a subclass may have attributes of its own with these names
+    detail: Any = ""
+    index: Any = None
 
     def __init__(self, code: str, message: str = "") -> None:
         super().__init__(code, message)
@@ -43,6 +48,17 @@ class JetwayError(Exception):
         return f"{self.code}: {self.message}" if self.message else str(self.code)
 
 
+def explain(error: JetwayError, host: str, detail: str) -> None:
+    """Python 3.11 and later print the note below a traceback. It isn't part of str(), which programs pass on."""
+    def tail_of(text: str) -> str:
+        shown = "".join(c if c.isprintable() or c == "\n" else "?" for c in text[-DETAIL_SIZE_MAX:])
+        return shown.encode()[-DETAIL_SIZE_MAX:].decode(errors="ignore")
+
+    error.host, error.detail = tail_of(host), tail_of(detail)
+    vars(error)["_explanation"] = {"host": error.host, "detail": error.detail}
+    vars(error)["__notes__"] = [f"at {tail_of(error.at)}, on the host {error.host}\n{error.detail}".rstrip()]
+
+
 def error_fields(error: JetwayError) -> Dict[str, str]:
     """These can always be packed, whatever a handler has put into its error."""
 
@@ -53,6 +69,7 @@ def error_fields(error: JetwayError) -> Dict[str, str]:
             return otherwise
 
     fields = {"code": text_of("code", "failed"), "message": text_of("message", type(error).__name__)}
+    fields.update(getattr(error, "_explanation", {}))
     return {**fields, "at": text_of("at", "")} if getattr(error, "at", "") else fields
 
 
@@ -211,15 +228,15 @@ def _unpacker_of(body: bytes) -> msgpack.Unpacker:
     return unpacker
 
 
-def unpack(body: bytes) -> Any:
+def unpack(body: bytes, ext_hook: Any = msgpack.ExtType) -> Any:
     """The value in these bytes. Raises ValueError if they are not exactly one value."""
     try:
         try:
-            return msgpack.unpackb(body, strict_map_key=False, max_array_len=1024)
+            return msgpack.unpackb(body, ext_hook=ext_hook, strict_map_key=False, max_array_len=1024)
         except ValueError:
             # msgpack allocates a list before it has seen the items. So a long one must prove to be whole first.
             _unpacker_of(body).skip()
-            return msgpack.unpackb(body, strict_map_key=False)
+            return msgpack.unpackb(body, ext_hook=ext_hook, strict_map_key=False)
     except (msgpack.UnpackException, TypeError) as error:  # TypeError: a list as the key of a map
         raise ValueError(str(error)) from None
 
@@ -237,6 +254,8 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
     error.destination = _text(fields.get("destination"))
     if fields.get("begun") is True:
         error.begun = True
+    if "host" in fields:
+        explain(error, _text(fields["host"]), _text(fields.get("detail")))
     return error
 
 

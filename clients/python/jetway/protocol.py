@@ -506,6 +506,10 @@ class Core:
         return self._goodbye == "due"
 
     @property
+    def is_draining(self) -> bool:
+        return bool(self._draining)
+
+    @property
     def finished(self) -> bool:
         """take() has returned GOODBYE: close the sending half of the stream, and read the rest."""
         return self._goodbye == "taken"

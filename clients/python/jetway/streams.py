@@ -89,7 +89,9 @@ async def write_all(engine: Engine, channel: Channel, parts: Any) -> None:
         await engine.in_thread(in_thread)
 
 
-async def _open(engine: Engine, hello: dict[str, Any], broken_code: str, deadline: float) -> Channel:
+async def open_channel(
+    engine: Engine, hello: dict[str, Any], broken_code: str, deadline: float, kind: type[Channel] = Channel
+) -> Channel:
     """Returns a channel that has the router's HELLO. While the router restarts, it dials again."""
 
     async def dial(channel: Channel) -> None:
@@ -99,7 +101,7 @@ async def _open(engine: Engine, hello: dict[str, Any], broken_code: str, deadlin
     while True:
         if engine.core.closed:
             raise JetwayError("closed", "the client was closed")
-        channel = engine.channel(hello, broken_code)
+        channel = engine.channel(hello, broken_code, kind)
         try:
             await asyncio.wait_for(dial(channel), max(0.0, deadline - engine.loop.time()))
             return channel
@@ -152,14 +154,15 @@ async def _join(
     return request
 
 
-async def _begin(
-    engine: Engine, destination: str, data: Any, headers: dict[str, str] | None, deadline: float
+async def begin_call(
+    engine: Engine, destination: str, data: Any, headers: dict[str, str] | None, deadline: float,
+    kind: type[Channel] = Channel,
 ) -> tuple[Channel, Call]:
     """Returns when a handler has joined. If the router restarts before that, it begins again with a new ticket."""
     hello = {"accept": destination, "session": engine.core.session.id}
     while True:
         await engine.connected(deadline)
-        channel = await _open(engine, hello, "link-lost", deadline)
+        channel = await open_channel(engine, hello, "link-lost", deadline, kind)
         try:
             return channel, await _join(engine, channel, destination, data, headers, deadline)
         except BaseException as error:
@@ -173,7 +176,7 @@ async def call(
     engine: Engine, destination: str, data: Any, parts: Any, headers: dict[str, str] | None, timeout: float
 ) -> AsyncGenerator[Any, None]:
     """Yields the parts of the answer. Closing it early cancels the call."""
-    channel, request = await _begin(engine, destination, data, headers, engine.loop.time() + timeout)
+    channel, request = await begin_call(engine, destination, data, headers, engine.loop.time() + timeout)
 
     async def send_parts() -> None:
         try:
@@ -232,7 +235,8 @@ async def answer(
 ) -> None:
     """Runs a handler for a streamed call. Raises the JetwayError that the request must be answered with."""
     cancellation_of(envelope).deadline = None  # it was for the beginning
-    channel = await _open(engine, {"connect": envelope._ticket}, "cancelled", engine.loop.time() + JOIN_TIMEOUT)
+    deadline = engine.loop.time() + JOIN_TIMEOUT
+    channel = await open_channel(engine, {"connect": envelope._ticket}, "cancelled", deadline)
     envelope._parts = Parts(engine.loop, channel.read)
     try:
         channel.greet_caller()

@@ -164,6 +164,9 @@ private:
             stdio[i].flags = UV_INHERIT_FD;
             stdio[i].data.fd = static_cast<int>(i);
         }
+        if (options_.error_socket >= 0) {
+            stdio[2].data.fd = options_.error_socket;
+        }
         if (options_.stdio == Stdio::sockets) {
             stdio[0].data.fd = options_.input_socket;
             stdio[1].data.fd = options_.output_socket;

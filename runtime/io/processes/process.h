@@ -41,6 +41,7 @@ struct SpawnOptions {
     int input_socket = -1;                                          // sockets
     int output_socket = -1;                                         // sockets
     bool own_group = false;  // the child's own children are killed with it
+    int error_socket = -1;   // in place of our stderr
 };
 
 // The name of this host, or `localhost` if the system doesn't tell.

@@ -1,0 +1,103 @@
+// The items of a map and their results, as parts of a streamed call (docs/protocol.md, "Maps").
+
+import { JetwayError } from "./error.js";
+import { Extension } from "./extensions.js";
+import { decode, encode } from "./msgpack.js";
+
+export const MAP_HEADER = "jetway:map";
+export const BYTES = 0;
+export const PACKED = 1;
+export const ERROR = 2;
+export const PIECE_SIZE = 1 << 20;
+const ARRAY_TYPE = 78;
+const ITEM_SIZE_MAX = 2 ** 31;
+const INLINE_SIZE_MAX = 16 << 10;
+
+export type Item = [form: number, content: Uint8Array, ...arrays: Uint8Array[]];
+
+export interface Message {
+  items: Item[];
+  [key: string]: unknown;
+}
+
+export function sizeOf([, ...parts]: Item): number {
+  return parts.reduce((sum, part) => sum + part.length, 0);
+}
+
+export function itemOf(value: unknown): Item {
+  const item: Item = value instanceof Uint8Array ? [BYTES, value] : [PACKED, encode(value ?? null)];
+  if (item[1].length > ITEM_SIZE_MAX) {
+    throw new JetwayError("too-large", "a value may have 2 GiB");
+  }
+  return item;
+}
+
+/** An array of numpy becomes `{ dtype, shape, data }`. */
+export function readItem([form, ...parts]: Item): unknown {
+  const withArrays = (value: unknown): unknown => {
+    if (value instanceof Extension && value.type === ARRAY_TYPE) {
+      const [dtype, shape, number] = decode(value.data) as [unknown, unknown, number];
+      return { dtype, shape, data: parts[number] };
+    }
+    if (value instanceof Map) {
+      return new Map([...value].map(([key, one]) => [key, withArrays(one)]));
+    }
+    if (value instanceof Object && Object.getPrototypeOf(value) === Object.prototype) {
+      return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, withArrays(one)]));
+    }
+    return Array.isArray(value) ? value.map(withArrays) : value;
+  };
+  try {
+    return form === BYTES ? parts[0] : parts.length > 1 ? withArrays(decode(parts[0])) : decode(parts[0]);
+  } catch {
+    throw new JetwayError("bad-data", "the value can't be unpacked");
+  }
+}
+
+export function partsOf(message: Message): unknown[] {
+  const following: Uint8Array[] = [];
+  const items = message.items.map(([form, content]) => {
+    if (content.length <= INLINE_SIZE_MAX) {
+      return [form, content];
+    }
+    following.push(content);
+    return [form, content.length];
+  });
+  return [{ ...message, items }, ...following];
+}
+
+export async function* messagesOf(parts: AsyncIterable<unknown>): AsyncGenerator<Message, void> {
+  const unfilled: Uint8Array[] = [];
+  let message: Message = { items: [] };
+  let size = 0;
+  const place = (part: Uint8Array | number): Uint8Array => {
+    if (part instanceof Uint8Array) {
+      return part;
+    }
+    size += part;
+    if (!(part > 0 && size <= ITEM_SIZE_MAX + 16 * PIECE_SIZE)) {
+      throw new JetwayError("bad-data", "a value has more than 2 GiB");
+    }
+    const buffer = new Uint8Array(part);
+    unfilled.push(buffer);
+    return buffer;
+  };
+  for await (const part of parts) {
+    const room = unfilled.shift();
+    if (part instanceof Uint8Array && room !== undefined && part.length <= room.length) {
+      room.set(part);
+      if (part.length < room.length) {
+        unfilled.unshift(room.subarray(part.length));
+      }
+    } else if (part instanceof Uint8Array || room !== undefined) {
+      throw new JetwayError("bad-data", "a value has another size than was announced");
+    } else {
+      size = 0;
+      const head = part as Partial<Message>;
+      message = { ...head, items: (head.items ?? []).map(([form, ...rest]) => [form, ...rest.map(place)] as Item) };
+    }
+    if (unfilled.length === 0) {
+      yield message;
+    }
+  }
+}

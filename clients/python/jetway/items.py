@@ -1,0 +1,272 @@
+"""The items of a map and their results, as they travel (docs/protocol.md, "Maps")."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import mmap
+import socket
+import sys
+from collections import deque
+from datetime import datetime
+from importlib import import_module
+from typing import Any, ClassVar
+from weakref import WeakValueDictionary
+
+import msgpack
+
+from .channel import BUFFER_SIZE, PART_SIZE_MAX, PIECE_SIZE, Channel
+from .messages import AFTER_LENGTH, DATA, HEADER, HELLO, VALUE, JetwayError, unpack
+
+MAP_HEADER = "jetway:map"
+BYTES, PACKED, ERROR = range(3)  # the forms of an item
+ARRAY_TYPE = 78  # of msgpack's extensions
+ITEM_SIZE_MAX = 2 << 30
+ARRAYS_MAX = 100_000
+INLINE_SIZE_MAX = 16 << 10
+HUGE_PAGE = 2 << 20
+REUSE_BYTES = 512 << 20
+REUSE_TIME = 5.0
+# A subclass travels as its base class, as it does in a request.
+PLAIN_TYPES: tuple[tuple[Any, Any], ...] = (
+    (dict, dict), ((list, tuple), list), (str, str.__str__), (int, int), (float, float), ((bytes, bytearray), bytes),
+    (datetime, msgpack.Timestamp.from_datetime))
+
+Item = list[Any]  # its form, and then its parts
+
+
+def size_of(item: Item) -> int:
+    return len(item[1]) if len(item) == 2 else sum(map(len, item[1:]))
+
+
+class Encoder:
+    """With `copies`, an item stays as it is when its source reuses a buffer."""
+
+    def __init__(self, copies: bool) -> None:
+        self._copies = copies
+        self._buffers: list[Any] = []
+        self._pack = msgpack.Packer(datetime=True, strict_types=True, default=self._convert).pack
+
+    def encode(self, value: Any) -> Item:
+        try:
+            item = [BYTES, value] if type(value) is bytes else [PACKED, self._pack(value), *self._buffers]
+        finally:
+            self._buffers.clear()
+        if size_of(item) > ITEM_SIZE_MAX or len(item) > ARRAYS_MAX:
+            raise JetwayError("too-large", f"a value may have 2 GiB, in at most {ARRAYS_MAX} arrays")
+        return item
+
+    def _convert(self, value: Any) -> Any:
+        numpy = sys.modules.get("numpy")
+        if numpy is not None and isinstance(value, (numpy.ndarray, numpy.generic)):
+            array = numpy.asarray(value)
+            if array.dtype.hasobject or hasattr(value, "mask"):
+                raise TypeError("an array of Python objects or with a mask can't be sent")
+            is_shared = array.nbytes > INLINE_SIZE_MAX and array.flags.c_contiguous and not self._copies
+            self._buffers.append(array.reshape(-1).view("u1").data if is_shared else array.tobytes())
+            dtype = array.dtype.descr if array.dtype.names else array.dtype.str
+            shape = array.shape if isinstance(value, numpy.ndarray) else None
+            return msgpack.ExtType(ARRAY_TYPE, msgpack.packb([dtype, shape, len(self._buffers)]))
+        for kind, convert in PLAIN_TYPES:
+            if isinstance(value, kind) and type(value) is not int:
+                return convert(value)
+        raise TypeError(f"a value of type {type(value).__name__} can't be sent")
+
+
+def decode(item: Item) -> Any:
+    """Raises JetwayError `bad-data`."""
+    def read_array(code: int, data: bytes) -> Any:
+        if code != ARRAY_TYPE:
+            return msgpack.ExtType(code, data)
+        numpy = sys.modules.get("numpy") or import_module("numpy")
+        dtype, shape, number = unpack(data)
+        buffer = item[1 + number]
+        dtype = dtype if type(dtype) is str else numpy.lib.format.descr_to_dtype(dtype)
+        array = numpy.frombuffer(bytearray(buffer) if type(buffer) is bytes else buffer, dtype)  # it refuses objects
+        return array[0] if shape is None else array.reshape(shape)
+
+    try:
+        if item[0] == BYTES:
+            return bytes(item[1])
+        return unpack(item[1]) if len(item) == 2 else unpack(item[1], read_array)
+    except ImportError:
+        raise JetwayError("failed", "the value has an array, and numpy is not installed") from None
+    except (ValueError, TypeError, LookupError, SyntaxError) as error:
+        raise JetwayError("bad-data", f"the value can't be unpacked: {type(error).__name__}") from None
+
+
+class _Pages:
+    """Large buffers. Fresh pages cost as much as the cipher, so it uses those again that nothing refers to."""
+
+    # Only its timer keeps an instance alive, so the memory returns to the system when the maps are over.
+    _of_loop: ClassVar[WeakValueDictionary[int, _Pages]] = WeakValueDictionary()
+
+    def __init__(self) -> None:
+        self._recent: list[mmap.mmap] = []
+        self._timer: asyncio.TimerHandle | None = None
+
+    @classmethod
+    def allocate(cls, size: int) -> memoryview:
+        if size < HUGE_PAGE or not hasattr(mmap, "MADV_HUGEPAGE"):
+            return memoryview(bytearray(size))
+        loop = asyncio.get_running_loop()
+        pages = cls._of_loop.setdefault(id(loop), cls())
+        if pages._timer is not None:
+            pages._timer.cancel()
+        pages._timer = loop.call_later(REUSE_TIME, lambda: pages._recent.clear())  # noqa: PLW0108
+        return memoryview(pages._take(-(-size // HUGE_PAGE) * HUGE_PAGE))[:size]
+
+    def _take(self, size: int) -> mmap.mmap:
+        for buffer in self._recent:
+            with contextlib.suppress(BufferError):  # a view still refers to it
+                buffer.resize(size)
+                break
+        else:
+            self._recent.append(buffer := mmap.mmap(-1, size, mmap.MAP_PRIVATE))
+            with contextlib.suppress(OSError):
+                buffer.madvise(mmap.MADV_HUGEPAGE)
+        while sum(map(len, self._recent)) > REUSE_BYTES:
+            del self._recent[0]
+        return buffer
+
+
+class _Frames:
+    """Cuts a stream into frames. It passes the bodies of DATA on in pieces, without a copy."""
+
+    def __init__(self, on_data: Any, on_frame: Any) -> None:
+        self._on_data, self._on_frame = on_data, on_frame
+        self._partial = bytearray()
+        self._kind = 0  # while a header is read
+        self._left = HEADER.size
+
+    def feed(self, data: memoryview) -> None:
+        while data:
+            piece, data = data[: self._left], data[self._left :]
+            self._left -= len(piece)
+            if self._kind == DATA:
+                self._on_data(piece)
+            else:
+                self._partial += piece
+            if self._left == 0:
+                self._advance()
+
+    def _advance(self) -> None:
+        kind, body = self._kind, bytes(self._partial)
+        self._partial.clear()
+        self._kind, self._left = 0, HEADER.size
+        if kind == 0:
+            length, self._kind, _, _, pin = HEADER.unpack(body)
+            self._left = length - AFTER_LENGTH
+            if pin or not self._kind or not 0 < self._left <= 2 * PART_SIZE_MAX:
+                raise ValueError("a malformed frame")
+        elif kind != DATA:
+            self._on_frame(kind, body)
+
+
+class ItemChannel(Channel, asyncio.BufferedProtocol):
+    """Carries messages with items. Their large parts are copied once, into their final place."""
+
+    def __init__(self, hello: dict[str, Any], broken_code: str) -> None:
+        super().__init__(hello, broken_code)
+        self.worker = ""  # its address; empty if it doesn't know maps
+        self._frames = _Frames(_Frames(self._fill, self._take_inner).feed, self._take)
+        self._read_buffer = memoryview(bytearray(32 << 10))
+        self._messages: deque[tuple[dict[str, Any], int]] = deque()
+        self._next: tuple[dict[str, Any], int] = {}, 0  # while its parts arrive
+        self._unfilled: deque[memoryview] = deque()
+
+    async def receive(self) -> dict[str, Any] | None:
+        """Returns None at the end."""
+        await self.until(lambda: self._messages or self.heard_end)
+        if not self._messages:
+            return None
+        message, size = self._messages.popleft()
+        self._buffered -= size
+        if self._buffered < BUFFER_SIZE and self.transport is not None:
+            self.transport.resume_reading()
+        return message
+
+    def greet(self, address: str) -> None:
+        self._write_inner(HELLO, msgpack.packb({"protocol": [1], "role": "service", "address": address}))
+        greeting = {"worker": address, "host": socket.gethostname(), "idle": True, "many": True}
+        self._write_inner(VALUE, msgpack.packb(greeting))
+
+    async def send(self, items: list[Item], **fields: Any) -> None:
+        following: list[Any] = []
+        room = PIECE_SIZE
+
+        def place(part: Any) -> Any:
+            nonlocal room
+            if len(part) <= min(room, INLINE_SIZE_MAX):
+                room -= len(part)
+                return part
+            following.append(part)
+            return len(part)
+
+        heads = [[item[0], *map(place, item[1:])] for item in items]
+        await self._write_part(VALUE, msgpack.packb({**fields, "items": heads}))
+        for part in following:
+            view = memoryview(part)
+            for at in range(0, len(view), PIECE_SIZE):
+                await self._write_part(DATA, view[at : at + PIECE_SIZE])
+        await self.until(lambda: not self._is_full)  # the transport may still refer to the parts
+
+    def _write_inner(self, kind: int, body: bytes | memoryview) -> None:
+        if len(body) < PIECE_SIZE // 4:
+            super()._write_inner(kind, body)
+            return
+        length = AFTER_LENGTH + len(body)
+        self._write(HEADER.pack(length + HEADER.size, DATA, 0, 0, 0) + HEADER.pack(length, kind, 0, 0, 0))
+        self._write(body)  # type: ignore[arg-type]
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        with contextlib.suppress(OSError, AttributeError):
+            transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PIECE_SIZE)
+        super().connection_made(transport)
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._read_buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        try:
+            self._frames.feed(self._read_buffer[:nbytes])
+        except (ValueError, TypeError, AttributeError, LookupError, OSError) as error:
+            self._break(f"what came is not Jetway's protocol ({error})")
+        if nbytes == len(self._read_buffer) < PIECE_SIZE // 2:
+            self._read_buffer = memoryview(bytearray(4 * nbytes))
+        if self._buffered >= BUFFER_SIZE and not self._discards and self.transport is not None:
+            self.transport.pause_reading()
+        if self._messages or not self._unfilled or self.heard_end:
+            self._changed.set()
+
+    def _take_inner(self, kind: int, body: bytes) -> None:
+        if kind == HELLO:
+            self.worker, self.is_joined = str(unpack(body).get("address", "")), True
+        elif kind == VALUE and not self._discards:
+            message, size = dict(unpack(body)), len(body)
+            if self._unfilled:
+                raise ValueError("a message before the end of the last one")
+            for item in message.get("items", ()):
+                for index in range(1, max(2, len(item))):
+                    if type(item[index]) is not bytes:
+                        size += item[index]
+                        if item[index] <= 0 or size > ITEM_SIZE_MAX + 2 * PART_SIZE_MAX:
+                            raise ValueError("a value of more than 2 GiB")
+                        item[index] = _Pages.allocate(item[index])
+                        self._unfilled.append(item[index])
+            self._next = message, size
+            self._fill(memoryview(b""))
+
+    def _fill(self, data: memoryview) -> None:
+        if self._discards:
+            return
+        while data:
+            place = self._unfilled.popleft()
+            count = min(len(place), len(data))
+            place[:count], data = data[:count], data[count:]
+            if count < len(place):
+                self._unfilled.appendleft(place[count:])
+        if not self._unfilled:
+            self._messages.append(self._next)
+            self._buffered += self._next[1]
+            self._next = {}, 0

@@ -1,0 +1,97 @@
+"""`client.map` in Python: docs/map.md."""
+
+import asyncio
+import itertools
+import sys
+import threading
+
+import numpy as np
+
+from tests.fixtures.harness import BINARY, until
+from tests.fixtures.meshes.map_mesh import MapMesh
+
+import jetway.blocking  # isort: skip
+
+FRAGILE_WORKER = """
+import os
+from jetway.blocking import Client
+with Client() as client:
+    client.serve("work", lambda job: os._exit(0))
+    client.run()
+"""
+
+
+class Maps(MapMesh):
+    def client(self, machine="hub"):
+        return self.world.stack.enter_context(jetway.blocking.Client(str(self.routers[machine].socket), timeout=30))
+
+    def work(self, handler=lambda job: job.data, **options):
+        self.client("rented").serve("work", handler, **options)
+
+    def test_values_and_arrays_return_as_they_were(self):
+        self.work(concurrency=2)
+        values = [None, b"", "é" * 10_000_000, bytes(20_000_000), {"a": [1.5, True]}]
+        self.assertTrue(list(self.client().map("work", values)) == values)
+        arrays = [np.arange(12, dtype=">i2").reshape(3, 4).T, np.float64(2), np.array(3), np.zeros((0, 2)),
+                  np.ones(2, [("x", "f4", (2,)), ("y", "U3")]), np.arange(9000).astype("M8[s]"),
+                  *(np.full(500_000 + number, number) for number in range(12))]
+        results = list(self.client().map("work", [{"array": one} for one in arrays]))
+        for sent, got in zip(arrays, (result["array"] for result in results), strict=True):
+            self.assertEqual((type(got), got.dtype, got.shape), (type(sent), sent.dtype, sent.shape))
+            self.assertTrue(np.array_equal(got, sent))
+        with self.assertRaisesRegex(TypeError, "objects"):
+            list(self.client().map("work", [np.array([object()])]))
+
+    def test_an_endless_source_is_read_lazily_and_another_call_passes(self):
+        self.work()
+        source, client = itertools.count(), self.client()
+        results = client.map("work", source, window=50)
+        self.assertEqual(list(itertools.islice(results, 2000)), list(range(2000)))
+        self.assertEqual(client.request("work", "urgent").data, "urgent")
+        results.close()
+        self.assertLessEqual(next(source), 2050)
+        until(lambda: self.waiting() == 0)
+
+    def test_a_failure_raises_or_is_returned(self):
+        self.work(lambda job: 6 // job.data, tracebacks=True)
+        first, error, last = self.client().map("work", [1, 0, 2], return_errors=True)
+        self.assertEqual((first, error.index, last), (6, 1, 3))
+        self.assertRegex(error.__notes__[0], r"(?s)@rented.*6 // job.data.*ZeroDivisionError")
+        self.fails(self.at("hub", "map", "work", stdin="text"), 1, "unsupported operand")
+        self.client().serve("bare", lambda job: {}[job.data])
+        with self.assertRaisesRegex(jetway.JetwayError, "tracebacks=True") as raised:
+            list(self.client().map("bare", ["secret"]))
+        self.assertNotIn("secret", str(raised.exception))
+
+    def test_results_can_come_as_they_finish(self):
+        gate = threading.Event()
+        self.work(lambda job: job.data or gate.wait(30), concurrency=2)
+        results = self.client().map("work", [0, 7], ordered=False)
+        self.assertEqual(next(results), (1, 7))
+        gate.set()
+        self.assertEqual(list(results), [(0, True)])
+
+    def test_the_items_of_a_lost_worker_run_again_at_a_command(self):
+        fragile = self.start_worker("rented", sys.executable, "-Bc", FRAGILE_WORKER)
+        fragile.wanted, results, client = True, [], self.client()
+        self.world.in_background(lambda: results.extend(client.map("work", [bytes(20_000_000), "text"])))
+        fragile.wait(30)
+        self.start_worker("hub", BINARY, "serve", "work", "--exec", "wc -c")
+        until(lambda: results == [b"20000000\n", b"4\n"], 30)
+
+    def test_asyncio_on_both_sides_and_a_timeout(self):
+        async def numbers():
+            for number in range(100):
+                yield number
+
+        async def double(job):
+            return 2 * job.data
+
+        async def run():
+            async with jetway.Client(str(self.routers["hub"].socket)) as client:
+                with self.assertRaises(jetway.JetwayError):
+                    await client.map("work", [1], timeout=0.1).__anext__()
+                await client.serve("work", double)
+                return [result async for result in client.map("work", numbers())]
+
+        self.assertEqual(asyncio.run(run()), list(range(0, 200, 2)))
