@@ -249,6 +249,9 @@ void FileJobs::fail(Job& job, const base::Error& why) {
         return enter(job, Phase::over);
     }
     job.failure = why;
+    if (job.is_broken) {
+        return enter(job, Phase::over);  // without an orderly end, the caller counts a loss
+    }
     if (job.is_item && !is_given_back) {
         job.channel->send({.form = MapMessage::Form::error,
                            .content = client::pack_failure(
@@ -257,7 +260,7 @@ void FileJobs::fail(Job& job, const base::Error& why) {
                                         : client::FailureDetail{.host = io::host_name()})});
     }
     job.channel->end(job.is_item ? std::nullopt : job.failure);
-    enter(job, job.is_broken ? Phase::over : Phase::sending);
+    enter(job, Phase::sending);
 }
 
 void FileJobs::enter(Job& job, Phase phase) {

@@ -1,4 +1,6 @@
 // `jetway map`: puts files or lines through a pool (docs/map.md).
+#include <poll.h>
+
 #include <CLI/CLI.hpp>
 #include <csignal>
 #include <list>
@@ -80,11 +82,14 @@ private:
         if (call.outcome == Outcome::unwritable) {
             return give_up({"failed", why.detail});
         }
-        task.losses +=
-            call.outcome == Outcome::lost && (call.has_started || call.is_idle) ? 1U : 0U;
+        task.losses += (call.outcome == Outcome::lost && call.is_idle) ||
+                               (call.outcome <= Outcome::lost && call.has_started)
+                           ? 1U
+                           : 0U;
         if (task.losses >= losses_max) {
-            call.failure.error = {"link-lost", "its worker was lost " + std::to_string(losses_max) +
-                                                   " times: " + why.detail};
+            call.failure.error = {"link-lost",
+                                  "it has lost its worker, or exceeded `run_timeout`, " +
+                                      std::to_string(losses_max) + " times: " + why.detail};
         }
         if (call.outcome == Outcome::failed || task.losses >= losses_max) {
             task.failures.push_back(call.failure);
@@ -201,6 +206,11 @@ private:
             why && exit_code_ == exit_yes) {
             give_up(*why);
         }
+        if (pollfd output{STDOUT_FILENO, 0, 0};
+            exit_code_ == exit_yes && std::ferror(stdout) != 0) {
+            ::poll(&output, 1, 0) > 0 ? void(exit_code_ = exit_by_signal + SIGPIPE)
+                                      : give_up({"failed", "can't write to standard output"});
+        }
         if (exit_code_ != exit_yes) {
             return;
         }
@@ -252,9 +262,9 @@ void advise_pool(client::Client& client, const MapOptions& options) {
     if (answer ? std::ranges::none_of(console::list_at(*answer, "services"), is_pool)
                : answer.error().code == "no-route") {
         complain(name +
-                 " is no pool, so a busy worker can hold the others up. Run this once: sudo jetway "
-                 "policy " +
-                 name + " pool wait=1h");
+                 (answer ? " is no pool, so a busy worker can hold the others up. Run"
+                         : " is not known yet. If the name is right, run") +
+                 " this once: sudo jetway policy " + name + " pool wait=1h");
     }
 }
 
@@ -312,6 +322,7 @@ void add_map(CLI::App& verb, Context& context) {
         ->check(CLI::Range(0, 100));
     verb.add_flag("--json", options->json, "print a line of JSON for each input");
     add_router_options(verb, options->router);
+    verb.get_option("--timeout")->description("how long to wait for the router");
     verb.callback([options, &context] {
         if (std::string& suffix = options->inputs.suffix;
             !suffix.empty() && suffix.find('.') == std::string::npos) {

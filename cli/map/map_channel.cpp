@@ -164,7 +164,8 @@ base::Result<std::string> MapChannel::on_value(base::ByteView value) {
         is_whole = read_map_field(cursor, message);
     }
     if (!is_whole || (message.form && content_left_)) {
-        return base::Error{"bad-data", "expected one item without arrays"};
+        return base::Error{"bad-data",
+                           "expected bytes, text or JSON: numpy arrays need `client.map`"};
     }
     events_.on_message(message);
     if (message.form) {

@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "cli/map/map_channel.h"
+#include "cli/output.h"
 #include "envelope/digest.h"
 #include "runtime/io/files/file.h"
 
@@ -58,6 +59,9 @@ std::optional<MapInput> MapInputs::next_file() {
         if (is_left_out) {
             walk_.disable_recursion_pending();
         }
+        if (!is_file && !is_left_out && !fs::is_directory(walk_->symlink_status(ignored))) {
+            irregular_ = path;
+        }
         walk_.increment(failed);
         if (is_file && !is_left_out && !failed) {
             return input_of(path, path.lexically_relative(options_.paths[next_path_ - 1]));
@@ -93,7 +97,16 @@ base::Result<void> MapInputs::survey() {
     while (const std::optional<MapInput> one = all.next_file()) {
         inputs.push_back(place_of(one->text));
         outputs.push_back(place_of(one->output));
-        ++(io::is_missing(one->output) ? known_left_ : skipped_);
+        const bool is_new = io::is_missing(one->output);
+        if (std::error_code failed;
+            !is_new && !std::filesystem::is_regular_file(one->output, failed)) {
+            return base::Error{"usage", "can't write " + one->output + ": " +
+                                            (failed ? failed.message() : "it is no file")};
+        }
+        ++(is_new ? known_left_ : skipped_);
+    }
+    if (!all.irregular_.empty()) {
+        complain("links to folders and special files are left out, such as " + all.irregular_);
     }
     if (all.failure_) {
         return *all.failure_;
@@ -174,7 +187,8 @@ std::optional<MapInput> MapInputs::next_line() {
 
 std::optional<MapInput> MapInputs::next() {
     while (std::optional<MapInput> one = has_files() ? next_file() : next_line()) {
-        const bool is_done = !one->output.empty() && !io::is_missing(one->output);
+        std::error_code ignored;
+        const bool is_done = std::filesystem::is_regular_file(one->output, ignored);
         if (!is_done || !has_files()) {
             known_left_ -= std::min<std::uint64_t>(known_left_, 1);
             skipped_ += is_done ? 1 : 0;
@@ -218,12 +232,14 @@ base::Result<void> OutputFile::write(base::ByteView bytes) {
 base::Result<void> OutputFile::commit() {
     const int file = file_ ? file_->get() : -1;
     const std::string unnamed = "/proc/self/fd/" + std::to_string(file);
+    std::error_code ignored;
     const bool is_stored =
         ::fsync(file) == 0 &&
-        (hidden_path_.empty() ? ::linkat(AT_FDCWD, unnamed.c_str(), AT_FDCWD, path_.c_str(),
-                                         AT_SYMLINK_FOLLOW) == 0 ||
-                                    errno == EEXIST
-                              : ::rename(hidden_path_.c_str(), path_.c_str()) == 0);
+        (hidden_path_.empty()
+             ? ::linkat(AT_FDCWD, unnamed.c_str(), AT_FDCWD, path_.c_str(), AT_SYMLINK_FOLLOW) ==
+                       0 ||
+                   (errno == EEXIST && std::filesystem::is_regular_file(path_, ignored))
+             : ::rename(hidden_path_.c_str(), path_.c_str()) == 0);
     if (!is_stored) {
         return base::Error{"failed", "can't write " + path_ + ": " + std::strerror(errno)};
     }

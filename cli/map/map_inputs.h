@@ -55,6 +55,7 @@ private:
     std::uint64_t line_number_ = 0;
     std::uint64_t known_left_ = 0;
     std::uint64_t skipped_ = 0;
+    std::string irregular_;  // the last entry of a folder that is no file
     bool is_counted_ = false;
     bool has_read_all_ = false;
     bool has_ended_ = false;

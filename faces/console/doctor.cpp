@@ -373,7 +373,11 @@ private:
                 what += "; if that should be allowed, change the rule in the deployment file";
                 what += is_shared ? " or in mesh.yml" : "";
             }
-            add(by_rule || code == "overloaded" ? Severity::error : Severity::warning,
+            // The caller of a streamed call may end before the handler's closing answer.
+            const bool is_harmless = text_at(row, "why") == "that connection is gone";
+            add(by_rule || code == "overloaded" ? Severity::error
+                : is_harmless                   ? Severity::note
+                                                : Severity::warning,
                 router.machine, std::move(what),
                 at(by_rule && !by_access_rule ? "terminals" : "refusals", router.machine),
                 "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));

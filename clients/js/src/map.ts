@@ -215,7 +215,7 @@ export class MapRun {
       if (task.losses < LOSSES_MAX) {
         this.#queue.unshift(task);
       } else {
-        this.#conclude(task, errorOf(slot, { code: "link-lost", message: `its worker was lost ${LOSSES_MAX} times` }));
+        this.#conclude(task, errorOf(slot, { code: "link-lost", message: `it has lost its worker, or exceeded run_timeout, ${LOSSES_MAX} times` }));
       }
     }
   }

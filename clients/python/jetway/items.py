@@ -217,7 +217,7 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
             return
         length = AFTER_LENGTH + len(body)
         self._write(HEADER.pack(length + HEADER.size, DATA, 0, 0, 0) + HEADER.pack(length, kind, 0, 0, 0))
-        self._write(body)  # type: ignore[arg-type]
+        self._write(body)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         with contextlib.suppress(OSError, AttributeError):

@@ -111,6 +111,11 @@ class _Dispatcher:
         for task in self._asking:
             task.cancel()
 
+    async def finish(self) -> None:
+        """Takes the spare calls out of the pool before the program can end."""
+        self.close()
+        await asyncio.gather(*self._asking, return_exceptions=True)
+
     def _on_ended(self, task: asyncio.Task[None]) -> None:
         self._asking.remove(task)
         error = JetwayError("closed", "the map was closed") if task.cancelled() else task.exception()
@@ -192,7 +197,8 @@ class _Call:
             if task.losses < LOSSES_MAX:
                 heapq.heappush(owner.queue, (task.index, task))
             else:
-                fields = {"code": "link-lost", "message": f"its worker was lost {LOSSES_MAX} times ({loss})"}
+                why = f"it has lost its worker, or exceeded `run_timeout`, {LOSSES_MAX} times ({loss})"
+                fields = {"code": "link-lost", "message": why}
                 owner.outcomes.append((task.index, self._error_of(fields)))
 
     def _error_of(self, fields: Any) -> JetwayError:
@@ -244,6 +250,11 @@ class _Call:
             if is_apart or is_ahead or (tasks and task.losses != tasks[0].losses):
                 break
             heapq.heappop(owner.queue)
+            if len(task.item) > 2 and not self._takes_many:
+                error = self._error_of({"code": "bad-data", "message": "a command can't take a numpy array"})
+                owner.outcomes.append((task.index, error))
+                owner.changed.set()
+                continue
             task.sent_at = now
             tasks.append(task)
             self.sent.append(task)
@@ -305,7 +316,10 @@ class Window:
         return bool(self._sizes) or not self.is_exhausted
 
     def add(self, value: Any) -> None:
-        self._tasks.append(task := _Task(self._pulled, self._encode(value)))
+        try:
+            self._tasks.append(task := _Task(self._pulled, self._encode(value)))
+        except TypeError as error:
+            raise TypeError(f"item {self._pulled}: {error}") from None
         self._sizes[task.index] = task.size
         self._bytes += task.size
         self._pulled += 1
@@ -371,6 +385,7 @@ async def run(engine: Engine, window: Window, *options: Any) -> AsyncGenerator[A
             elif wanted > 0 and window.has_room and (reading is None or reading.done()):
                 reading = engine.loop.create_task(read(wanted))
             if not window.is_open:
+                await dispatcher.finish()
                 return
             tasks, left, has_room = window.take_tasks()
             outcomes, wanted = await dispatcher.exchange(tasks, left, has_room and (reading is None or reading.done()))
@@ -392,6 +407,7 @@ def run_from_thread(loop: asyncio.AbstractEventLoop, engine: Callable[[], Engine
         while True:
             window.pull(wanted)
             if not window.is_open:
+                streams.wait_in_thread(loop, dispatcher.finish())
                 return
             outcomes, wanted = streams.wait_in_thread(loop, dispatcher.exchange(*window.take_tasks()))
             yield from window.results(outcomes)

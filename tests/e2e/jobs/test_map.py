@@ -61,6 +61,13 @@ class Files(FileMesh):
         self.write({"a.mov": b"", "a.avi": b""})
         self.fails(self.map("--suffix", ".mp4"), 2, "the same output")
         self.fails(self.at("hub", "map", "work", self.inputs / "a.mov", "--out", self.inputs), 2, "which is an input")
+        (self.out / "a.mov").mkdir(parents=True)
+        self.fails(self.map(), 2, "it is no file")
+
+    def test_it_stops_when_nobody_takes_its_results(self):
+        self.worker("cat")
+        self.assertEqual(self.at("hub", "map", "work", inside=["sh", "-c", 'yes | "$@" | head -1', "-"]).stdout, "y\n")
+        self.fails(self.at("hub", "map", "work", stdin="x", inside=["sh", "-c", '"$@" >/dev/full', "-"]), 1, "write")
 
     def test_lines_keep_their_order_and_stderr_stays_at_the_worker(self):
         self.worker("echo secret >&2; grep -v bad", "--jobs", 4)
@@ -139,6 +146,11 @@ class Faults(FileMesh):
         self.assertEqual(worker.wait(30), 0)
         self.world.process("worker", BINARY, "serve", "work", "--exec", "cat", "--socket", self.routers["hub"].socket)
         self.assertEqual((caller.wait(60), self.outputs() == files), (0, True))
+
+    def test_an_input_that_always_runs_too_long_fails(self):
+        self.succeeds(self.at("hub", "policy", "work", "pool", "wait=1h", "run_timeout=1s"))
+        self.worker("tail -f /dev/null")
+        self.fails(self.at("hub", "map", "work", stdin="x", timeout=90), 1, "`run_timeout`, 5 times")
 
     @needs_namespaces
     def test_a_full_disk_at_either_end_leaves_no_output(self):

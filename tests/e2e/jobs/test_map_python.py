@@ -78,6 +78,7 @@ class Maps(MapMesh):
         fragile.wait(30)
         self.start_worker("hub", BINARY, "serve", "work", "--exec", "wc -c")
         until(lambda: results == [b"20000000\n", b"4\n"], 30)
+        self.assertEqual(next(client.map("work", [np.ones(1)], return_errors=True)).code, "bad-data")
 
     def test_asyncio_on_both_sides_and_a_timeout(self):
         async def numbers():
