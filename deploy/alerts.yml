@@ -71,11 +71,11 @@ groups:
           summary: "The standby of {{ $labels.machine }} has a stale copy. See `jetway standby`."
 
       - alert: JetwayTokenEndsSoon
-        expr: min by (pattern) (jetway_token_ends_soon) == 1
+        expr: min by (fleet) (jetway_token_ends_soon) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The token for {{ $labels.pattern }} will soon expire or run out. See `jetway tokens`."
+          summary: "The token of the fleet {{ $labels.fleet }} will soon expire or run out. See `jetway tokens`."
 
       # It lasts until the router has applied a file, or 15 minutes if the timestamps aren't stored.
       - alert: JetwayReloadRefused

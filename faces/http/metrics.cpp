@@ -440,18 +440,22 @@ private:
             out_.add({}, number(certificate, "copyAgeMs") * milli);
         }
         const Json& tokens = at(certificate, "tokens");
+        const auto fleet_of = [](const Json& token) {
+            const std::string pattern(text(token, "pattern"));
+            return pattern.substr(0, pattern.rfind("-*"));
+        };
         gauge("jetway_token_expiry_timestamp_seconds", "When the best token of a fleet expires.");
         for (const Json& token : tokens) {
-            out_.add({{"pattern", text(token, "pattern")}}, number(token, "expiresUnixMs") * milli);
+            out_.add({{"fleet", fleet_of(token)}}, number(token, "expiresUnixMs") * milli);
         }
         gauge("jetway_token_uses_left", "How many more machines that token admits.");
         for (const Json& token : tokens) {
-            out_.add({{"pattern", text(token, "pattern")}}, number(token, "usesLeft"));
+            out_.add({{"fleet", fleet_of(token)}}, number(token, "usesLeft"));
         }
         gauge("jetway_token_ends_soon",
               "1 if that token was made to last, and is in its last tenth of time or uses.");
         for (const Json& token : tokens) {
-            out_.add({{"pattern", text(token, "pattern")}}, at(token, "endsSoon") == true ? 1 : 0);
+            out_.add({{"fleet", fleet_of(token)}}, at(token, "endsSoon") == true ? 1 : 0);
         }
     }
 

@@ -50,7 +50,7 @@ tests:
       - {series: 'jetway_certificate_expiry_timestamp_seconds{machine="gpu"}', values: 8640000+0x20}
       - {series: 'jetway_issuer_reachable{machine="gpu"}', values: 1+0x9 0+0x10}
       - {series: 'jetway_standby_copy_age_seconds{machine="hub"}', values: 1+0x9 200+60x10}
-      - {series: 'jetway_token_ends_soon{machine="hub",pattern="gpu-*"}', values: 0+0x9 1+0x10}
+      - {series: 'jetway_token_ends_soon{machine="hub",fleet="gpu"}', values: 0+0x9 1+0x10}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 9m, exp_samples: []}
       - expr: count(ALERTS{alertstate="firing"})
