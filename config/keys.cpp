@@ -119,6 +119,9 @@ const std::vector<KeyTable>& tables() {
           {"address", "an [address](#addresses-of-services), or a list of them",
            "a program attaches the service",
            "Where an unmodified server listens, such as a database."},
+          {"slots", "1 to 65535", "none",
+           "How many requests or connections each `address` takes from [its pool](servers.md) at a "
+           "time."},
           {"ports", "list of ports", "none",
            "[Further ports](names.md#several-ports) at the host of each `address`."},
           {"check", "a [check](#checks)", "the one of the machine",

@@ -11,6 +11,7 @@
 #include "config/settings.h"
 #include "envelope/address.h"
 #include "envelope/ninep_address.h"
+#include "router/services/slots.h"
 
 namespace jetway::config {
 
@@ -146,10 +147,10 @@ void read_policy(const Section& section, router::ConfiguredService& service) {
         service.policy = std::move(policy);
     }
     if (service.policy && service.policy->kind == services::Policy::Kind::pool &&
-        !service.addresses.empty()) {
+        !service.addresses.empty() && section.find("slots") == nullptr) {
         problems.add(section.find("policy")->place,
                      "policy: a pool is for programs that attach, and not for a server at an "
-                     "`address`: use `least-conn`");
+                     "`address`: use `least-conn`, or give it `slots`");
     }
 }
 
@@ -194,6 +195,18 @@ void read_ports(const Section& section, router::ConfiguredService& service) {
         if (!std::ranges::all_of(service.addresses, is_main) && listed.insert(capability).second) {
             service.capabilities.push_back(capability);
         }
+    }
+}
+
+void read_slots(const Section& section, router::ConfiguredService& service) {
+    const auto slots = section.read_count("slots", {1, services::slots_max});
+    if (slots &&
+        (service.addresses.empty() ||
+         std::ranges::any_of(service.addresses, &envelope::InstanceAddress::speaks_ninep))) {
+        section.problems().add(section.find("slots")->place,
+                               "`slots` need an `address` such as `http://127.0.0.1:8080`");
+    } else if (slots) {
+        service.capabilities.push_back(services::slots_capability(*slots));
     }
 }
 
@@ -258,6 +271,7 @@ std::optional<router::ConfiguredService> read_service(const YamlNode& item,
         read_policy(section, service);
         read_capabilities(section, service);
         read_ports(section, service);
+        read_slots(section, service);
         read_connection_options(section, service);
         warn_of_http_rules(section, service);
     } else {

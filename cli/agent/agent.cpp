@@ -81,6 +81,9 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
     envelope::Json services = envelope::Json::array();
     for (const auto& [name, addresses] : servers) {
         services.push_back({{"name", name}, {"address", addresses}});
+        if (options.stop.slots > 0) {
+            services.back()["slots"] = options.stop.slots;
+        }
         for (const std::string& pair : options.own_checks) {
             if (pair.starts_with(name + "=")) {
                 services.back()["check"] = check_setting(pair.substr(name.size() + 1));
@@ -298,6 +301,11 @@ void add_agent(CLI::App& verb, Context& context) {
         ->type_name("FILE");
     add_agent_pairs(verb, "--register", "SERVICE=ADDRESS", options->servers,
                     "register a server, as `jetway register` does; repeat it for more");
+    verb.add_option("--slots", options->stop.slots,
+                    "how many requests each of those servers takes from its pool at a time")
+        ->type_name("N")
+        ->check(CLI::Range(1, 65'535))
+        ->needs("--register");
     verb.add_option("--check", options->check,
                     "the health check of those servers, such as `http=/health interval=2s`")
         ->type_name("CHECK");

@@ -123,10 +123,12 @@ bool AgentDeparture::is_drained(const RouterOrder& order) const {
     constexpr base::Duration accept_time = std::chrono::milliseconds(500);
     const AgentStop::Options& stop = member_.stop;
     const bool has_servers = !server_.router().services().registrations().services().empty();
-    const bool awaits_connections = stop.drain_timeout > base::Duration{} || !stop.has_command;
+    const bool awaits_connections =
+        stop.drain_timeout > base::Duration{} || (!stop.has_command && stop.slots == 0);
     return !order.is_asked ||
            (loop_.now() - draining_since_ >=
                 std::max(stop.drain_delay, has_servers ? accept_time : base::Duration{}) &&
+            !(stop.slots > 0 && runs_jobs()) &&
             !(awaits_connections && has_connections(stop.has_command)));
 }
 

@@ -29,8 +29,11 @@ void AgentStop::begin(std::string cause, base::Instant now) {
     if (order_.phase >= AgentPhase::draining) {
         return;
     }
+    const base::Duration timeout = options_.slots > 0 && options_.drain_timeout == base::Duration{}
+                                       ? std::chrono::hours(24)
+                                       : options_.drain_timeout;
     const base::Duration drain_time =
-        order_.is_asked ? options_.drain_delay + options_.drain_timeout : base::Duration{};
+        order_.is_asked ? options_.drain_delay + timeout : base::Duration{};
     const bool has_drain_time = drain_time > base::Duration{};
     cause_ = std::move(cause);
     status_ = order_.phase == AgentPhase::restarting && order_.is_asked ? std::nullopt : status_;

@@ -49,6 +49,7 @@ public:
         bool restarts = false;
         base::Duration drain_delay{};
         base::Duration drain_timeout{};
+        std::uint32_t slots = 0;  // of each server; it gets the signal only after its jobs
     };
     struct Facts {
         bool has_processes = false;  // of the command

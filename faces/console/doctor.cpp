@@ -15,6 +15,7 @@
 #include "faces/console/text.h"
 #include "faces/console/views.h"
 #include "protocols/enrollment/ephemeral.h"
+#include "router/services/slots.h"
 
 namespace jetway::console {
 
@@ -266,6 +267,16 @@ private:
                                            ? "; another instance is up"
                                            : "; requests for it are refused with `no-instance`";
             const std::string look = "jetway explain " + name + "@" + router.machine;
+            const auto is_its_pool = [&name](const Json& pool) {
+                return text_at(pool, "name") == name;
+            };
+            if (joined_at(row, "capabilities").find(services::slots_prefix) != std::string::npos &&
+                router.pools.contains("pools") &&
+                std::ranges::none_of(list_at(router.pools, "pools"), is_its_pool)) {
+                add(Severity::warning, router.machine,
+                    "the slots of " + name + " have no effect, because it is no pool",
+                    "jetway policy " + name + " pool wait=10m");
+            }
             if (health == "detached") {
                 add(severity, router.machine,
                     "service " + name +

@@ -50,6 +50,10 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                                (is_blocked ? ", and further jobs wait until these are taken" : ""),
                            false});
         }
+        if (number_at(pool, "serversWithoutSlots") > 0) {
+            all.push_back({"the policy `pool` does nothing for the server of " + name +
+                           ", because it has no slots: register it with --slots"});
+        }
         if (flag_at(pool, "blockedByMemory")) {
             all.push_back(
                 {"jobs of " + name +

@@ -117,7 +117,15 @@ std::string tries_of(const Placement& placement, const services::Policy* policy)
 }
 
 // With two endpoints, it is enough that HAProxy avoids the previous one.
-std::optional<ChoiceRules> choice_of(const Placement& placement) {
+std::optional<ChoiceRules> choice_of(const Placement& placement,
+                                     const services::Policy* policy = nullptr) {
+    // Only a user with an ID keeps its instance. A limit needs the counter that would track the load.
+    if (policy != nullptr && policy->kind == services::Policy::Kind::least_conn &&
+        policy->split.empty()) {
+        return ChoiceRules{.session_key = "req.fhdr(x-user-id)",
+                           .order = has_table(placement) ? ChoiceRules::Order::in_turn
+                                                         : ChoiceRules::Order::least_loaded};
+    }
     if (placement.services.empty() && placement.endpoints.size() <= 2) {
         return std::nullopt;
     }
@@ -177,6 +185,7 @@ std::string add_instances(std::vector<Server>& servers, const std::string& name,
     }
     return "    # " + name + (service->second.is_via_router ? " through the router" : "") +
            limit_options(service->second.policy.breaker) + "\n" +
+           (service->second.is_queued ? "    option abortonclose\n" : "") +
            (service->second.is_via_router ? "" : refusal_rule(name));
 }
 
@@ -211,7 +220,7 @@ void add_placement(ConfigWriter& writer, const std::string& name, const Placemen
         settings += add_instances(servers, service, {}, services);
     }
     writer.add_backend(backend_of(name), own_settings_of(placement), std::move(settings),
-                       choice_of(placement), std::move(servers));
+                       choice_of(placement, policy), std::move(servers));
     if (policy == nullptr) {
         return;
     }

@@ -33,6 +33,7 @@ struct Service {
     std::vector<Instance> instances{};
     bool is_via_router = false;       // also for instances on this machine
     bool is_local_forbidden = false;  // access rules keep this machine from its own instances
+    bool is_queued = false;  // its only instance is the router, where requests wait for a slot
 
     friend bool operator==(const Service&, const Service&) = default;
 };

@@ -141,6 +141,12 @@ public:
         return lines;  // without Via, which would stop nginx from compressing
     }
 
+    std::string forwarded_head(const std::string& path, const std::string& host) const {
+        return head.method + " " + path + (head.minor > 0 ? " HTTP/1.1" : " HTTP/1.0") +
+               "\r\nHost: " + host + "\r\n" + forwarded_fields(wants_upgrade) +
+               "Connection: " + (wants_upgrade ? "Upgrade" : "close") + "\r\n\r\n";
+    }
+
     // A stream may last long, and its heads are outside `limits.stream_memory`.
     void release_head() {
         std::string().swap(text_);
@@ -173,6 +179,7 @@ private:
 };
 
 ProxySession::ProxySession() = default;
+ProxySession::ProxySession(std::string service) : service_(std::move(service)) {}
 ProxySession::~ProxySession() = default;
 
 bool ProxySession::is_tunnel() const {
@@ -185,7 +192,7 @@ base::Result<void> ProxySession::from_client(std::string_view bytes) {
     if (bytes.empty()) {
         return {};
     }
-    if (!socks_ && !request_ && is_socks_version(bytes.front())) {
+    if (!socks_ && !request_ && service_.empty() && is_socks_version(bytes.front())) {
         socks_.emplace();
     }
     if (!is_tunnel()) {
@@ -232,6 +239,16 @@ base::Result<void> ProxySession::on_request_head() {
     constexpr std::string_view scheme = "http://";
     const HttpHead& head = request_->head;
     std::string_view url = head.target;
+    if (!service_.empty()) {
+        if (head.method == "CONNECT" || head.count("host") > 1 || !has_clear_framing(head)) {
+            return base::Error{"bad-request",
+                               "expected an ordinary request with one host and one length"};
+        }
+        target_ = ProxyTarget{.host = service_, .port = 0};
+        to_service_ = request_->forwarded_head(
+            head.target, head.count("host") > 0 ? *head.only("host") : service_);
+        return {};
+    }
     if (head.method == "CONNECT") {
         is_connect_ = true;
         return set_target(split_authority(url, 0));
@@ -256,10 +273,7 @@ base::Result<void> ProxySession::on_request_head() {
     if (!path.starts_with('/')) {  // RFC 9112, section 3.2.4
         path.insert(path.begin(), path.empty() && head.method == "OPTIONS" ? '*' : '/');
     }
-    const bool upgrades = request_->wants_upgrade;
-    to_service_ = head.method + " " + path + (head.minor > 0 ? " HTTP/1.1" : " HTTP/1.0") +
-                  "\r\nHost: " + authority + "\r\n" + request_->forwarded_fields(upgrades) +
-                  "Connection: " + (upgrades ? "Upgrade" : "close") + "\r\n\r\n";
+    to_service_ = request_->forwarded_head(path, authority);
     return {};
 }
 
@@ -331,6 +345,7 @@ std::string ProxySession::refusal(const base::Error& why) {
     const std::string body = "jetway: " + why.detail + "\n";
     return take_for_client() + "HTTP/1.1 " + std::to_string(refused.status) + " " +
            reason_phrase(refused.status) +
+           (refused.status == 503 && !service_.empty() ? "\r\nRetry-After: 5" : "") +
            "\r\nContent-Type: text/plain; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n"
            "Content-Length: " +
            std::to_string(body.size()) + "\r\nConnection: close\r\n\r\n" +

@@ -28,6 +28,8 @@ public:
     static constexpr std::size_t fields_max = 256;
 
     ProxySession();
+    // For a client that has connected to this service itself, and so sends its request in origin form.
+    explicit ProxySession(std::string service);
     ~ProxySession();
 
     // Both take bytes that are cut anywhere. After an error, only call refusal().
@@ -56,6 +58,7 @@ private:
     base::Result<void> on_response_head();
     base::Result<void> set_target(ProxyTarget target);
 
+    std::string service_;
     std::optional<SocksHandshake> socks_;
     std::unique_ptr<Message> request_;
     std::unique_ptr<Message> response_;

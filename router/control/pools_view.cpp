@@ -6,6 +6,7 @@
 #include "router/control/answers.h"
 #include "router/control/jobs_view.h"
 #include "router/control/service_requests.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -137,6 +138,11 @@ Json pools_json(const RouterState& router, std::string_view service) {
                  {"failingMs", age_ms(record.first_failure_at)},
                  {"lastSuccessMs", age_ms(record.success_at)}});
         }
+        const ServiceEntry* known = router.forwarder.table().service(name);
+        const auto lacks_slots = [&router](const Offer& one) {
+            return one.reach != nullptr && !is_pooled(one) &&
+                   router.forwarder.table().machine_at(one.machine).self;
+        };
         answer["pools"].push_back(
             {{"name", name},
              {"waiting", pool.backlog.jobs},
@@ -151,6 +157,8 @@ Json pools_json(const RouterState& router, std::string_view service) {
              {"keptBytes", pool.kept_bytes},
              {"inTransit", pool.in_transit},
              {"awaitedReceivers", pool.awaited_receivers},
+             {"serversWithoutSlots",
+              known != nullptr ? std::ranges::count_if(known->offers, lacks_slots) : 0},
              {"blockedByAnswers", pool.is_blocked},
              {"blockedByMemory",
               pool.backlog.jobs > 0 &&

@@ -9,7 +9,9 @@
 #include "protocols/enrollment/ephemeral.h"
 #include "router/control/answers.h"
 #include "router/links/mesh_records.h"
+#include "router/services/slots.h"
 #include "router/services/words.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -163,6 +165,9 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
         machines.add_value(view.machine);
         const bool ours = view.machine == router.options.machine;
         for (const envelope::CatalogService& entry : view.catalog->services) {
+            if (services::is_worker_of_server(entry.service)) {
+                continue;
+            }
             Rows capabilities;
             for (const std::string& capability : entry.service.capabilities) {
                 capabilities.add_value(capability);
@@ -232,7 +237,8 @@ void add_usable_instances(Rows& rows, const RouterState& router, const ServiceEn
         }
         for (const envelope::CatalogService& entry : catalog->services) {
             if (entry.service.name != known.name || entry.health != envelope::Health::up ||
-                !query.is_met_by(entry.service.capabilities)) {
+                !query.is_met_by(entry.service.capabilities) ||
+                services::is_worker_of_server(entry.service)) {
                 continue;
             }
             Rows capabilities;
@@ -313,6 +319,11 @@ Json lookup_head(const RouterState& router, const ControlRequest& request, const
                                   !options.access.may_offer(service, options.machine);
         head["localForbidden"] = is_forbidden;
         policy += is_forbidden ? "!" : "";
+        if (const services::Policy* pool = router.calls.pools().policy_of(service);
+            queueing_of(known, pool) != Queueing::none) {
+            head["queued"] = true;
+            policy += "queued";
+        }
     }
     base::Bytes bytes;
     instances.append_to(bytes);

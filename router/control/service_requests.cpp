@@ -7,6 +7,7 @@
 #include "base/units.h"
 #include "router/control/rows.h"
 #include "router/pools/pool_workers.h"
+#include "router/services/slots.h"
 #include "router/services/words.h"
 
 namespace jetway::router {
@@ -38,6 +39,20 @@ std::vector<std::string> words_of(std::string_view list) {
         words.emplace_back(word);
     }
     return words;
+}
+
+base::Result<std::vector<std::string>> capabilities_of(const ControlRequest& request) {
+    std::vector<std::string> all = words_of(argument(request, "capabilities"));
+    if (request.numbers.contains("slots")) {
+        const std::uint64_t slots = number(request, "slots", 0);
+        if (slots < 1 || slots > services::slots_max ||
+            std::string_view(argument(request, "address")).starts_with("9p")) {
+            return Error{"bad-envelope",
+                         "`slots` must be from 1 to 65535, and a 9P server has none"};
+        }
+        all.push_back(services::slots_capability(slots));
+    }
+    return all;
 }
 
 // With `service` or `all`, the request begins a drain, or undoes it. Without them it changes
@@ -332,12 +347,16 @@ Result<std::optional<Registration>> change_services(LocalServices& services,
             return Error{"bad-envelope",
                          "`lease` must be a duration of at least 1s, such as `30s`"};
         }
+        base::Result<std::vector<std::string>> capabilities = capabilities_of(request);
+        if (!capabilities) {
+            return capabilities.error();
+        }
         return with(services.register_instance(
             {.service = service,
              .address = address,
              .version = argument(request, "version"),
              .weight = number(request, "weight", 1),
-             .capabilities = words_of(argument(request, "capabilities")),
+             .capabilities = std::move(*capabilities),
              .check = argument(request, "check"),
              .until = *lease < base::never - now ? now + *lease : base::never,
              .own = {.weight = request.numbers.contains("weight"),

@@ -6,6 +6,7 @@
 #include "base/in_quotes.h"
 #include "envelope/address.h"
 #include "envelope/instance_address.h"
+#include "router/services/slots.h"
 
 namespace jetway::services {
 
@@ -144,6 +145,10 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                           .health = one.health(drains_),
                           .address = one.address,
                           .reason = one.why_unhealthy(drains_)});
+            if (auto& all = to.back().service.capabilities;
+                slots_of(one.service) > 0 && all.size() < envelope::max_capabilities) {
+                all.emplace_back(slots_marker);
+            }
         }
     }
     const PolicySettings::Setting* setting = policies_.find(service);

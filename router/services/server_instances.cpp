@@ -8,6 +8,7 @@
 #include "base/utf8.h"
 #include "envelope/instance_address.h"
 #include "router/services/local_services.h"
+#include "router/services/slots.h"
 
 namespace jetway::services {
 
@@ -25,6 +26,20 @@ Check with_grace(Check check) {
     check.timeout += std::chrono::seconds(1);
     if (check.kind == Check::Kind::off) {
         check.unhealthy = 1;  // no probe would confirm a failure
+    }
+    return check;
+}
+
+// A server with slots is asked often until it is ready. It may listen while it loads, so an HTTP server
+// with the check `tcp` must also stop answering 503 at this path.
+Check next_check_of(const Registration& server) {
+    Check check = server.check;
+    if (!server.reason.empty() && slots_of(server.service) > 0) {
+        check.interval = std::min<base::Duration>(check.interval, std::chrono::milliseconds(500));
+        if (check.kind == Check::Kind::tcp &&
+            server.where.scheme == envelope::InstanceAddress::Scheme::http) {
+            check.what = "/health";
+        }
     }
     return check;
 }
@@ -220,11 +235,11 @@ std::vector<LocalServices::InstanceProbe> LocalServices::begin_probes(base::Inst
         } else {
             const auto& [service, address] = due->id;
             const Registration& one = *registrations_.find(service, address);
-            instance_prober_.begin(due->id, with_grace(one.check), now);
+            instance_prober_.begin(due->id, with_grace(next_check_of(one)), now);
             if (one.check.kind == Check::Kind::off) {
                 on_probed(due->id, ProbeOutcome::answered, {}, now);
             } else {
-                probes.push_back({service, one.where, one.check});
+                probes.push_back({service, one.where, next_check_of(one)});
             }
         }
     }

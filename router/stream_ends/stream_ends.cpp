@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/address.h"
+#include "router/services/slots.h"
 
 namespace jetway::router {
 
@@ -383,6 +384,13 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
         return base::Error{
             std::string(not_reached_code),
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
+    }
+    if (request.port == 0 && services::slots_of(instance->service) > 0 &&
+        of_.calls.pools().policy_of(use.service) != nullptr) {
+        log_.note_refused();
+        return base::Error{
+            std::string(not_reached_code),
+            "`" + use.service + "` has slots, so its callers need routers of 0.4.0 or later"};
     }
     incoming.address = instance->where;
     incoming.is_checked_port = request.port == 0;

@@ -5,6 +5,7 @@
 
 #include "router/table/availability.h"
 #include "router/table/catalog_changes.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -601,6 +602,10 @@ void RouteTable::sort_candidates(ServiceEntry& service) {
 
 // Sets the default policy, and keeps the choosers as long as the service needs them.
 void RouteTable::settle_policy(ServiceEntry& service) {
+    // Jobs also wait while a server loads, and has no worker yet.
+    service.envelopes =
+        service.envelopes ||
+        (service.streams && queueing_of(&service, service.policy.get()) != Queueing::none);
     if (service.policy_revision == 0 && service.ninep && !service.streams && !service.envelopes) {
         service.policy = usual_policy(services::Policy::Kind::round_robin);
     }

@@ -2,6 +2,8 @@
 
 #include <limits>
 
+#include "envelope/packer.h"
+
 namespace jetway::daemon {
 
 InProcessClient::InProcessClient(Carriers& carriers, std::vector<envelope::ServiceEntry> services,
@@ -22,6 +24,29 @@ InProcessClient::InProcessClient(Carriers& carriers, router::Arrival arrival,
     envelope::Hello hello;
     hello.token = token;
     greet(std::move(arrival), std::move(hello));
+}
+
+InProcessClient::InProcessClient(Carriers& carriers, OnEnvelope on_envelope, OnEnvelope on_cancel)
+    : carriers_(carriers),
+      on_envelope_(std::move(on_envelope)),
+      on_cancel_(std::move(on_cancel)),
+      reader_(std::numeric_limits<std::uint32_t>::max()) {
+    envelope::Hello hello;
+    hello.calls = true;
+    greet({.peer_address = "in this process", .in_process = true}, std::move(hello));
+}
+
+void InProcessClient::attach(const envelope::ServiceEntry& service) {
+    base::Bytes body;
+    envelope::Packer packer(body);
+    envelope::append_services(packer.map(1).text("services"), {service});
+    give(envelope::Kind::attach, body);
+}
+
+void InProcessClient::detach(const std::string& service) {
+    base::Bytes body;
+    envelope::Packer(body).map(1).text("services").array(1).text(service);
+    give(envelope::Kind::detach, body);
 }
 
 void InProcessClient::greet(router::Arrival arrival, envelope::Hello hello) {
@@ -89,6 +114,11 @@ void InProcessClient::take(terminal::OutputQueue& output) {
                 why_closed_ = envelope::read_goodbye(frame.body).message;
             } else if (frame.kind == envelope::Kind::ping) {
                 give(envelope::Kind::pong, frame.body);
+            } else if (frame.kind == envelope::Kind::cancel && on_cancel_) {
+                envelope::EnvelopeView view;
+                static_cast<void>(
+                    envelope::read_envelope(frame.body, view));  // it has no destination
+                on_cancel_(view);
             } else if (frame.kind == envelope::Kind::envelope) {
                 envelope::EnvelopeView view;
                 if (envelope::read_envelope(frame.body, view) == nullptr) {

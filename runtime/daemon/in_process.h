@@ -30,6 +30,8 @@ public:
     // connects like `arrival` and sends `token`.
     InProcessClient(Carriers& carriers, router::Arrival arrival, const std::string& token,
                     OnEnvelope on_envelope);
+    // For a worker that takes streamed calls. `on_cancel` gets the source and the ID of a request.
+    InProcessClient(Carriers& carriers, OnEnvelope on_envelope, OnEnvelope on_cancel);
     ~InProcessClient();
     InProcessClient(const InProcessClient&) = delete;
     InProcessClient& operator=(const InProcessClient&) = delete;
@@ -38,6 +40,9 @@ public:
     // Refusals come back as error envelopes. Error: `closed`. The only flag that the router accepts
     // is TRACE.
     base::Result<void> send(const envelope::EnvelopeFields& fields, std::uint8_t flags = 0);
+
+    void attach(const envelope::ServiceEntry& service);
+    void detach(const std::string& service);
 
     // Tells the handler of a request that nobody waits for its answer. `id` is raw msgpack.
     void cancel(std::string_view destination, base::ByteView id);
@@ -56,6 +61,7 @@ private:
 
     Carriers& carriers_;
     OnEnvelope on_envelope_;
+    OnEnvelope on_cancel_;
     router::TerminalId id_ = 0;
     std::string address_;
     std::string why_closed_;

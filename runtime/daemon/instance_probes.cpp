@@ -174,7 +174,7 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     if (check.kind == Kind::postgres || check.kind == Kind::redis) {
         return std::make_shared<RoleCall>(loop, endpoint_of(address), check, preface, done);
     }
-    if (check.asks_http()) {
+    if (!check.what.empty()) {  // a path
         const std::string name = address.is_unix_socket() ? "localhost" : address.host;
         const bool is_ipv6 = name.find(':') != std::string::npos;
         const std::string port = address.is_unix_socket() ? "" : ":" + std::to_string(address.port);
@@ -190,7 +190,8 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
                     return done(status.error());
                 }
                 done(judge_status(
-                    check, *status, *status >= 200 && *status < 400,
+                    check, *status,
+                    check.asks_http() ? *status >= 200 && *status < 400 : *status != 503,
                     {"http", "HTTP status " + std::to_string(*status) + " for " + check.what}));
             });
     }

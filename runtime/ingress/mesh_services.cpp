@@ -140,6 +140,15 @@ Service MeshServices::service_of(const std::string& service, const Json& answer)
     Service now{.policy = policy ? *policy : services::Policy(),
                 .is_via_router = is_via_router_ || console::flag_at(answer, "viaRouter"),
                 .is_local_forbidden = console::flag_at(answer, "localForbidden")};
+    if (console::flag_at(answer, "queued")) {  // the pool applies the policy
+        services::Policy passing;
+        passing.timeout = std::chrono::hours(24);
+        passing.retry.attempts = 1;
+        now.policy = passing;
+        now.is_queued = now.is_via_router = true;
+        now.instances.push_back(instance_of(service, Json::object(), true));
+        return now;
+    }
     for (const Json& instance : console::list_at(answer, "instances")) {
         now.instances.push_back(instance_of(service, instance, now.is_via_router));
     }
@@ -151,7 +160,8 @@ Instance MeshServices::instance_of(const std::string& service, const Json& row, 
     const std::string number = std::to_string(console::number_at(row, "instance"));
     const auto address = envelope::parse_instance_address(console::text_at(row, "address"));
     Instance instance{
-        .name = address ? instance_name(machine, *address) : as_name(machine + ":" + number),
+        .name = address ? instance_name(machine, *address)
+                        : as_name(machine.empty() ? "pool:" + service : machine + ":" + number),
         .address = {},
         .weight = static_cast<std::uint32_t>(
             std::clamp<std::uint64_t>(console::number_at(row, "weight"), 1, UINT16_MAX)),
@@ -176,7 +186,7 @@ Instance MeshServices::instance_of(const std::string& service, const Json& row, 
     instance.address = "unix@" + path;
     Way& way = ways_[instance.address];
     way.needed_at = runtime_.loop().now();
-    const std::string to = service + "@" + machine;
+    const std::string to = machine.empty() ? service : service + "@" + machine;
     if (way.listener == nullptr) {
         way.forwards = std::make_unique<client::Forwards>(
             runtime_.loop(), access_, to,
@@ -191,7 +201,8 @@ Instance MeshServices::instance_of(const std::string& service, const Json& row, 
             output_.complain("the way to " + to + ": " + listener.error().detail);
         }
     }
-    way.forwards->set_service(to + "#" + number);  // numbers begin again when a router restarts
+    way.forwards->set_service(
+        machine.empty() ? to : to + "#" + number);  // numbers begin again when a router restarts
     return instance;
 }
 

@@ -182,6 +182,7 @@ class WebPage(TestCase):
             until(lambda router=router: router.ask("pools")["pools"], 30, "the pool")
         for machine in "aabc":
             self.routers[machine].client().send("render", 1, reply_to="screen")
+        self.says("3 waiting", "[data-key=Pools]")
         self.go("services")
         pools = '[data-key="Worker pools"]'
         until(lambda: self.browser.all(f"{pools} td:not(:nth-child(3))") == ["render", "3", "1 of 1", "1"], 30,

@@ -93,6 +93,12 @@ interface WorkerReport {
   slots: number;
   busy: number;
   oldestJobMs: number;
+  finished?: number;
+  failed?: number;
+  hung?: number;
+  failedTrial?: boolean;
+  failingMs?: number;
+  lastSuccessMs?: number;
 }
 
 interface Finding {
@@ -106,7 +112,7 @@ interface Finding {
 }
 
 interface Answers {
-  pools: { pools: PoolReport[]; workers: WorkerReport[] };
+  pools: { pools: PoolReport[]; workers: WorkerReport[]; agent?: { host?: string } };
   statistics: Statistics;
   explain: Explanation;
   services: { services: Instance[] };

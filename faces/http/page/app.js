@@ -67,7 +67,8 @@ function show() {
   const grouped = groupedMesh(mesh);
   const known = VIEWS.get(place.view);
   if (place.view !== "events") events.follow("", "");
-  pools.follow(place.view === "services" ? "" : place.view === "service" ? place.names[0] : undefined);
+  pools.isFollowed = ["", "services", "service"].includes(place.view);
+  pools.sample(mesh);
   /** @type {import("./widgets.js").View} */
   const view =
     mesh.home === ""

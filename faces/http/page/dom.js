@@ -7,6 +7,8 @@
  * @typedef {Described | string | number | false | null | undefined | Content[]} Content
  */
 
+const SVG = "http://www.w3.org/2000/svg";
+
 /** @param {Content} content @returns {(Described | string)[]} */
 function flatten(content) {
   if (Array.isArray(content)) return content.flatMap(flatten);
@@ -48,7 +50,7 @@ export function render(parent, content) {
         present.localName === wanted.tag &&
         present.getAttribute("data-key") === (wanted.attributes["data-key"] ?? null)
           ? present
-          : document.createElementNS(parent.namespaceURI, wanted.tag);
+          : document.createElementNS(wanted.tag === "svg" ? SVG : parent.namespaceURI, wanted.tag);
       setAttributes(element, wanted.attributes);
       render(element, wanted.children);
       node = element;

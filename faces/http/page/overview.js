@@ -4,6 +4,7 @@ import { h } from "./dom.js";
 import { machineText } from "./drawing.js";
 import * as format from "./format.js";
 import { groupedLinks } from "./groups.js";
+import { workSection } from "./pool_views.js";
 import { loadsOf, openBreakers } from "./service_load.js";
 import { badge, form, linkLink, machineLink, note, section, serviceLink, table, textField, tiles } from "./widgets.js";
 
@@ -45,6 +46,7 @@ export function machinesSection(mesh, machines, filter) {
   /** @param {Machine} machine @returns {number} */
   const messages = (machine) =>
     machine.rate(({ envelopes }) => envelopes.received) + machine.members.reduce((sum, one) => sum + messages(one), 0);
+  const ends = mesh.links().flatMap(({ a, b, state }) => (state === "down" ? [] : [a, b]));
   const rolesOf = (/** @type {Machine} */ { roles }) =>
     roles.length > 0 && h("div", { class: "reason" }, roles.map((role) => `role:${role}`).join(", "));
   return section(
@@ -53,7 +55,7 @@ export function machinesSection(mesh, machines, filter) {
     table(["Machine", "State", "#Links", "#Messages/s"], machines, (machine) => [
       [machineLink(machine.name), rolesOf(machine)],
       badge(mesh.stateOf(machine), machineText(mesh, machine) || "up"),
-      machine.statistics?.links.filter(({ state }) => state !== "down").length ?? "–",
+      ends.filter(({ name, pattern }) => name === machine.name || pattern === machine.name).length,
       mesh.stateOf(machine) === "up" ? format.count(messages(machine)) : "–",
     ]),
   );
@@ -69,7 +71,15 @@ export function overview(context) {
   const services = (/** @type {Instance[]} */ instances) => new Set(instances.map(({ name }) => name)).size;
   const loads = [...loadsOf(mesh).values()];
   const sum = (/** @type {"calls" | "errors" | "bytes"} */ key) => loads.reduce((all, load) => all + load[key], 0);
-  const problems = problemsOf({ ...context, links });
+  const pools = context.pools.byName(mesh);
+  const broken = [...pools.values()].flatMap(({ workers }) => workers.filter((one) => one.isBroken));
+  const problems = [
+    ...problemsOf({ ...context, links }),
+    ...broken.map(({ service, machineId, host }) => [
+      badge("error", "broken"),
+      h("span", {}, "A worker of ", serviceLink(service), " at ", machineLink(machineId), h("div", { class: "reason" }, host)),
+    ]),
+  ];
   const filter = place.query.get("q") ?? "";
   const found = filter === "" ? grouped.sortedMachines : matching(machines, filter);
   return {
@@ -100,6 +110,7 @@ export function overview(context) {
             ),
         problems.length > PROBLEMS_MAX && note(`And ${problems.length - PROBLEMS_MAX} more.`),
       ),
+      workSection(context, pools),
       machinesSection(mesh, found, filter),
     ],
   };

@@ -5,7 +5,7 @@ import * as format from "./format.js";
 import { groupedRows } from "./groups.js";
 import * as ui from "./widgets.js";
 
-/** @import { Pool } from "./pools.js" */
+/** @import { Pool, Sample, Worker } from "./pools.js" */
 /** @import { Context } from "./widgets.js" */
 
 /** A worker that has detached has no slots any more. @param {{busy: number, slots: number}} row */
@@ -48,23 +48,56 @@ export function poolsSection(context, filter) {
   );
 }
 
+/** @param {Sample[]} samples @param {"waiting" | "rate"} key @param {string} label */
+function plot(samples, key, label) {
+  const top = Math.max(0, ...samples.map((one) => one[key]));
+  const span = (samples.at(-1)?.at ?? 0) - (samples[0]?.at ?? 0);
+  const points = samples.map((one) => `${(100 * (one.at - samples[0].at)) / (span || 1)},${99 - (90 * one[key]) / (top || 1)}`);
+  return h(
+    "figure",
+    { class: key },
+    h("figcaption", {}, h("b", {}, format.count(samples.at(-1)?.[key] ?? 0)), ` ${label}`),
+    h(
+      "svg",
+      { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" },
+      h("polygon", { points: `0,100 ${points.join(" ")} 100,100` }),
+      h("polyline", { points: points.join(" ") }),
+    ),
+    h("div", { class: "reason" }, `peak ${format.count(top)} in the last ${format.age(span)}`),
+  );
+}
+
+/** @param {Sample[]} samples */
+const plots = (samples) => h("div", { class: "plots" }, plot(samples, "waiting", "waiting"), plot(samples, "rate", "jobs/s"));
+
+/** Each pool on the first view. @param {Context} context @param {Map<string, Pool>} pools */
+export function workSection(context, pools) {
+  const cards = [...pools]
+    .sort(([a], [b]) => format.byName(a, b))
+    .map(([name, pool]) => [
+      h("p", {}, h("b", {}, ui.serviceLink(name)), ` · busy slots: ${slotsText(pool)} · workers: ${pool.workers.length}`),
+      plots(context.pools.history.get(name) ?? []),
+    ]);
+  return cards.length > 0 && ui.section("Pools", cards, missingNotes(context));
+}
+
 /** The queue and the workers of one pool. @param {Context} context @param {Pool} pool */
 export function poolSections(context, pool) {
-  const workers = groupedRows(context.mesh, pool.workers, ({ state, version }) => `${state} ${version}`).map((row) => ({
-    ...row,
-    terminal: row.alike.length > 1 ? "" : row.terminal,
-    slots: row.alike.reduce((sum, { slots }) => sum + slots, 0),
-    busy: row.alike.reduce((sum, { busy }) => sum + busy, 0),
-    oldestJobMs: Math.max(...row.alike.map(({ oldestJobMs }) => oldestJobMs)),
-  }));
+  const rank = (/** @type {Worker} */ { isBroken, state }) => (isBroken ? 0 : state === "up" ? 2 : 1);
+  const filter = context.place.query.get("q") ?? "";
+  const workers = pool.workers
+    .filter(({ host, machineId }) => `${host} ${machineId}`.toLowerCase().includes(filter.toLowerCase()))
+    .sort((a, b) => rank(a) - rank(b) || (b.failed ?? 0) - (a.failed ?? 0) || format.byName(a.host, b.host));
   return [
     ui.section(
       "Queue",
       ui.tiles([
         ["Jobs waiting", pool.waiting, pool.waiting > 0 && pool.slots === 0],
         ["Oldest waiting", oldestWaiting(pool)],
+        ["Expected wait", pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : "–"],
         ["Busy slots", slotsText(pool)],
       ]),
+      plots(context.pools.history.get(context.place.names[0]) ?? []),
       missingNotes(context),
       pool.queues.length > 0 &&
         ui.table(["Waiting at", "#Jobs", "#Size", "#Oldest"], pool.queues, (queue) => [
@@ -76,14 +109,15 @@ export function poolSections(context, pool) {
     ),
     ui.section(
       "Workers",
-      ui.table(["Worker", "State", "#Busy slots", "#Oldest job"], workers, (worker) => [
+      pool.workers.length > 10 && ui.form(ui.textField("Filter", "q", filter, { type: "search" })),
+      ui.table(["Worker", "State", "#Busy slots", "#Failed"], workers, (worker) => [
         [
-          ui.groupLink(worker),
-          h("div", { class: "reason" }, [worker.terminal, worker.version].filter(Boolean).join(", ")),
+          ui.machineLink(worker.machineId),
+          h("div", { class: "reason" }, [worker.host || worker.terminal, worker.version].filter(Boolean).join(", ")),
         ],
-        ui.badge(worker.state),
-        slotsText(worker),
-        worker.busy > 0 ? format.age(worker.oldestJobMs) : "–",
+        worker.isBroken ? ui.badge("error", "broken") : ui.badge(worker.state),
+        [slotsText(worker), worker.busy > 0 && h("div", { class: "reason" }, `oldest ${format.age(worker.oldestJobMs)}`)],
+        worker.finished ? `${worker.failed} of ${worker.finished}` : "–",
       ]),
     ),
   ];

@@ -8,20 +8,46 @@ import { byName } from "./format.js";
 
 /**
  * @typedef {{waiting: number, waitingBytes: number, oldestWaitingMs: number, slots: number, busy: number,
- *   queues: (PoolReport & {machineId: string})[], workers: (WorkerReport & {machineId: string})[]}} Pool
+ *   queues: (PoolReport & {machineId: string})[], workers: Worker[], rate: number}} Pool
+ * @typedef {WorkerReport & {machineId: string, host: string, isBroken: boolean}} Worker
+ * @typedef {{at: number, waiting: number, rate: number}} Sample
  */
 
+const HISTORY_MS = 300_000;
+const RATE_MS = 15_000;
+
 export class Pools {
-  /** @type {string | undefined} */
-  #service;
+  isFollowed = true;
+  /** @type {Map<string, Sample[]>} */
+  history = new Map();
+  #sampledAt = 0;
+  /** The recent answers of each router. @type {WeakMap<Machine, {at: number, workers: WorkerReport[]}[]>} */
+  #recent = new WeakMap();
   /** @type {Map<string, Answers["pools"]>} */
   #answers = new Map();
   /** The incarnation of each router that is too old for the request. @type {WeakMap<Machine, number>} */
   #tooOld = new WeakMap();
 
-  /** @param {string | undefined} service empty: all pools; undefined: none are wanted */
-  follow(service) {
-    if (service !== this.#service) [this.#service, this.#answers] = [service, new Map()];
+  /** Adds to the history, once a second. @param {Mesh} mesh */
+  sample(mesh) {
+    const at = Date.now();
+    if (!this.isFollowed) this.#answers = new Map();
+    if (!this.isFollowed || at < this.#sampledAt + 1000) return;
+    this.#sampledAt = at;
+    for (const name of this.#answers.keys()) if (!mesh.machines.has(name)) this.#answers.delete(name);
+    for (const [name, { waiting, rate }] of this.byName(mesh)) {
+      const kept = (this.history.get(name) ?? []).filter((one) => one.at > at - HISTORY_MS);
+      this.history.set(name, [...kept, { at, waiting, rate }]);
+    }
+  }
+
+  /** Jobs per second. @param {Machine} machine @param {WorkerReport} worker */
+  #rateOf(machine, { service, terminal, finished = 0 }) {
+    const recent = this.#recent.get(machine) ?? [];
+    if (recent.length < 2) return 0;
+    const before = recent[0].workers.find((one) => one.service === service && one.terminal === terminal);
+    const time = Math.max(1000, recent[recent.length - 1].at - recent[0].at);
+    return (1000 * Math.max(0, finished - (before?.finished ?? 0))) / time;
   }
 
   /**
@@ -29,15 +55,19 @@ export class Pools {
    * @param {Machine} machine @param {string} home @param {number} timeoutMs
    */
   async read(machine, home, timeoutMs) {
-    const [service, answers, incarnation = 0] = [this.#service, this.#answers, machine.statistics?.incarnation];
-    if (service === undefined || this.#tooOld.get(machine) === incarnation) return;
+    const [answers, incarnation = 0] = [this.#answers, machine.statistics?.incarnation];
+    if (!this.isFollowed || this.#tooOld.get(machine) === incarnation) return;
     // The others are asked only if the home router knows a pool, so that a mesh without pools is spared.
     if (machine.name !== home && !answers.get(home)?.pools.length) return;
     try {
-      answers.set(machine.name, await ask("pools", { at: machine.name, ...(service && { service }) }, timeoutMs));
+      const answer = await ask("pools", { at: machine.name }, timeoutMs);
+      answers.set(machine.name, answer);
+      const recent = [...(this.#recent.get(machine) ?? []), { at: Date.now(), workers: answer.workers }];
+      while (recent.length > 2 && recent[1].at < Date.now() - RATE_MS) recent.shift();
+      this.#recent.set(machine, recent);
     } catch (error) {
       answers.delete(machine.name);
-      // The home router is as new as this page. It refuses only a malformed name.
+      // The home router is as new as this page.
       const isTooOld = error instanceof Refusal && error.code === "bad-envelope" && machine.name !== home;
       if (isTooOld) this.#tooOld.set(machine, incarnation);
     }
@@ -47,7 +77,8 @@ export class Pools {
   byName(mesh) {
     /** @type {Map<string, Pool>} */
     const pools = new Map();
-    for (const { name: machineId } of mesh.answering.sort((a, b) => byName(a.name, b.name))) {
+    for (const machine of mesh.answering.sort((a, b) => byName(a.name, b.name))) {
+      const machineId = machine.name;
       const answer = this.#answers.get(machineId);
       for (const row of answer?.pools ?? []) {
         const pool = pools.get(row.name) ?? emptyPool();
@@ -59,8 +90,13 @@ export class Pools {
         pool.busy += row.busy;
         if (row.waiting > 0) pool.queues.push({ ...row, machineId });
       }
-      for (const worker of answer?.workers ?? []) pools.get(worker.service)?.workers.push({ ...worker, machineId });
+      for (const worker of answer?.workers ?? []) {
+        const pool = pools.get(worker.service) ?? emptyPool();
+        pool.workers.push({ ...worker, machineId, host: answer?.agent?.host ?? "", isBroken: false });
+        pool.rate += this.#rateOf(machine, worker);
+      }
     }
+    for (const { workers } of pools.values()) markBroken(workers);
     return pools;
   }
 
@@ -80,5 +116,14 @@ export class Pools {
 
 /** @returns {Pool} */
 function emptyPool() {
-  return { waiting: 0, waitingBytes: 0, oldestWaitingMs: 0, slots: 0, busy: 0, queues: [], workers: [] };
+  return { waiting: 0, waitingBytes: 0, oldestWaitingMs: 0, slots: 0, busy: 0, queues: [], workers: [], rate: 0 };
+}
+
+/** A worker is broken if it hangs, or fails while others succeed. @param {Worker[]} workers */
+function markBroken(workers) {
+  const successful = workers.filter(({ finished = 0, failed = 0 }) => finished > failed);
+  const lastSuccessMs = Math.min(...successful.map((one) => one.lastSuccessMs ?? Infinity));
+  for (const one of workers) {
+    one.isBroken = Boolean(one.hung || (one.failedTrial && lastSuccessMs < (one.failingMs ?? 0)));
+  }
 }

@@ -167,7 +167,8 @@ void Doors::accept(std::unique_ptr<io::Stream> program) {
         to == nullptr ? nullptr
                       : carriers_.router().table().service(envelope::split_address(*to).service);
     const bool is_further = service != nullptr && service->has_further_port(at->port);
-    if (service == nullptr || (!is_further && !service->has_main_port(at->port))) {
+    if ((service == nullptr || (!is_further && !service->has_main_port(at->port))) &&
+        (to == nullptr || !streams_.queue().takes(*to + ":" + std::to_string(at->port)))) {
         program->reset({"ECONNREFUSED", "no service is at " + program->local_name()});
         return;
     }

@@ -7,12 +7,13 @@
 #include <utility>
 
 #include "base/address.h"
+#include "router/control/service_requests.h"
+#include "router/table/queueing.h"
 #include "runtime/daemon/dns/resolv_watcher.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/sockets/interface_hosts.h"
 
 namespace jetway::daemon {
-
 namespace {
 
 constexpr std::size_t longest_query = 4'096;
@@ -403,18 +404,25 @@ std::vector<std::string> NameServer::clashes() {
 std::optional<std::vector<names::Instance>> NameServer::find(std::string_view name) const {
     const router::RouteTable& table = carriers_.router().table();
     const router::ServiceEntry* service = table.service(name);
-    if (service == nullptr) {
-        return std::nullopt;
-    }
     std::vector<names::Instance> instances;
+    const bool is_queued =
+        router::queueing_of(service, carriers_.router().calls().pools().policy_of(name)) !=
+        router::Queueing::none;
+    if (is_queued &&
+        (service == nullptr || !service->has_sound)) {  // the connection waits at this router
+        instances.push_back({.machine = table.self().name, .healthy = true});
+    }
+    if (service == nullptr) {
+        return is_queued ? std::optional(instances) : std::nullopt;
+    }
     for (const router::Offer& offer : service->offers) {
         if (offer.takes != router::Takes::streams || !offer.reach) {
             continue;
         }
         const router::MachineEntry& machine = table.machine_at(offer.machine);
         const envelope::InstanceAddress& address = offer.reach->address;
-        const bool others_reach_it =
-            !base::is_loopback_host(address.host) && !base::is_wildcard_host(address.host);
+        const bool others_reach_it = !is_queued && !base::is_loopback_host(address.host) &&
+                                     !base::is_wildcard_host(address.host);
         instances.push_back(
             {.machine = machine.name,
              .healthy = offer.up() && machine.takes_streams() && !service->avoids(machine),
@@ -430,10 +438,15 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
 
 const names::ServiceIndex& NameServer::index() {
     const router::RouteTable& table = carriers_.router().table();
-    const std::pair version(table.computed(), table.service_count());
+    const auto pools = router::unlisted_pools(
+        table, carriers_.router().calls().jobs().peers().availability().machines());
+    const std::pair version(table.computed(), table.service_count() + pools.size());
     if (std::exchange(index_version_, version) != version) {
         index_ = {};
         table.for_each_service([this](const router::ServiceEntry& one) { index_.add(one.name); });
+        for (const std::string& name : pools) {
+            index_.add(name);
+        }
     }
     return index_;
 }

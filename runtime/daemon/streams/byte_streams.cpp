@@ -41,6 +41,7 @@ ByteStreams::~ByteStreams() {
 
 void ByteStreams::turn() {
     proxy_.follow_table();
+    workers_.follow_table();
     mesh_sockets_.turn();
     for (StreamSocket* socket : std::exchange(to_flush_, {})) {
         socket->flush();
@@ -108,6 +109,11 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
         const router::StreamCaller caller{
             .owner = asked.owner, .peer = bytes->peer_name(), .terminal = asked.terminal};
         const auto on_opened = [to = bytes.get(), hello = asked.hello] { to->say_hello(hello); };
+        if (queue_.takes(asked.service)) {
+            on_opened();
+            return enqueue(
+                {.socket = std::move(bytes), .destination = asked.service, .caller = caller});
+        }
         static_cast<void>(connect(socket_for(std::move(bytes), on_opened), asked.service, caller));
         return;
     }
@@ -152,6 +158,16 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
     }
     const router::StreamCaller caller{
         .owner = router::owner_of(who), .peer = who.peer_address, .terminal = who.terminal};
+    if (queue_.takes(service)) {
+        if (on_opened) {
+            on_opened();
+        }
+        return enqueue({.socket = std::move(program),
+                        .destination = service,
+                        .caller = caller,
+                        .first_bytes = std::move(first_bytes),
+                        .is_forwarded = true});
+    }
     const base::Result<StreamSocket*> socket =
         connect(socket_for(std::move(program), std::move(on_opened)), service, caller);
     if (!socket) {
@@ -192,11 +208,54 @@ base::Result<router::StreamUse> ByteStreams::join(std::unique_ptr<io::Stream> pr
 void ByteStreams::on_haproxy(std::unique_ptr<io::Stream> haproxy, base::Bytes first_bytes,
                              router::StreamTarget target, const router::StreamCaller& caller) {
     target.named = caller.named;
+    if (caller.named.empty() && queue_.takes(target.to)) {
+        return enqueue({.socket = std::move(haproxy),
+                        .destination = target.to,
+                        .caller = caller,
+                        .first_bytes = std::move(first_bytes)});
+    }
     const base::Result<StreamSocket*> socket =
         connect(socket_for(std::move(haproxy)), target, caller);
     if (socket && !first_bytes.empty()) {
         (*socket)->send_first(std::move(first_bytes));
     }
+}
+
+// --- Servers with slots
+
+void ByteStreams::enqueue(QueuedConnections::Program program) {
+    const base::Result<std::string> ticket =
+        ends().issue_ticket(envelope::split_port(program.destination).address, program.caller.owner,
+                            base::to_hex(io::random_secret(ticket_secret_size)));
+    queue_.add(std::move(program), ticket);
+}
+
+// Without a worker's stream, it connects in the ordinary way.
+void ByteStreams::dequeue(QueuedConnections::Program program,
+                          const std::shared_ptr<router::StreamEnd>& from_worker) {
+    std::unique_ptr<StreamSocket> socket = socket_for(std::move(program.socket));
+    const router::StreamEnds::Opened end =
+        !from_worker ? ends().connect(program.destination, program.caller, *socket)
+        : ends().accept(*from_worker, *socket) ? router::StreamEnds::Opened(from_worker)
+                                               : base::Error{"no-instance", "the server has gone"};
+    if (!end) {
+        return socket->reset(end.error());
+    }
+    Program& joined =
+        programs_[end->get()] = {.socket = std::move(socket), .is_forwarded = program.is_forwarded};
+    joined.socket->join(*end, std::move(program.first_bytes), program.has_ended);
+}
+
+base::Result<StreamSocket*> ByteStreams::join_caller(std::unique_ptr<io::Stream> server,
+                                                     const std::string& ticket,
+                                                     const std::string& owner,
+                                                     std::shared_ptr<const void> lifetime) {
+    base::Result<StreamSocket*> socket =
+        connect(socket_for(std::move(server)), ticket, {.owner = owner});
+    if (socket) {
+        programs_.at(&(*socket)->end()).admitted = std::move(lifetime);
+    }
+    return socket;
 }
 
 // --- Streams that have come
@@ -215,7 +274,12 @@ void ByteStreams::carry_out(const router::StreamEnds::Effects& effects) {
                 });
                 break;
             case Purpose::call:
-                accept(incoming, waiting_callers_.take(use.address));
+                if (QueuedConnections::Program program = queue_.take(use.address, use.machine);
+                    program.socket) {
+                    dequeue(std::move(program), incoming.end);
+                } else {
+                    accept(incoming, waiting_callers_.take(use.address));
+                }
                 break;
             case Purpose::router:
                 on_router_stream_(incoming.end);
@@ -223,6 +287,7 @@ void ByteStreams::carry_out(const router::StreamEnds::Effects& effects) {
         }
     }
     for (const auto& [ticket, why] : effects.ended_tickets) {
+        queue_.refuse(ticket, why);
         if (const std::unique_ptr<io::Stream> caller = waiting_callers_.take(ticket)) {
             caller->reset(why);
         }

@@ -18,6 +18,8 @@
 #include "runtime/daemon/carriers.h"
 #include "runtime/daemon/streams/mesh_sockets.h"
 #include "runtime/daemon/streams/network_guard.h"
+#include "runtime/daemon/streams/queued_connections.h"
+#include "runtime/daemon/streams/server_workers.h"
 #include "runtime/daemon/streams/service_proxy.h"
 #include "runtime/daemon/streams/stream_socket.h"
 #include "runtime/daemon/streams/waiting_callers.h"
@@ -45,6 +47,10 @@ public:
     base::Result<router::StreamUse> join(std::unique_ptr<io::Stream> program,
                                          const std::string& service,
                                          const router::StreamCaller& caller);
+    // Joins a server with the caller that has this ticket. The socket lasts as long as it keeps `lifetime`.
+    base::Result<StreamSocket*> join_caller(std::unique_ptr<io::Stream> server,
+                                            const std::string& ticket, const std::string& owner,
+                                            std::shared_ptr<const void> lifetime);
     void carry_out(const router::StreamEnds::Effects& effects);
 
     router::Arrival identify(const io::Stream& program);
@@ -65,6 +71,7 @@ public:
         }
     }
 
+    const QueuedConnections& queue() const { return queue_; }
     const ServiceProxy& proxy() const { return proxy_; }
 
 private:
@@ -89,6 +96,9 @@ private:
     void on_client(const router::Router::Connect& asked, std::unique_ptr<io::Stream> client);
     void on_haproxy(std::unique_ptr<io::Stream> haproxy, base::Bytes first_bytes,
                     router::StreamTarget target, const router::StreamCaller& caller);
+    void enqueue(QueuedConnections::Program program);
+    void dequeue(QueuedConnections::Program program,
+                 const std::shared_ptr<router::StreamEnd>& from_worker);
     base::Result<void> check_spare_files();
     void dial(const Incoming& incoming, const io::Endpoint& endpoint);
     void on_dialled(const Incoming& incoming, Dialled socket);
@@ -111,6 +121,10 @@ private:
     std::map<std::string, std::string> tls_versions_;  // by certified machine
     MeshSockets mesh_sockets_;
     ServiceProxy proxy_;
+    QueuedConnections queue_{carriers_, [this](QueuedConnections::Program program) {
+                                 dequeue(std::move(program), nullptr);
+                             }};
+    ServerWorkers workers_{carriers_, *this};
 };
 
 }  // namespace jetway::daemon

@@ -24,6 +24,21 @@ void StreamSocket::join(std::shared_ptr<router::StreamEnd> end) {
     socket_->start_reading();
 }
 
+void StreamSocket::join(std::shared_ptr<router::StreamEnd> end, base::Bytes first_bytes,
+                        bool has_ended) {
+    end_ = std::move(end);
+    socket_->set_handler(&program_);
+    if (!has_ended) {
+        socket_->start_reading();
+    }
+    if (!first_bytes.empty()) {
+        send_first(std::move(first_bytes));
+    }
+    if (has_ended) {
+        program_.on_end();
+    }
+}
+
 void StreamSocket::send_first(base::Bytes bytes) {
     const auto owner = std::make_shared<base::Bytes>(std::move(bytes));
     program_.on_read(*owner, owner);
@@ -40,6 +55,9 @@ void StreamSocket::abort(const base::Error& why) {
 
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
+    if (of.observer_) {
+        of.observer_(bytes);
+    }
     of.end_->send(bytes, &owner, of.loop_.now());
     if (of.end_->room() == 0) {
         of.socket_->stop_reading();
@@ -51,6 +69,9 @@ std::size_t StreamSocket::Program::read_bytes_max() const {
 }
 
 bool StreamSocket::Program::on_end() {
+    if (of.observer_) {
+        of.observer_({});
+    }
     of.has_ended_ = true;
     of.end_->end(of.loop_.now());
     return true;
