@@ -77,7 +77,7 @@ class Queue(ServerMesh):
         self.assertEqual(len(self.hub.ask("lookup", service="llm")["instances"]), 1)
 
     def test_a_full_queue_and_an_ended_wait_give_503(self):
-        for options in "wait: 100ms", "wait: 10m, breaker: {pending: 1}":
+        for options in "wait: 1s", "wait: 10m, breaker: {pending: 1}":
             self.pool(options)
             if "pending" in options:
                 self.ask()
@@ -118,7 +118,7 @@ class Ends(ServerMesh):
         ingress, folder = self.free_address(), self.world.folder / "i"
         self.addCleanup(stop_haproxy, folder)
         self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
-                    "--listen", ingress)
+                    "--listen", f"http://{ingress}")
         early = until(lambda: self.ask(ingress), 20, every=0.1)
         self.have_to_wait(1)
         agent = self.rent(1)

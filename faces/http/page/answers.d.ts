@@ -95,6 +95,7 @@ interface WorkerReport {
   oldestJobMs: number;
   finished?: number;
   failed?: number;
+  failuresInRow?: number;
   hung?: number;
   failedTrial?: boolean;
   failingMs?: number;

@@ -117,7 +117,7 @@ export function poolSections(context, pool) {
         ],
         worker.isBroken ? ui.badge("error", "broken") : ui.badge(worker.state),
         [slotsText(worker), worker.busy > 0 && h("div", { class: "reason" }, `oldest ${format.age(worker.oldestJobMs)}`)],
-        worker.finished ? `${worker.failed} of ${worker.finished}` : "–",
+        worker.failed === undefined ? "–" : `${worker.failed} of ${worker.failed + (worker.finished ?? 0)}`,
       ]),
     ),
   ];

@@ -121,7 +121,7 @@ function emptyPool() {
 
 /** A worker is broken if it hangs, or fails while others succeed. @param {Worker[]} workers */
 function markBroken(workers) {
-  const successful = workers.filter(({ finished = 0, failed = 0 }) => finished > failed);
+  const successful = workers.filter(({ finished, failuresInRow }) => finished && !failuresInRow);
   const lastSuccessMs = Math.min(...successful.map((one) => one.lastSuccessMs ?? Infinity));
   for (const one of workers) {
     one.isBroken = Boolean(one.hung || (one.failedTrial && lastSuccessMs < (one.failingMs ?? 0)));

@@ -9,6 +9,14 @@ namespace jetway::daemon {
 
 using router::Queueing;
 
+namespace {
+
+bool has_ordinary_servers(const router::ServiceEntry* service, const services::Policy* pool) {
+    return service != nullptr && service->streams && queueing_of(service, pool) == Queueing::none;
+}
+
+}  // namespace
+
 // A call to the router can lead back here. So its events only set the timer, and review() acts.
 struct QueuedConnections::Waiting final : io::StreamHandler {
     static constexpr std::size_t buffered_bytes_max = std::size_t{128} << 10U;
@@ -167,7 +175,8 @@ void QueuedConnections::on_answer(const envelope::EnvelopeView& answer) {
     const bool is_from_queue =
         answer.source == envelope::make_address("router", carriers_.router().options().machine) &&
         error.code != "link-lost";
-    if (is_from_queue || error.code == "forbidden" || one.attempts == Waiting::attempts_max) {
+    if (!has_ordinary_servers(service_of(one.pool()), pool_of(one.pool())) &&
+        (is_from_queue || error.code == "forbidden" || one.attempts >= Waiting::attempts_max)) {
         one.fail(
             {error.code == "forbidden" || error.code == "overloaded" ? error.code : "no-instance",
              error.message});
@@ -220,11 +229,14 @@ void QueuedConnections::review(std::uint64_t number) {
         if (one.failure) {
             is_http ? refuse_client(*one.session, *socket, *one.failure)
                     : socket->reset(*one.failure);
-        } else if (one.queueing != Queueing::none || service == nullptr || !service->streams) {
+        } else if (!has_ordinary_servers(service, pool)) {
             one.timer.set(now + std::chrono::milliseconds(500));
             return one.needs_slot() && (one.request_id.empty() || !client_->is_open())
                        ? ask(number, one)
                        : void();
+        } else if (service != nullptr && !service->has_sound && pool != nullptr &&
+                   now - one.since < pool->wait) {
+            return one.timer.set(now + std::chrono::milliseconds(500));
         }
     }
     one.timer.cancel();
