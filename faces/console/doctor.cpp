@@ -262,17 +262,20 @@ private:
             const std::string name = text_at(row, "name");
             const std::string health = text_at(row, "health");
             const bool elsewhere = up_elsewhere(router, name);
-            const Severity severity = elsewhere ? Severity::warning : Severity::error;
-            const std::string others = elsewhere
-                                           ? "; another instance is up"
+            const bool has_slots =
+                joined_at(row, "capabilities").find(services::slots_prefix) != std::string::npos;
+            const bool is_queued =
+                has_slots &&
+                std::ranges::any_of(list_at(router.pools, "pools"), [&name](const Json& pool) {
+                    return text_at(pool, "name") == name;
+                });
+            const Severity severity = elsewhere || is_queued ? Severity::warning : Severity::error;
+            const std::string others = elsewhere ? "; another instance is up"
+                                       : is_queued
+                                           ? "; requests for it wait in its pool"
                                            : "; requests for it are refused with `no-instance`";
             const std::string look = "jetway explain " + name + "@" + router.machine;
-            const auto is_its_pool = [&name](const Json& pool) {
-                return text_at(pool, "name") == name;
-            };
-            if (joined_at(row, "capabilities").find(services::slots_prefix) != std::string::npos &&
-                router.pools.contains("pools") &&
-                std::ranges::none_of(list_at(router.pools, "pools"), is_its_pool)) {
+            if (has_slots && !is_queued && router.pools.contains("pools")) {
                 add(Severity::warning, router.machine,
                     "the slots of " + name + " have no effect, because it is no pool",
                     "jetway policy " + name + " pool wait=10m");

@@ -410,7 +410,7 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
         router::Queueing::none;
     if (is_queued &&
         (service == nullptr || !service->has_sound)) {  // the connection waits at this router
-        instances.push_back({.machine = table.self().name, .healthy = true});
+        instances.push_back({.machine = table.self().name, .healthy = true, .port = 80});
     }
     if (service == nullptr) {
         return is_queued ? std::optional(instances) : std::nullopt;

@@ -68,6 +68,11 @@ machines:
         with connection.makefile("rb") as answers:
             return [read(answers.read(*struct.unpack(">H", answers.read(2)))) for _ in questions]
 
+    def test_an_empty_pool_has_an_address_at_which_requests_wait(self):
+        self.needs_doors(self.router)
+        self.router.ask("policy", service="llm", policy="pool wait=1m")
+        until(lambda: self.ask("llm.mesh.internal", A) == (OK, 1))
+
     def test_services_are_found_by_name(self):
         until(lambda: self.ask("db.mesh.internal", SRV) == (OK, 1), what="that `db` is healthy")
         self.assertEqual(self.ask("_db._tcp.mesh.internal", SRV), (OK, 1))
