@@ -161,7 +161,7 @@ base::Result<void> settle_decisions(client::Client& router, const MeshFacts& bef
             stays = !cleared;
             done = done ? cleared : done;
         }
-        print(console::printable(author + " had set the policy of " + service + " to `" +
+        print(console::printable((author + " had set the policy of ").append(service) + " to `" +
                                  policy.text +
                                  (stays ? "`, which stays in force." : "`, which is cleared.")) +
               "\n");
