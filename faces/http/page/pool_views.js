@@ -94,8 +94,8 @@ export function poolSections(context, pool) {
       ui.tiles([
         ["Jobs waiting", pool.waiting, pool.waiting > 0 && pool.slots === 0],
         ["Oldest waiting", oldestWaiting(pool)],
-        ["Expected wait", pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : "–"],
         ["Busy slots", slotsText(pool)],
+        ["Expected wait", pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : "–"],
       ]),
       plots(context.pools.history.get(context.place.names[0]) ?? []),
       missingNotes(context),
