@@ -44,7 +44,7 @@ struct ProcessFigures {
         bool has_ended = false;
         bool ends_soon = false;  // see enrollment::ends_soon()
     };
-    // What a member knows of the issuer and its standby.
+    // A member reports the state of the issuer and its standby.
     struct IssuerState {
         std::string standby{};
         bool can_renew = false;   // one of the two has a route

@@ -26,10 +26,10 @@ InProcessClient::InProcessClient(Carriers& carriers, router::Arrival arrival,
     greet(std::move(arrival), std::move(hello));
 }
 
-InProcessClient::InProcessClient(Carriers& carriers, OnEnvelope on_envelope, OnEnvelope on_cancel)
+InProcessClient::InProcessClient(Carriers& carriers, Handlers handlers)
     : carriers_(carriers),
-      on_envelope_(std::move(on_envelope)),
-      on_cancel_(std::move(on_cancel)),
+      on_envelope_(std::move(handlers.on_envelope)),
+      on_cancel_(std::move(handlers.on_cancel)),
       reader_(std::numeric_limits<std::uint32_t>::max()) {
     envelope::Hello hello;
     hello.calls = true;

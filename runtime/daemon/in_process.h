@@ -31,7 +31,11 @@ public:
     InProcessClient(Carriers& carriers, router::Arrival arrival, const std::string& token,
                     OnEnvelope on_envelope);
     // For a worker that takes streamed calls. `on_cancel` gets the source and the ID of a request.
-    InProcessClient(Carriers& carriers, OnEnvelope on_envelope, OnEnvelope on_cancel);
+    struct Handlers {
+        OnEnvelope on_envelope;
+        OnEnvelope on_cancel;
+    };
+    InProcessClient(Carriers& carriers, Handlers handlers);
     ~InProcessClient();
     InProcessClient(const InProcessClient&) = delete;
     InProcessClient& operator=(const InProcessClient&) = delete;

@@ -27,7 +27,7 @@ namespace jetway::daemon {
 struct Grant;
 class Registrar;
 
-// What the issuer and its standby know of each other.
+// The issuer and its standby keep these facts about each other.
 struct IssuerPartner {
     std::string appointment{};                         // as Message has it
     bool is_standby = false;                           // this machine is

@@ -190,8 +190,8 @@ void QueuedConnections::ask(std::uint64_t number, Waiting& one) {
             other->request_id.clear();
         }
         client_ = std::make_unique<InProcessClient>(
-            carriers_, std::bind_front(&QueuedConnections::on_answer, this),
-            InProcessClient::OnEnvelope());
+            carriers_,
+            InProcessClient::Handlers{std::bind_front(&QueuedConnections::on_answer, this), {}});
     }
     base::Bytes headers;
     envelope::Packer(headers).map(1).text(router::connection_header).text("1");

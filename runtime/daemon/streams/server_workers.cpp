@@ -16,8 +16,8 @@ public:
         : owner_(owner),
           key_(server.service.name, server.address),
           address_(server.where),
-          client_(owner.carriers_, std::bind_front(&Worker::on_job, this),
-                  std::bind_front(&Worker::on_cancel, this)) {}
+          client_(owner.carriers_, {std::bind_front(&Worker::on_job, this),
+                                    std::bind_front(&Worker::on_cancel, this)}) {}
 
     // Attaches or detaches it. Returns false when it is no longer needed.
     bool follow(const services::Registration* server) {

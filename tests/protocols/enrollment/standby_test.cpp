@@ -128,7 +128,7 @@ struct Pair {
         node.invitations.erase(token);
     }
 
-    // What the issuer has done since the last copy is lost, and its commands have said so.
+    // The standby lacks the issuer's changes since the last copy, as the commands have warned.
     void promote() {
         take_renewals(standby);
         lost.merge(unheard);
