@@ -71,7 +71,7 @@ void find_jobs_of_departed(const RouterAnswers& router, std::vector<Finding>& fo
         found.push_back({Finding::Severity::note, router.machine,
                          "jobs of " + pool +
                              " were lost with their ephemeral workers: the policy's `reruns` says "
-                             "how often a job runs again",
+                             "how often a job runs again, unless it is a server's request",
                          "jetway events --level warning --at " + router.machine});
     }
 }

@@ -54,6 +54,14 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
             all.push_back({"the policy `pool` does nothing for the server of " + name +
                            ", because it has no slots: register it with --slots"});
         }
+        for (const envelope::Json& server : list_at(pool, "servers")) {
+            if (!flag_at(server, "up")) {
+                all.push_back({"the server " + text_at(server, "address") + " of " + name +
+                                   " gets no requests, because it loads, is down or is drained: "
+                                   "see jetway services",
+                               false});
+            }
+        }
         if (flag_at(pool, "blockedByMemory")) {
             all.push_back(
                 {"jobs of " + name +

@@ -1,5 +1,7 @@
 #include "router/calls/calls.h"
 
+#include <charconv>
+
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
@@ -271,7 +273,10 @@ void Calls::send_notice(const SlotNotice& notice, base::Instant now) {
     envelope::EnvelopeFields fields;
     fields.destination = router;
     fields.data = jobs;
-    send_error(fields, {std::string(notice.code), {}, {}, std::string(notice.pool)}, false, now);
+    const std::string waited_ms =
+        notice.waited ? std::to_string(*notice.waited / std::chrono::milliseconds(1)) : "";
+    send_error(fields, {std::string(notice.code), waited_ms, {}, std::string(notice.pool)}, false,
+               now);
 }
 
 void Calls::send_notice(const RequestNotice& notice, base::Instant now) {
@@ -503,7 +508,13 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
     } else if (error.code == JobNote::notice_code && from.service == "router") {
         pools_.keeper().on_notes(transit, now);
     } else if (from.service == "router" && envelope::Cursor(view.data).read_unsigned(jobs)) {
-        pools_.on_notice(SlotNotice{error.code, from.machine, error.destination, jobs}, now);
+        SlotNotice notice{error.code, from.machine, error.destination, jobs};
+        const std::string& text = error.message;
+        if (std::uint32_t ms = 0;
+            std::from_chars(text.data(), text.data() + text.size(), ms).ec == std::errc{}) {
+            notice.waited = std::chrono::milliseconds(ms);
+        }
+        pools_.on_notice(notice, now);
     }
     return true;
 }

@@ -143,6 +143,14 @@ Json pools_json(const RouterState& router, std::string_view service) {
             return one.reach != nullptr && !is_pooled(one) &&
                    router.forwarder.table().machine_at(one.machine).self;
         };
+        Json servers = Json::array();
+        for (const Offer& one :
+             known != nullptr ? std::span(known->offers) : std::span<const Offer>()) {
+            if (one.reach != nullptr && is_pooled(one) &&
+                router.forwarder.table().machine_at(one.machine).self) {
+                servers.push_back({{"address", one.reach->address.text()}, {"up", one.up()}});
+            }
+        }
         answer["pools"].push_back(
             {{"name", name},
              {"waiting", pool.backlog.jobs},
@@ -157,6 +165,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
              {"keptBytes", pool.kept_bytes},
              {"inTransit", pool.in_transit},
              {"awaitedReceivers", pool.awaited_receivers},
+             {"servers", servers},
              {"serversWithoutSlots",
               known != nullptr ? std::ranges::count_if(known->offers, lacks_slots) : 0},
              {"blockedByAnswers", pool.is_blocked},

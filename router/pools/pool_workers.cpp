@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "router/table/queueing.h"
+
 namespace jetway::router {
 
 namespace {
@@ -111,6 +113,7 @@ PoolWorkers::PoolWorkers(const Destinations& destinations, const PoolKey& key,
             has_old_router_ = true;
         } else if (fits && !(key.machine.empty() && service_->avoids(machine))) {
             offers_.push_back(&offer);
+            has_servers_ = has_servers_ || is_pooled(offer);
         }
     }
     if (key.version != 0) {

@@ -58,6 +58,8 @@ public:
     bool has_old_router() const { return has_old_router_; }
     // True if a worker is up beyond the hop limit.
     bool has_one_too_far() const { return has_one_too_far_; }
+    // True if the workers are servers with slots (docs/servers.md).
+    bool has_servers() const { return has_servers_; }
 
 private:
     void keep_best_version(std::uint32_t wanted);
@@ -69,6 +71,7 @@ private:
     bool is_one_expected_ = false;
     bool has_old_router_ = false;
     bool has_one_too_far_ = false;
+    bool has_servers_ = false;
 };
 
 }  // namespace jetway::router

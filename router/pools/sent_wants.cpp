@@ -14,6 +14,8 @@ constexpr base::Duration want_interval = std::chrono::seconds(1);
 // Each want is repeated within so many intervals, so it outlives the loss of one repetition.
 constexpr std::size_t want_intervals_max = 25;
 constexpr base::Duration starvation_timeout = std::chrono::seconds(2);
+// New ages cost at most one notice in this time, however large the pool is.
+constexpr base::Duration age_notice_interval = std::chrono::milliseconds(10);
 // A grant that comes this long after the want may have expired, and the want with it.
 constexpr base::Duration late_grant_age = std::chrono::seconds(4);
 
@@ -47,6 +49,7 @@ void SentWants::send(const std::string& machine, Sent& sent, std::uint64_t jobs,
                      base::Instant now) {
     sent.jobs = jobs;
     sent.at = now;
+    sent.oldest = oldest_;
     due_.push_back({machine, jobs});
 }
 
@@ -87,6 +90,20 @@ void SentWants::repeat(std::uint64_t jobs, base::Instant now) {
     }
 }
 
+void SentWants::update_ages(std::uint64_t jobs, base::Instant now) {
+    if (updated_oldest_ == oldest_ || now < update_ages_at_) {
+        return;
+    }
+    updated_oldest_ = oldest_;
+    update_ages_at_ = now;
+    for (auto& [machine, sent] : sent_) {
+        if (sent.oldest != oldest_) {
+            send(machine, sent, jobs, now);
+            update_ages_at_ += age_notice_interval;
+        }
+    }
+}
+
 std::vector<SentWants::Notice> SentWants::turn(const Machines& machines, std::uint64_t jobs,
                                                base::Instant now) {
     for (const std::string& machine : std::exchange(granters_, {})) {
@@ -116,6 +133,7 @@ std::vector<SentWants::Notice> SentWants::turn(const Machines& machines, std::ui
     }
     repeat_at_ = std::min(repeat_at_, now + want_interval);
     fan_out(machines, jobs, now);
+    update_ages(jobs, now);
     return std::exchange(due_, {});
 }
 
@@ -130,7 +148,8 @@ std::vector<SentWants::Notice> SentWants::withdraw() {
 }
 
 base::Instant SentWants::next_deadline() const {
-    return fan_out_ == 0 ? withdraw_at_ : std::min(ask_more_at_, repeat_at_);
+    const base::Instant update_at = updated_oldest_ == oldest_ ? base::never : update_ages_at_;
+    return fan_out_ == 0 ? withdraw_at_ : std::min({ask_more_at_, repeat_at_, update_at});
 }
 
 }  // namespace jetway::router

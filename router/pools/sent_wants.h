@@ -29,6 +29,8 @@ public:
 
     // Returns the notices that are due while so many jobs wait.
     std::vector<Notice> turn(const Machines& machines, std::uint64_t jobs, base::Instant now);
+    // Call it before turn() if the wants carry the age of the oldest job, which came at `since`.
+    void set_oldest(base::Instant since) { oldest_ = since; }
     std::vector<Notice> withdraw();
 
     base::Instant next_deadline() const;
@@ -38,6 +40,7 @@ private:
     struct Sent {
         std::uint64_t jobs = 0;  // how many grants may still come
         base::Instant at{};
+        base::Instant oldest{};
         std::uint64_t incarnation = 0;
         bool is_lasting = false;  // a router of 0.2.0 soon forgets a want
     };
@@ -45,6 +48,7 @@ private:
     void send(const std::string& machine, Sent& sent, std::uint64_t jobs, base::Instant now);
     void fan_out(const Machines& machines, std::uint64_t jobs, base::Instant now);
     void repeat(std::uint64_t jobs, base::Instant now);
+    void update_ages(std::uint64_t jobs, base::Instant now);
 
     std::map<std::string, Sent> sent_;
     std::vector<std::string> granters_;  // since the last turn
@@ -52,6 +56,9 @@ private:
     std::size_t fan_out_ = 0;  // how many machines to ask
     std::size_t asked_ = 0;    // how many of them have a want
     base::Instant served_at_{};
+    base::Instant oldest_{};
+    base::Instant updated_oldest_{};
+    base::Instant update_ages_at_{};  // at the earliest
     base::Instant ask_more_at_ = base::never;
     base::Instant repeat_at_ = base::never;
     base::Instant withdraw_at_ = base::never;

@@ -10,6 +10,8 @@ constexpr base::Duration want_lifetime = std::chrono::minutes(1);
 constexpr base::Duration older_routers_want_lifetime = std::chrono::seconds(5);
 constexpr base::Duration suspect_want_lifetime = std::chrono::seconds(3);
 constexpr std::uint64_t wanted_jobs_max = 1U << 20U;
+// A caller has a backlog when its oldest job has waited so long.
+constexpr base::Duration backlog_age = std::chrono::seconds(20);
 // A window has at least so many callers for each slot.
 constexpr std::size_t window_callers_min = 2;
 // A caller is in the windows of at least so many machines.
@@ -25,7 +27,7 @@ bool is_in_window(std::size_t caller, std::size_t callers, const WantQueue::Plac
 }  // namespace
 
 void WantQueue::set(const std::string& machine, std::uint64_t jobs, bool is_urgent,
-                    base::Instant now) {
+                    base::Instant now, std::optional<base::Duration> waited) {
     if (jobs == 0) {
         return erase(machine);
     }
@@ -33,6 +35,7 @@ void WantQueue::set(const std::string& machine, std::uint64_t jobs, bool is_urge
     Want& want = found->second;
     want.jobs = std::min(jobs, wanted_jobs_max);
     want.heard_at = now;
+    want.waits_since = waited ? now - std::min(*waited, backlog_age) : base::never;
     want.is_urgent = is_urgent || want.is_urgent;
     review_at_ = is_new || !want.has_route ? now : review_at_;
 }
@@ -65,18 +68,21 @@ void WantQueue::expire(const RouteTable& table, base::Instant now) {
 }
 
 std::vector<std::string> WantQueue::take_turns(std::size_t slots, const Place& place,
-                                               const Filter& can_use_slot) {
+                                               const Filter& can_use_slot, base::Instant now) {
     std::vector<decltype(wants_)::iterator> callers;
     for (auto one = wants_.begin(); one != wants_.end(); ++one) {
         if (one->second.has_route && can_use_slot(one->first)) {
             callers.push_back(one);
         }
     }
+    const bool is_by_age = std::ranges::all_of(callers, [now](const auto& one) {
+        return one->second.waits_since <= now && now - one->second.waits_since < backlog_age;
+    });
     const auto order_of = [&](std::size_t index) {
         const Want& want = callers[index]->second;
         return want.is_urgent || want.ignores_window || is_in_window(index, callers.size(), place)
-                   ? want.turn
-                   : UINT64_MAX;
+                   ? std::pair(is_by_age ? want.waits_since : now, want.turn)
+                   : std::pair(base::never, UINT64_MAX);
     };
     std::vector<std::string> machines;
     while (machines.size() < slots && !callers.empty()) {

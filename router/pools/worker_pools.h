@@ -44,6 +44,7 @@ struct SlotNotice {
     std::string_view machine;  // the other one
     std::string_view pool;     // the text of a PoolKey
     std::uint64_t jobs = 0;    // that wait. A grant for 0 says that they would be refused
+    std::optional<base::Duration> waited{};  // by the oldest job, in a pool of servers
 };
 
 // A notice about one job or protected envelope, from the router that it was sent to.

@@ -17,6 +17,15 @@ constexpr std::size_t pools_max = 4'096;
 // When a service gets another policy, the jobs that still wait leave in batches of this size.
 constexpr std::size_t leftover_batch = 64;
 
+// Other pools have jobs of milliseconds, whose order isn't worth the notices.
+std::optional<base::Duration> wait_to_announce(const WaitingQueue& jobs, const PoolWorkers& workers,
+                                               base::Instant now) {
+    if (!workers.has_servers() || jobs.size() == 0) {
+        return std::nullopt;
+    }
+    return now - jobs.entries().front().since;
+}
+
 WantQueue::Place place_among(const PoolWorkers& workers) {
     WantQueue::Place place{.machines = 0, .slots = 0};
     const Offer* previous = nullptr;
@@ -84,7 +93,8 @@ void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::In
     if (notice.code == SlotNotice::decline_code) {
         take_grant(machine, key);
     }
-    pool_of(key).wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now);
+    pool_of(key).wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now,
+                           notice.waited);
 }
 
 bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {
@@ -362,7 +372,7 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
 
 void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     pool.wants.set(options_.machine, job_for(pool, table().self()) ? pool.unbound.size() : 0, false,
-                   now);
+                   now, wait_to_announce(pool.unbound, workers, now));
     pool.wants.expire(table(), now);
     wake_at(pool.wants.next_deadline());
     const std::vector<const Offer*> slots = free_slots(workers, pool.wants.jobs(), now);
@@ -377,7 +387,7 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
     };
     auto slot = slots.begin();
     for (const std::string& machine :
-         pool.wants.take_turns(slots.size(), place_among(workers), can_use_slot)) {
+         pool.wants.take_turns(slots.size(), place_among(workers), can_use_slot, now)) {
         const Offer* worker = *slot++;
         pool.served = ++slots_given_;
         if (machine == options_.machine) {
@@ -407,11 +417,16 @@ void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now)
             }
         }
     }
+    const std::optional<base::Duration> waited = wait_to_announce(pool.unbound, workers, now);
+    if (waited) {
+        pool.asked.set_oldest(now - *waited);
+    }
     for (const SentWants::Notice& want :
          is_stopping_ ? pool.asked.withdraw() : pool.asked.turn(workers.machines(), jobs, now)) {
         const std::string_view code =
             want.is_urgent ? SlotNotice::urge_code : SlotNotice::want_code;
-        actions_.send_notice(SlotNotice{code, want.machine, pool.key.text(), want.jobs}, now);
+        actions_.send_notice(SlotNotice{code, want.machine, pool.key.text(), want.jobs, waited},
+                             now);
     }
     wake_at(pool.asked.next_deadline());
 }

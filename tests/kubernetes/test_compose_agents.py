@@ -45,6 +45,7 @@ class Compose(unittest.TestCase):
         self.has_members("hub", "web", "worker", "worker", "worker")
         self.assertEqual(self.paste(call).split()[-2:], ["HELLO", "web-server"])
         self.assertIn("forbidden", self.paste("! docker compose exec -T hub /jetway request upper x 2>&1"))
+        self.assertRegex(self.paste("docker compose exec -T hub /jetway pools web"), r"web +web-\S+ .* up +0 +4 +- +1 ")
         self.paste(scale)
         self.has_members("hub", "web", "worker")
         self.assertEqual(self.paste(call).split(), ["HELLO", "web-server"])

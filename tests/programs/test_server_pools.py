@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import re
 import signal
 import socket
 import sys
@@ -69,12 +70,27 @@ class Queue(ServerMesh):
         self.have_to_wait(8)
         self.rent(2, self.gate)
         until(lambda: "503" in str(self.hub.ask("services")), 20)
+        self.assertIn("gets no requests", self.at("hub", "pools").stdout)
         clients.append(self.ask())
         self.have_to_wait(9)
         self.gate.touch()
         self.are_served(*clients, self.ask(image="x" * 10_000_000))
         self.assertIn("[DONE]", str(self.hub.client().request("llm", {"max_tokens": 1}).data))
         self.assertEqual(len(self.hub.ask("lookup", service="llm")["instances"]), 1)
+
+    def test_the_requests_of_two_machines_are_served_in_their_order(self):
+        self.add("app")
+        other = self.free_address()
+        forward = self.world.process("forward", BINARY, "forward", other, "llm", "--socket", self.routers["app"].socket)
+        until(lambda: "listening" in forward.text())
+        agent, clients = self.rent(1), []
+        self.occupy()
+        for user, address in enumerate([None, None, None, other, other, None], 1):
+            clients.append(self.ask(address, user=user, max_tokens=10))
+            until(lambda user=user: re.search(rf"llm +{user} ", self.at("hub", "pools").stdout))
+        self.gate.touch()
+        self.are_served(*clients)
+        self.assertEqual(re.findall(r"began (\d)", agent.text()), list("123456"))
 
     def test_a_full_queue_and_an_ended_wait_give_503(self):
         for options in "wait: 1s", "wait: 10m, breaker: {pending: 1}":

@@ -25,7 +25,7 @@ services:
   sidecar:
     <<: *hardened
     image: jetway-agent
-    command: agent --register web=http://127.0.0.1:8080 --drain-timeout 5s
+    command: agent --register web=http://127.0.0.1:8080 --slots 4 --drain-timeout 5s
     environment: {JETWAY_JOIN_TOKEN: "${WEB_TOKEN:-}"}
     network_mode: service:web
 

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "router/services/slots.h"
 #include "tests/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
@@ -11,13 +12,14 @@ namespace {
 
 // Each worker and each caller has a machine of its own, with a link to the hub.
 struct StarFarm {
-    StarFarm(std::size_t worker_count, std::size_t caller_count) {
+    StarFarm(std::size_t worker_count, std::size_t caller_count,
+             const std::vector<std::string>& capabilities = {}) {
         mesh.add("hub", {}, with_pool);
         for (std::size_t i = 0; i < worker_count + caller_count; ++i) {
             const std::string machine = "m" + std::to_string(100 + i);
             mesh.add(machine, {"hub"}, with_pool);
             if (i < worker_count) {
-                workers.push_back(&pool_worker(mesh, machine));
+                workers.push_back(&pool_worker(mesh, machine, 1, capabilities));
             } else {
                 callers.push_back(&mesh.service(machine));
             }
@@ -115,6 +117,18 @@ TEST_SUITE("router.large_pools") {
         Peer& worker = pool_worker(farm.mesh, "m115");
         farm.mesh.wait(seconds(1));
         CHECK(worker.envelopes().size() == 1);
+    }
+
+    TEST_CASE("servers take the oldest request, but a backlog doesn't block other callers") {
+        for (const bool is_backlog : {false, true}) {
+            StarFarm farm(1, 2, {std::string(services::slots_marker)});
+            for (std::uint64_t id = 1; id <= 6; ++id) {
+                submit(*farm.callers[id < 6 ? 0 : 1], id);
+                farm.mesh.wait(milliseconds(100));
+            }
+            farm.mesh.wait(seconds(is_backlog ? 21 : 5));
+            CHECK(farm.work(5).size() == (is_backlog ? 2 : 1));
+        }
     }
 }
 
