@@ -14,6 +14,8 @@ export class Machine {
   listedAt = 0;
   /** When its router last answered; 0 if it never has. */
   heardAt = 0;
+  /** The questions in a row that its router has not answered. */
+  failures = 0;
   /** @type {Statistics[]} */
   #samples = [];
 
@@ -34,6 +36,7 @@ export class Machine {
       this.#samples.shift();
     }
     this.heardAt = now;
+    this.failures = 0;
   }
 
   /** How much a counter grows in a second. @param {(statistics: Statistics) => number} counter */

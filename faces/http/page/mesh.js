@@ -91,6 +91,8 @@ export class Mesh {
   stateOf(machine) {
     if (this.problem !== "") return "stale";
     if (!machine.isReachable) return "down";
+    // In a large farm, the page can fall behind with its questions. That is no fault of a machine.
+    if (machine.heardAt > 0 && machine.failures < 2) return "up";
     return Date.now() - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? "up" : "stale";
   }
 

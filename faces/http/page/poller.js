@@ -15,11 +15,12 @@ const TIMEOUT_MS = { least: 1000, most: 6000 };
 const pause = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
 export class Poller {
-  /** @type {WeakMap<Machine, {due: number, timeoutMs: number, isBusy: boolean}>} */
+  /** @type {WeakMap<Machine, {due: number, timeoutMs: number}>} */
   #schedule = new WeakMap();
   /** @type {Map<string, string>} */
   #routes = new Map();
-  #busy = 0;
+  /** @type {Set<Machine>} */
+  #busy = new Set();
   #graphDue = 0;
   #servicesDue = 0;
 
@@ -70,7 +71,7 @@ export class Poller {
 
   /** @param {Machine} machine */
   #planOf(machine) {
-    const plan = this.#schedule.get(machine) ?? { due: 0, timeoutMs: 2 * TIMEOUT_MS.least, isBusy: false };
+    const plan = this.#schedule.get(machine) ?? { due: Date.now(), timeoutMs: 2 * TIMEOUT_MS.least };
     this.#schedule.set(machine, plan);
     return plan;
   }
@@ -104,12 +105,16 @@ export class Poller {
   }
 
   #askDue() {
-    if (document.hidden || this.mesh.problem !== "" || this.#busy >= AT_ONCE) return;
+    if (document.hidden || this.mesh.problem !== "" || this.#busy.size >= AT_ONCE) return;
     const due = [...this.mesh.machines.values()]
       .filter((machine) => machine.isReachable && machine.name !== this.mesh.home)
-      .filter((machine) => !this.#planOf(machine).isBusy && this.#planOf(machine).due <= Date.now())
+      .filter((machine) => !this.#busy.has(machine) && this.#planOf(machine).due <= Date.now())
       .sort((a, b) => this.#planOf(a).due - this.#planOf(b).due);
-    for (const machine of due.slice(0, AT_ONCE - this.#busy)) this.#askOther(machine);
+    // Half of the connections prefer the machines that would otherwise wait behind hundreds of workers.
+    const isPreferred = (/** @type {Machine} */ machine) => machine.pattern === "" || this.pools.hasQueue(machine);
+    const room = Math.max(0, AT_ONCE / 2 - [...this.#busy].filter(isPreferred).length);
+    const order = new Set([...due.filter(isPreferred).slice(0, room), ...due]);
+    for (const machine of [...order].slice(0, AT_ONCE - this.#busy.size)) this.#askOther(machine);
   }
 
   /** @param {Machine} machine */
@@ -118,8 +123,7 @@ export class Poller {
     const began = Date.now();
     // The first interval is random, so that the questions to many machines don't come in bursts.
     plan.due = began + this.mesh.intervalMsOf(machine) * (machine.heardAt === 0 ? Math.random() : 1);
-    plan.isBusy = true;
-    this.#busy++;
+    this.#busy.add(machine);
     try {
       const statistics = await ask("statistics", { at: machine.name }, plan.timeoutMs);
       const tookMs = Date.now() - began;
@@ -128,13 +132,13 @@ export class Poller {
       plan.due = Math.max(plan.due, began + Math.min(this.mesh.intervalMsOf(machine) + 2000, 3 * tookMs));
       this.#add(machine, statistics);
       await this.events.read(machine, false);
-      await this.pools.read(machine, this.mesh.home, plan.timeoutMs);
+      await this.pools.read(machine, this.mesh.home, TIMEOUT_MS.most);
     } catch {
+      machine.failures++;
       plan.timeoutMs = Math.min(TIMEOUT_MS.most, 2 * plan.timeoutMs);
       plan.due = Date.now() + this.mesh.intervalMsOf(machine);
     }
-    plan.isBusy = false;
-    this.#busy--;
+    this.#busy.delete(machine);
     this.onChange();
     this.#askDue();
   }

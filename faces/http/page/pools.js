@@ -41,6 +41,11 @@ export class Pools {
     }
   }
 
+  /** @param {Machine} machine */
+  hasQueue(machine) {
+    return this.#answers.get(machine.name)?.pools.some(({ waiting }) => waiting > 0) ?? false;
+  }
+
   /** Jobs per second. @param {Machine} machine @param {WorkerReport} worker */
   #rateOf(machine, { service, terminal, finished = 0 }) {
     const recent = this.#recent.get(machine) ?? [];
