@@ -17,7 +17,7 @@ from tests.cluster.cluster import TestCase
 from tests.cluster.five import FAKETIME, MACHINES, Five, pause_for
 from tests.fixtures.systems.engine import ROOT, until
 
-COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "around", "back", "links")
+COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "rerouting", "recovery", "links up")
 PAGE = ROOT / "docs" / "reliability.md"
 MOST_AROUND, MOST_REST, MOST_LINKS = 5.0, 10.0, 15.0  # seconds: longest allowed recovery times on a busy host
 SLACK = 1.0  # seconds: how long a request can be inside a router or on its way there
@@ -78,7 +78,7 @@ class Fault:
         """The reason why a request may have no answer, according to the README's promises.
         None if there is no such reason."""
         if request.broke and request.asker in self.ended:
-            return "own connection"
+            return "caller disconnected"
         if (request.address, request.id) in refused_answers:
             return "answer refused"
         for name, (began, ended) in self.ended.items():
@@ -86,7 +86,7 @@ class Fault:
             on_its_way = name in self.ways[request.asker, request.destination] or name == request.destination \
                 or (request.destination == "spread" and name.startswith("spread-"))
             if in_time and on_its_way:
-                return "in its hands"
+                return "lost in a killed process"
         return None
 
     def recovery(self):
@@ -159,7 +159,7 @@ class Reliability(TestCase):
         fault.slowest = slowest
         said = ", ".join(f"{name} {value}" for name, value in zip(COLUMNS, columns(row)))
         print(f"\n  {fault.name}: {said}", flush=True)
-        self.assertEqual(unexplained, [], "requests that nobody answered, refused, or had in his hands when he was killed")
+        self.assertEqual(unexplained, [], "requests that were neither answered, refused, nor lost in a killed process")
         self.assertEqual(unmarked, 0, "answers that came twice, and bore no mark")
         self.assertGreater(outcomes["answered"], len(fault.requests) / 2)
         self.assertLess(around, MOST_AROUND)
@@ -296,7 +296,7 @@ def page(rows):
 
 def columns(row):
     def listed(counts):
-        return ", ".join(f"{what} {count}" for what, count in sorted(counts.items(), key=str)) or "0"
+        return ", ".join(f"{count} ({what})" for what, count in sorted(counts.items(), key=str)) or "0"
     return [str(row["requests"]), str(row["answered"]), listed(row["codes"]),
             listed(row["excuses"]), str(row["repeated"]), f"{row['slowest']:.2f}", f"{row['around']:.2f}", f"{row['rest']:.2f}", f"{row['links']:.1f}"]
 
