@@ -7,8 +7,10 @@ add_library(jetway_load STATIC ${measured})  # of `jetway bench`
 target_link_libraries(jetway_load PUBLIC jetway_envelope jetway_io)
 jetway_use_profile(jetway_load hot)
 
+include(${PROJECT_SOURCE_DIR}/scripts/cmake/python_zip.cmake)
 add_library(jetway_cli STATIC ${cli_sources})
 target_link_libraries(jetway_cli PUBLIC jetway_runtime_ingress jetway_load jetway_sim CLI11::CLI11 library::libedit)
+target_link_libraries(jetway_cli PRIVATE jetway_python)
 jetway_use_profile(jetway_cli cold)
 include(${PROJECT_SOURCE_DIR}/deploy/install/embed.cmake)
 jetway_embed_installed_files(${PROJECT_BINARY_DIR}/cli/generated/jetway_installed_files.h)

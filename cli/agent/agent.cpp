@@ -14,6 +14,7 @@
 #include "base/units.h"
 #include "cli/agent/agent_member.h"
 #include "cli/agent/agent_supervisor.h"
+#include "cli/agent/python_library.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
 #include "config/joined_file.h"
@@ -209,6 +210,9 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
     socket =
         socket.empty() ? folder->socket() : std::filesystem::absolute(socket, ignored).string();
     ::setenv("JETWAY_SOCKET", socket.c_str(), 1);
+    if (!command.empty()) {
+        supply_python_library(folder->local_path(), command);
+    }
     const AgentEnd end =
         supervise_agent({.router = std::bind_front(&AgentMember::run_router, &member),
                          .check = std::bind_front(&AgentMember::check, &member),
@@ -288,7 +292,8 @@ void add_agent(CLI::App& verb, Context& context) {
         "Joins with the token in JETWAY_JOIN_TOKEN, and runs a router. It needs no root, no\n"
         "file and no open port. The command starts when the mesh's services are known, and\n"
         "gets JETWAY_SOCKET and the agent's signals. When the command ends, the agent stops,\n"
-        "and returns its exit code. Without a command, SIGTERM or Ctrl-C stops the agent.\n\n"
+        "and returns its exit code. Without a command, SIGTERM or Ctrl-C stops the agent.\n"
+        "A Python program can import jetway, also where the library is not installed.\n\n"
         "Examples:\n"
         "  jetway agent -- python3 worker.py\n"
         "  jetway agent --forward 15432=db -- psql -h 127.0.0.1 -p 15432\n"
@@ -297,7 +302,7 @@ void add_agent(CLI::App& verb, Context& context) {
     options->router.log_level = "warn";
     verb.add_option("COMMAND", options->stray_words, "a program and its arguments, after `--`");
     verb.add_option("--token-file", options->token_file,
-                    "read the token from this file; - for standard input")
+                    "read the join token from this file; - for standard input")
         ->type_name("FILE");
     add_agent_pairs(verb, "--register", "SERVICE=ADDRESS", options->servers,
                     "register a server, as `jetway register` does; repeat it for more");

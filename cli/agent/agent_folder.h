@@ -26,9 +26,8 @@ public:
     static base::Result<AgentFolder> find(const std::string& key);
 
     const std::string& path() const { return path_; }
-    std::string socket() const {
-        return (socket_folder_ ? socket_folder_->path_ : path_) + socket_in_folder;
-    }
+    const std::string& local_path() const { return socket_folder_ ? socket_folder_->path_ : path_; }
+    std::string socket() const { return local_path() + socket_in_folder; }
     // If this folder is on a file server, the socket gets a local one. Programs then connect while that server stalls.
     void keep_socket_local();
     // For a child process: makes the folder its working directory, so that nobody can put another

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "cli/agent/python_library.h"
 #include "cli/help/manual.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/machine_setup.h"
@@ -22,6 +23,9 @@ namespace {
 constexpr const char* running_program = "/proc/self/exe";
 constexpr const char* installed_units_folder = "/usr/local/lib/systemd/system/";
 constexpr const char* installed_sysusers_file = "/usr/local/lib/sysusers.d/jetway.conf";
+constexpr const char* installed_python_zip = "/usr/local/share/jetway/python.zip";
+// install.sh makes this link where sudo doesn't search /usr/local/bin.
+constexpr const char* link_for_sudo = "/usr/bin/jetway";
 // It tells a first installation that was cut off from units that the operator has disabled.
 constexpr const char* unfinished_install_file = "/usr/local/lib/jetway-unfinished-install";
 
@@ -36,6 +40,7 @@ std::vector<InstalledFile> supporting_files(const CLI::App& app) {
     const std::string share = "/usr/local/share/";
     std::vector<InstalledFile> files = {
         {installed_sysusers_file, installed::sysusers},
+        {installed_python_zip, std::string(python_zip())},
         {share + "man/man1/jetway.1", manual_page(app)},
         {share + "man/man5/deployment.yml.5", deployment_page()},
         {share + "bash-completion/completions/jetway", bash_completion(app)},
@@ -219,6 +224,13 @@ int uninstall_jetway(const CLI::App& app, bool purges) {
     }
     done = done ? run_programs({{"systemctl", "daemon-reload"}}) : done;
     done = done && purges ? purge_installed_state() : done;
+    if (done) {
+        ::rmdir(io::folder_of(installed_python_zip).c_str());
+    }
+    std::error_code ignored;
+    if (done && std::filesystem::read_symlink(link_for_sudo, ignored) == installed::program) {
+        done = io::remove_file(link_for_sudo);
+    }
     done = done ? io::remove_file(installed::program) : done;
     if (!done) {
         return fail_setup(done.error());

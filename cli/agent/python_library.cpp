@@ -1,0 +1,48 @@
+#include "cli/agent/python_library.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+
+#include "cli/output.h"
+#include "runtime/io/files/file.h"
+
+namespace jetway::cli {
+
+namespace {
+
+// A script with `${PYTHONPATH:-/app}` would lose its default if the agent set the variable.
+bool expands_python_path(const std::string& word) {
+    constexpr std::size_t script_bytes_max = std::size_t{1} << 16U;
+    std::string text = word;
+    std::error_code ignored;
+    if (std::filesystem::is_regular_file(word, ignored)) {
+        const base::Result<std::string> script = io::read_file(word, script_bytes_max);
+        text += script ? *script : "";
+    }
+    return text.find("$PYTHONPATH") != std::string::npos ||
+           text.find("${PYTHONPATH") != std::string::npos;
+}
+
+}  // namespace
+
+void supply_python_library(const std::string& folder, const std::vector<std::string>& command) {
+    std::error_code ignored;
+    const std::string zip = std::filesystem::absolute(folder + "/python.zip", ignored).string();
+    const base::Result<void> written =
+        zip.find(':') != std::string::npos
+            ? base::Error{"EINVAL", "PYTHONPATH can't name " + zip + ", because of its colon"}
+            : io::write_file(zip, std::string(python_zip()), 0644, io::Durable::no);
+    if (!written) {
+        complain("the command gets no Python library: " + written.error().detail);
+        return;
+    }
+    ::setenv("JETWAY_PYTHONPATH", zip.c_str(), 1);
+    if (const char* paths = std::getenv("PYTHONPATH"); paths != nullptr && *paths != '\0') {
+        ::setenv("PYTHONPATH", (paths + (":" + zip)).c_str(), 1);
+    } else if (std::ranges::none_of(command, expands_python_path)) {
+        ::setenv("PYTHONPATH", zip.c_str(), 1);
+    }
+}
+
+}  // namespace jetway::cli
