@@ -32,6 +32,7 @@
     ROW(names, "names", deploy, "Configure this machine's DNS for service names")          \
     ROW(install, "install", deploy, "Install or upgrade this program, with systemd units") \
     ROW(uninstall, "uninstall", deploy, "Remove the program and its systemd units")        \
+    ROW(completion, "completion", deploy, "Print the completions for a shell")             \
     ROW(plan, "plan", simulate, "Show reachability and single points of failure")          \
     ROW(prove, "prove", simulate, "Simulate every failure of links and machines")          \
     ROW(send, "send", use, "Send data to a service, without waiting for an answer")        \

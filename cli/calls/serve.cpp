@@ -475,7 +475,8 @@ void add_serve(CLI::App& verb, Context& context) {
         ->check(CLI::Range(1, 1'000));
     const CLI::Option* limit =
         add_duration(verb, "--limit", options->exec.time_limit,
-                     "how long a command may run; streams and --files have no default");
+                     "how long a command may run; the default applies only to plain requests, and "
+                     "not to streamed calls or --files");
     add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
                  "how long jobs may go on after SIGTERM; by default they all finish")
         ->default_str("");

@@ -175,6 +175,11 @@ void add(CLI::App& app, Context& context, const Verb& verb) {
         add_http(*sub, *typed);
     }
     add_router_options(*sub, typed->router);
+    if (verb.name == "drain") {
+        sub->get_option("--timeout")
+            ->group("Options")
+            ->description("how long to wait for running jobs and open connections");
+    }
     sub->callback([typed, sub, &context, &verb] {
         if (!typed->http.empty()) {
             context.exit_code =

@@ -3,6 +3,7 @@
 
 #include "cli/help/command_tree.h"
 #include "cli/help/manual.h"
+#include "cli/verbs.h"
 
 namespace jetway::cli {
 
@@ -60,7 +61,7 @@ std::string bash_completion(const CLI::App& app) {
                  (values.empty() ? "" : "            case $before in" + values + " esac\n") +
                  "            ;;\n";
     }
-    return "# Completion of `jetway` for bash. `jetway write-manual` has written it.\n"
+    return "# Completion of `jetway` for bash. `jetway completion` has written it.\n"
            "_jetway() {\n"
            "    local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]}\n"
            "    local line=\"${COMP_WORDS[*]:1:COMP_CWORD-1} \" words options\n"
@@ -97,7 +98,7 @@ std::string zsh_completion(const CLI::App& app) {
                  "        ;;\n";
     }
     return "#compdef jetway\n"
-           "# Completion of `jetway` for zsh. `jetway write-manual` has written it.\n"
+           "# Completion of `jetway` for zsh. `jetway completion` has written it.\n"
            "local -a verbs options\n"
            "local line=\"${words[2,CURRENT-1]} \"\n"
            "case ${line#help } in\n" +
@@ -113,8 +114,7 @@ std::string zsh_completion(const CLI::App& app) {
 }
 
 std::string fish_completion(const CLI::App& app) {
-    std::string lines =
-        "# Completion of `jetway` for fish. `jetway write-manual` has written it.\n";
+    std::string lines = "# Completion of `jetway` for fish. `jetway completion` has written it.\n";
     for (const Command& command : all_commands(app)) {
         std::string here;  // the condition under which a line holds
         for (std::size_t from = 0; from < command.name.size();) {
@@ -146,6 +146,23 @@ std::string fish_completion(const CLI::App& app) {
         }
     }
     return lines;
+}
+
+void add_completion(CLI::App& verb, Context& /*context*/) {
+    verb.footer(
+        "The packages and `jetway install` bring the completions already.\n\nExamples:\n"
+        "  jetway completion bash > ~/.local/share/bash-completion/completions/jetway\n"
+        "  jetway completion fish > ~/.config/fish/completions/jetway.fish");
+    const auto shell = std::make_shared<std::string>();
+    verb.add_option("SHELL", *shell, "bash, zsh or fish")
+        ->required()
+        ->check(CLI::IsMember({"bash", "zsh", "fish"}));
+    verb.callback([&verb, shell] {
+        const CLI::App& app = *verb.get_parent();
+        print(*shell == "bash"  ? bash_completion(app)
+              : *shell == "zsh" ? zsh_completion(app)
+                                : fish_completion(app));
+    });
 }
 
 }  // namespace jetway::cli

@@ -43,6 +43,9 @@ std::string unknown(const CLI::App& verb, const std::string& word) {
 
 std::string usage_of(const CLI::App& app) {
     std::string usage = "Usage: " + name_of(app);
+    if (app.get_name() == "agent") {
+        return usage + " [OPTIONS] [-- COMMAND...]";
+    }
     if (const console::Verb* verb = console::find_verb(app.get_name()); verb != nullptr) {
         usage += verb->words.empty() ? "" : " " + verb->words;
     } else {

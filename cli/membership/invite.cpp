@@ -243,7 +243,8 @@ int invite_machine(const InviteOptions& options) {
         " within " + base::format_duration(options.expires) + ", and keep it secret:");
     print("sudo jetway join " + enrollment::token_text(*token) + "\n");
     if (options.is_ephemeral) {
-        complain("or give the token to `jetway agent`, in the variable JETWAY_JOIN_TOKEN");
+        complain(
+            "or run a worker with that token: JETWAY_JOIN_TOKEN=TOKEN jetway agent -- COMMAND");
     }
     return exit_yes;
 }

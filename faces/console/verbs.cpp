@@ -142,14 +142,24 @@ const std::vector<Verb>& own_verbs() {
          .make = make_graph},
         {.name = "policy",
          .words = "[SERVICE [POLICY] [OPTION=VALUE]...]",
-         .more =
-             "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, pool, or\n"
-             "sticky with uname, source, header:NAME or cookie:NAME. The options are split,\n"
-             "rules, breaker, retry, timeout, outage_timeout and domain. A pool also has wait,\n"
-             "lost_after, reruns, run_timeout and job_memory, and can be set before it has\n"
-             "a worker. An empty value restores the default.\n"
-             "What you don't name stays as it is. It holds in the whole mesh until\n"
-             "`decisions --clear`, or until the service's policy in the file changes.\n",
+         .more = "POLICY is round-robin, least-conn, random, weighted, nearest, fastest, pool, or\n"
+                 "sticky with uname, source, header:NAME or cookie:NAME. The options are:\n"
+                 "  split           the shares of the service's versions\n"
+                 "  rules           where requests with a header or a path go\n"
+                 "  breaker         when routers stop using a failing instance, and for how long\n"
+                 "  retry           how many instances a connection or an HTTP request may try\n"
+                 "  timeout         how long an answer may take\n"
+                 "  outage_timeout  how long an open connection waits for a path\n"
+                 "  domain          a further DNS name\n"
+                 "A pool can be set before it has a worker, and also has these options:\n"
+                 "  wait            how long jobs wait while there is no worker\n"
+                 "  lost_after      how long a worker may be unreachable before its jobs are lost\n"
+                 "  reruns          how often a lost job goes to another worker\n"
+                 "  run_timeout     how long each attempt may run\n"
+                 "  job_memory      how many bytes of running jobs a caller's router keeps\n"
+                 "An empty value restores the default.\n"
+                 "What you don't name stays as it is. It holds in the whole mesh until\n"
+                 "`decisions --clear`, or until the service's policy in the file changes.\n",
          .examples = {"policy", "policy web least-conn", "policy gpu-server sticky header:user",
                       "policy web breaker=errors:5,eject:30s",
                       "policy web breaker=", "policy ssh outage_timeout=15m",
