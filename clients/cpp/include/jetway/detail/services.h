@@ -21,7 +21,8 @@ namespace jetway::detail {
 // calls the handlers, and moves the bytes of the Protocol.
 class Services {
 public:
-    static constexpr Duration usual_drain = std::chrono::seconds(8);
+    // It stands for the default of 8 s, so that close() can tell that from a timeout of 8 s.
+    static constexpr Duration usual_drain = Duration::min() + Duration(1);
 
     explicit Services(Protocol& protocol) : protocol_(protocol) {
         protocol_.describe_work_by([this](bool has_jobs, Time now) {
@@ -84,6 +85,7 @@ public:
     // The default timeout, which the destructor uses, leaves that of an earlier close() in force.
     void close(Time now, Duration timeout) {
         if (!std::exchange(was_closed_, true) || timeout != usual_drain) {
+            timeout = timeout == usual_drain ? std::chrono::seconds(8) : timeout;
             const bool is_finite = timeout < std::chrono::floor<Duration>(Time::max() - now);
             drain(is_finite ? now + timeout : Time::max());
         }
