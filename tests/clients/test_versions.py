@@ -3,6 +3,9 @@
 import json
 import pathlib
 import re
+import runpy
+import subprocess
+import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -19,7 +22,21 @@ def manifest(file):
 
 class Versions(unittest.TestCase):
     def setUp(self):
-        (self.release,) = found("CMakeLists.txt", CMAKE_PROJECT)
+        self.release = (ROOT / "VERSION").read_text().strip()
+
+    def test_a_new_version_needs_the_edit_of_one_file(self):
+        copy = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        files = runpy.run_path(ROOT / "scripts/version")["COPIES"]
+        subprocess.run(["cp", "--parents", "VERSION", "scripts/version", "debian/changelog", *files, copy],
+                       cwd=ROOT, check=True)
+
+        def status(*options):
+            return subprocess.run([copy / "scripts/version", *options], capture_output=True, check=False).returncode
+        self.assertEqual(status("--check"), 0)
+        (copy / "VERSION").write_text("7.8.9\n")
+        self.assertEqual([status("--check"), status(), status("--check")], [1, 0, 0])
+        self.assertEqual([name for name in files if ".md" not in name and self.release in (copy / name).read_text()], [])
+        self.assertIn("_MINOR 8", (copy / "clients/cpp/include/jetway/version.h").read_text())
 
     def test_python(self):
         self.assertEqual(found("clients/python/pyproject.toml", r'^version = "(.*)"'), [self.release])

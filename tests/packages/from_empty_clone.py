@@ -99,5 +99,8 @@ class FromEmptyClone(unittest.TestCase):
         self.assertIn("mp4-encoder received the answer: gpu-server@machine-c: FRAME 1", demo)
         self.assertIn("release units: router", system.as_user(WITHOUT_NEW_MOUNTS, "./scripts/test", "--quick"))
 
+        package = './scripts/package --static --arch "$(uname -m)" ~/out; ~/out/jetway-linux-"$(uname -m)" --version'
+        self.assertRegex(system.as_user(package), r"\njetway \d")
+
         self.assertEqual(system.as_user("find ~ ! -user user"), "")
         system.as_user("rm -rf build; sudo rm -rf /var/cache/jetway-build; test -f README.md; test -c /dev/null")

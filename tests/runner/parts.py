@@ -251,7 +251,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "qemu": Part(qemu, optimized, Tier.ALL),
         "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
         "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
-        "packages": Part(one(python_job("tests/packages")), [*optimized, last, *older[:2]], Tier.ALL),
+        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:2]], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
         "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),
