@@ -3,6 +3,7 @@
 import contextlib
 import unittest
 
+from tests.rehearsal.layout import SLOTS
 from tests.rehearsal.ledger import Ledger
 from tests.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, Fault
 from tests.rehearsal.rehearsal import rehearse
@@ -57,6 +58,23 @@ class Accounting(unittest.TestCase):
         self.assertEqual(self.troubles("batch-app-1", run, *[arrival_at("shop")] * 2), ["it has two outcomes"])
         self.assertEqual(self.troubles("forbidden-second-1", run), ["a worker has run it"])
         self.assertEqual(self.troubles("sql-app-1", run), ["its commit has left 0 rows"])
+
+    def test_no_fault_excuses_a_repeated_request_or_an_overfull_server(self) -> None:
+        run = {**run_at("rented"), "busy": SLOTS}
+        for runs, troubles in (([run], []), ([run, run], ["it has run twice without a mark"]),
+                               ([{**run, "busy": SLOTS + 1}], ["its server had no free slot"]),
+                               ([{**run, "loading": True}], ["its server was still loading"])):
+            self.assertEqual(self.troubles("completion-app-1", *runs, error="reset", machine="rented"), troubles)
+
+    def test_a_map_must_survive_its_workers(self) -> None:
+        self.assertEqual(self.troubles("map-app-1", run_at("rented"), error="link-lost", machine="rented"),
+                         ["link-lost"])
+
+    def test_a_busy_broken_worker_buffered_answers_and_unused_slots_are_wrong(self) -> None:
+        ledger = Ledger([])
+        ledger.add({"call": "map-app-1", **run_at("rented"), "broken": number % 3 == 0} for number in range(90))
+        ledger.add([{"call": "completion-app-1", "what": "buffered"}])
+        self.assertEqual([is_right for _, is_right in ledger.farm_figures()], [False] * 3)
 
 
 if __name__ == "__main__":

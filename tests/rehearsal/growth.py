@@ -22,6 +22,7 @@ class Growth:
     def __init__(self, mesh, machines):
         self._mesh = mesh
         self._samples = {name: [] for name in machines}
+        self._log_sizes: dict[str, int] = {}
 
     def sample(self):
         for name, samples in self._samples.items():
@@ -30,6 +31,11 @@ class Growth:
             events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
             samples.append([memory - round(events * EVENT_KIB), *rest])
 
+    def finish(self) -> None:
+        """Takes the last measurements, for which all machines must still run."""
+        self.sample()
+        self._log_sizes = {name: len(self._mesh.log_of(name)) for name in self._samples}
+
     def _thirds(self, name, column):
         """The median of each third of the run."""
         values = [sample[column] for sample in self._samples[name]]
@@ -37,7 +43,7 @@ class Growth:
                 for i in range(3)]
 
     def _log_rate(self, name, minutes):
-        return len(self._mesh.log_of(name)) / 1024 / minutes
+        return self._log_sizes[name] / 1024 / minutes
 
     def troubles(self, minutes):
         for name in self._samples:

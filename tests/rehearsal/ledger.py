@@ -5,15 +5,17 @@ import dataclasses
 import math
 from collections.abc import Iterable, Iterator
 
-from tests.rehearsal.layout import CALLERS, SERVERS
+from tests.rehearsal.layout import CALLERS, SERVERS, SLOTS
 from tests.rehearsal.predictions import TRANSIT_SECONDS, Failure, Fault, predicts
 
-# What docs/reliability.md calls each kind.
+# What docs/reliability.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "hairpin": "message", "event": "message", "http": "HTTP", "sql": "TCP", "training": "job with reruns",
-         "batch": "job with reruns"}
-HAIRPINS, RUN_BY_AGENTS = {"hairpin", "batch"}, {"training", "batch"}
+         "batch": "job with reruns", "map": "map", "completion": "TCP"}
+HAIRPINS, RUN_BY_AGENTS = {"hairpin", "batch"}, {"training", "batch", "map", "completion"}
 OUTCOME_SECONDS_MAX = 300
+BROKEN_SHARE_MAX = 0.2  # If it were not held back, one broken worker of three would get more than a third.
+BUFFERED_SHARE_MAX = 0.1  # An outage also makes events arrive together.
 
 
 @dataclasses.dataclass
@@ -23,6 +25,7 @@ class Call:
     ended: float | None = None
     error: str = ""
     code: str = ""
+    was_buffered: bool = False
     runs: list = dataclasses.field(default_factory=list)
     arrivals: list = dataclasses.field(default_factory=list)
 
@@ -34,6 +37,11 @@ class Call:
     def caller(self) -> str:
         return self.name.split("-")[1]
 
+    @property
+    def is_repeated(self) -> bool:
+        inputs = [run.get("input") for run in self.runs if not run.get("broken")]
+        return len(inputs) > len(set(inputs))
+
     def wrong(self) -> str:
         """What no fault excuses."""
         unmarked = [arrival["machine"] for arrival in self.arrivals if not arrival["duplicate"]]
@@ -41,7 +49,12 @@ class Call:
             return self.error
         if self.kind == "forbidden" and self.runs:
             return "a worker has run it"
-        if self.kind != "http" and sum(not run["duplicate"] for run in self.runs) > 1:  # the policy retries a GET
+        if any(run.get("busy", 0) > SLOTS for run in self.runs):
+            return "its server had no free slot"
+        if any(run.get("loading") for run in self.runs):
+            return "its server was still loading"
+        # The policy retries a GET, and a map has a run for each input.
+        if self.kind not in ("http", "map") and sum(not run["duplicate"] for run in self.runs) > 1:
             return "it has run twice without a mark"
         if self.kind == "event" and len(unmarked) > len(set(unmarked)):
             return "it has arrived twice without a mark"
@@ -83,13 +96,15 @@ class Ledger:
 
     def add(self, lines: Iterable[dict]) -> None:
         for line in lines:
-            if "-" not in line["call"]:  # a refusal, or a call of the guest
+            if "-" not in line["call"]:  # a refusal, or a call that an operation checks itself
                 continue
             call = self._calls.setdefault(line["call"], Call(line["call"]))
             if line["what"] == "begin":
                 call.began = line["at"]
             elif line["what"] == "end":
                 call.ended, call.error, call.code = line["at"], line.get("error", ""), line.get("code", "")
+            elif line["what"] == "buffered":
+                call.was_buffered = True
             else:
                 (call.runs if line["what"] == "run" else call.arrivals).append(line)
 
@@ -110,12 +125,25 @@ class Ledger:
             if call.kind == "sql" and rows[call.name] != 1 and not any(call.failures()):
                 yield call, f"its commit has left {rows[call.name]} rows"
 
-    def kinds_without_success(self) -> list[str]:
-        return sorted(set(KINDS) - {call.kind for call in self._calls.values() if not any(call.failures())})
+    def kinds_without_success(self, since: float = 0, until: float = math.inf) -> list[str]:
+        return sorted(set(KINDS) - {call.kind for call in self._calls.values()
+                                    if since <= (call.ended or 0) <= until and not any(call.failures())})
+
+    def farm_figures(self) -> Iterator[tuple[str, bool]]:
+        """Yields what only many calls together show, and whether it is right."""
+        runs = [run["broken"] for call in self._calls.values() if call.kind == "map" for run in call.runs]
+        # A new worker needs some jobs to show that it is broken, so a very short run counts as one of 100.
+        yield (f"the broken worker had {sum(runs)} of {len(runs)} runs of maps",
+               sum(runs) <= BROKEN_SHARE_MAX * max(100, len(runs)))
+        calls = [call for call in self._calls.values() if call.kind == "completion"]
+        buffered = sum(call.was_buffered for call in calls)
+        yield f"{buffered} of {len(calls)} streamed answers came at once", buffered <= BUFFERED_SHARE_MAX * len(calls)
+        full = sum(run["busy"] == SLOTS for call in calls for run in call.runs)
+        yield f"{full} requests took their server's last slot", full > 0
 
     def table(self) -> list[list]:
         calls = collections.Counter(call.kind for call in self._calls.values())
-        repeated = collections.Counter(call.kind for call in self._calls.values() if len(call.runs) > 1)
+        repeated = collections.Counter(call.kind for call in self._calls.values() if call.is_repeated)
         failed = collections.defaultdict(collections.Counter)
         for call in self._calls.values():
             failed[call.kind].update({f"{failure.error} ({self._cause(failure) or 'NOT PREDICTED'})"

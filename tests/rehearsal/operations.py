@@ -1,4 +1,4 @@
-"""What happens to the mesh during a rehearsal. Each operation ends with the mesh as it was before."""
+"""What happens to the mesh during a rehearsal. Each operation but the promotion ends with the mesh as it was before."""
 
 import concurrent.futures
 import contextlib
@@ -15,7 +15,9 @@ GATEWAYS = [*SERVERS, "rented"]  # the first machine of a site has its gateway's
 PAUSE_SECONDS_MAX = 19  # after a longer pause, systemd's watchdog may kill the router
 NAMES = [*(f"restart:{name}" for name in RESTARTING), "apply", "join-and-revoke", "stop-hub", "unplug-public-machine",
          "cut-link", "unplug-site", "kill-router", "power-loss", "pause", "lose-packets", "forget-connections",
-         "step-clock", "both-public-off", "kill-agent", "lose-farm"]
+         "step-clock", "both-public-off", "kill-agent", "lose-farm", "replace-agents", "check-confinement",
+         "check-broken-worker", "lose-issuer"]
+PROMOTION = "promote-standby"
 UPGRADES = [f"upgrade:{name}" for name in MEMBERS]
 
 
@@ -27,6 +29,7 @@ class Operations:
         self._guests = itertools.count(1)
         self._incarnations = {}  # an operation removes the routers that it restarts
         self.faults = []
+        self.times_without_hub: list[tuple[float, float]] = []
 
     def run(self, operation: str) -> str | None:
         """Runs NAME or NAME:MACHINE, and waits until the mesh is whole. Returns what the seed has chosen."""
@@ -40,7 +43,7 @@ class Operations:
     def crashed_routers(self) -> list[str]:
         """The routers that have restarted by themselves since the last call."""
         before = self._incarnations
-        self._incarnations = {name: self._mesh.ask(name, "status").get("incarnation") for name in MEMBERS}
+        self._incarnations = {name: self._mesh.ask(name, "status").get("incarnation") for name in self._mesh.members}
         return [name for name in before if before[name] != self._incarnations[name]]
 
     @contextlib.contextmanager
@@ -68,13 +71,13 @@ class Operations:
         if name in SERVERS:
             self._mesh.systems[name].shell("jetway drain --all --timeout 4m")
         if name in CALLERS:
-            self._mesh.control("stop", name, "connections")
+            self._mesh.control("stop", name, "connections", "completions")
         self._incarnations.pop(name, None)
         yield
         if name in SERVERS:
             self._mesh.systems[name].shell("jetway undrain all")
         if name in CALLERS:
-            self._mesh.control("start", name, "connections")
+            self._mesh.control("start", name, "connections", "completions")
 
     def restart(self, name):
         if self._draw.random() < 0.5:
@@ -108,7 +111,7 @@ class Operations:
         refusal = guest.run("jetway", "request", "vault", "guest", check=False).stderr
         assert "forbidden" in refusal, f"the guest's call to a protected service: {refusal or 'was served'}"
         self._outage()
-        self._mesh.hub.shell(f"jetway revoke {name}")
+        self._mesh.issuer.shell(f"jetway revoke {name}")
         self._mesh.await_machines()
         assert not guest.succeeds("jetway request open guest --timeout 1s"), "a revoked machine was served"
         guest.shell("dpkg --purge jetway; dpkg --install /root/*.deb")
@@ -116,9 +119,9 @@ class Operations:
 
     def stop_hub(self):
         self._incarnations.pop("hub", None)
-        self._mesh.hub.shell("systemctl stop jetway.socket jetway")
+        self._mesh.issuer.shell("systemctl stop jetway.socket jetway")
         lasted = self._outage()
-        self._mesh.hub.shell("systemctl start jetway")
+        self._mesh.issuer.shell("systemctl start jetway")
         return lasted
 
     @contextlib.contextmanager
@@ -214,9 +217,45 @@ class Operations:
 
     def kill_agent(self) -> None:
         with self._doomed_job() as unit:
-            self._mesh.systems["rented"].shell(f"systemctl kill --signal=KILL {unit} || true; systemctl restart {unit}")
+            self._mesh.farm.kill(unit)
+        self._mesh.farm.kill("encoder1")
 
     def lose_farm(self) -> str:
         """All ephemeral workers vanish for good, and new ones join."""
         with self._doomed_job(), self._without_power("rented"):
             return self._outage()
+
+    def replace_agents(self) -> None:
+        for agent in ("trainer1", "encoder1", "model1"):
+            self._mesh.farm.replace(agent)
+
+    def check_confinement(self) -> None:
+        self._mesh.farm.check_confinement()
+
+    def check_broken_worker(self) -> str:
+        return self._mesh.farm.check_broken_worker()
+
+    def _outlast_certificates(self) -> None:
+        """Waits until all that the hub has signed has expired. No router may be left with such a certificate."""
+        began = time.monotonic()
+        while time.monotonic() < began + self._mesh.lifetime:
+            time.sleep(self._mesh.lifetime / 10)
+            expired = [name for name, expiry in self._mesh.expiries().items() if expiry < time.time()]
+            assert not expired, f"the certificates of {expired} have expired"
+        self._mesh.farm.check_admission()
+        self._mesh.farm.check_confinement()
+        self.times_without_hub.append((began + self._mesh.lifetime / 2, time.monotonic()))
+
+    def lose_issuer(self) -> str:
+        with self._without_power("hub"):
+            self._has_struck()
+            self._outlast_certificates()
+        return f"for more than {self._mesh.lifetime} s"
+
+    def promote_standby(self) -> None:
+        with self._fault(POWER_LOSS, {"hub"}):
+            self._mesh.lose_hub()
+            self._outage()
+            self._mesh.promote_standby()
+        self.join_and_revoke()
+        self._outlast_certificates()

@@ -10,14 +10,17 @@ from tests.fixtures import releases
 from tests.fixtures.systems.engine import FAKETIME
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
+from tests.rehearsal.farm import AGENTS, TOKENS, Farm
 from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
 RELEASE = "faf240de"
-AGENTS = ["agent@1", "agent@2"]
+PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
+            for path in ("programs.py", *(f"tests/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
+FARM_LOADS = ["farm", "maps", "completions"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}
 ROLES = {**dict.fromkeys(SERVERS, ["worker", "web"]), **dict.fromkeys(CALLERS, ["listener"])}
-LOADS = {**dict.fromkeys(CALLERS, ["messages", "connections", "farm"]), "second": ["outsider"]}
+LOADS = {**dict.fromkeys(CALLERS, ["messages", "connections", *FARM_LOADS]), "second": ["outsider"]}
 MESH = """\
 access:
   db: {{call: [app, shop], offer: [store, depot]}}
@@ -25,6 +28,7 @@ access:
   digest: {{call: [app, shop], offer: [store, depot]}}
   render: {{offer: [store, depot]}}
 {farm_rule}
+{seeds}
 policy_authors: owners
 services:
 {farm_pool}
@@ -40,15 +44,9 @@ services:
     retry: {{attempts: 2, on: [5xx, connect-failure]}}
 """
 FARM = {"farm_rule": '  train: {call: [app, shop], offer: ["role:gpu"]}',
-        "farm_pool": "  - {name: train, policy: pool, wait: 10m, reruns: 5}"}
-# The agent's folder ends with the unit, so each start makes a new member.
-AGENT = """\
-[Service]
-Environment=JETWAY_JOIN_TOKEN={token} XDG_STATE_HOME=/run/agent%i UNIT=%n
-RuntimeDirectory=agent%i
-ExecStart=/usr/bin/jetway agent -- /usr/bin/python3 /root/programs.py trainer
-KillMode=mixed
-"""
+        "farm_pool": "  - {name: train, policy: pool, wait: 10m, reruns: 5}\n"
+                     "  - {name: encode, policy: pool, wait: 10m}\n"
+                     "  - {name: llm, policy: pool, wait: 10m}"}
 # All systems share the host's clock, so libfaketime adds the offset in /etc/clock for the router alone.
 CLOCK = f"""\
 [Service]
@@ -95,7 +93,8 @@ class Production:
         def install(name):
             system = System("systemd", "python3", "python3-msgpack", *libraries, *PACKAGES.get(name, []), name=name)
             stack.callback(system.close)
-            system.copy(pathlib.Path(__file__).with_name("programs.py"))
+            for path, text in PROGRAMS.items():
+                system.write(path, text)
             system.write("/etc/systemd/system/role@.service", UNIT.format(seed=seed, job_seconds_max=job_seconds_max))
             if name in RESTARTING:
                 system.write("/etc/clock", "+0\n")
@@ -105,13 +104,16 @@ class Production:
             system.copy(*without_headers(packages))
             return system
         self.systems = {name: install(name) for name in SITES}
-        self.hub = self.systems["hub"]
+        self.issuer = self.systems["hub"]
+        self.members, self.public = list(MEMBERS), list(PUBLIC)
+        self._logs_of_lost: dict[str, str] = {}
+        self.farm = Farm(self.systems["rented"], self.systems["app"])
         self.numbers = {name: number for number, name in enumerate(SITES, 1)}
         self.addresses = {
             name: self.internet.connect(self.systems[name].pid, self.numbers[name], behind_nat=site is not None,
                                         site=site, random_ports=site == "town" and seed % 2 == 1)
             for name, site in SITES.items()}
-        self.hub.shell(f"jetway init --address {self.addresses['hub']}:9001 --lifetime {lifetime}s")
+        self.issuer.shell(f"jetway init --address {self.addresses['hub']}:9001 --lifetime {lifetime}s")
         for name in MEMBERS[1:]:
             self.join(name, "--names" if name in CALLERS else "")
         self.await_machines()
@@ -123,13 +125,14 @@ class Production:
         self.await_whole()
 
     def start_farm(self) -> None:
-        """Roles and ephemeral members need upgraded routers."""
+        """A standby and confined members need upgraded routers. Only later tokens have the standby's address."""
         self.has_farm = True
         self.apply()
-        token = self.hub.shell("jetway invite 'gpu-*' --role gpu --ephemeral --uses 10000 --expires 30d").split()[-1]
-        self.systems["rented"].write("/etc/systemd/system/agent@.service", AGENT.format(token=token))
-        self.systems["rented"].run("systemctl", "disable", "--now", "jetway.socket", "jetway")
+        self.systems["second"].shell("jetway standby --accept")
+        self.issuer.shell("jetway standby second")
+        self.farm.install(self.issuer)
         self.start_programs("rented")
+        self.await_whole()
         self.control_loads("start")
 
     def start_programs(self, name: str) -> None:
@@ -148,6 +151,25 @@ class Production:
         self.internet.attach(self.systems[name].pid, self.numbers[name])
         self.start_programs(name)
 
+    def lose_hub(self) -> None:
+        self._logs_of_lost["hub"] = self._whole_log("hub")
+        self.power_off("hub")
+        self.members.remove("hub")
+        self.public.remove("hub")
+
+    def promote_standby(self) -> None:
+        """Follows docs/standby.md."""
+        self.issuer = self.systems["second"]
+        self.issuer.shell("jetway standby --promote; jetway revoke hub")
+        self.apply()
+
+    def expiries(self) -> dict[str, float]:
+        """Returns the Unix time at which each certificate but the hub's expires."""
+        states = {name: self.ask(name, "status") for name in MEMBERS if name != "hub"}
+        states |= {agent: self.farm.status(agent) for agent in AGENTS}
+        assert all(states.values()), f"no router answers at {[name for name in states if not states[name]]}"
+        return {name: state["certificate"]["expiresUnixMs"] / 1000 for name, state in states.items()}
+
     def set_clock(self, name: str, offset: int) -> None:
         def has_stepped():
             certificate = self.ask(name, "status")["certificate"]
@@ -157,17 +179,18 @@ class Production:
         until(has_stepped, 30, "a router with the new time", every=0.2)
 
     def join(self, name, options="", machine=None):
-        token = self.hub.shell(f"jetway invite {machine or name}").split()[-1]
+        token = self.issuer.shell(f"jetway invite {machine or name}").split()[-1]
         self.systems[name].shell(f"jetway join {token} {options}")
 
     def apply(self, policy="round-robin", more_callers="", http_timeout=40):
         farm = FARM if self.has_farm else dict.fromkeys(FARM, "")
-        self.hub.write("/root/mesh.yml", MESH.format(policy=policy, more_callers=more_callers,
-                                                     http_timeout=http_timeout, **farm))
-        self.hub.shell("jetway apply /root/mesh.yml --yes")
+        seeds = "" if "hub" in self.members else f"seeds: ['{self.addresses['second']}:9001']"
+        self.issuer.write("/root/mesh.yml", MESH.format(policy=policy, more_callers=more_callers,
+                                                        http_timeout=http_timeout, seeds=seeds, **farm))
+        self.issuer.shell("jetway apply /root/mesh.yml --yes")
 
     def control(self, verb, name, *roles):
-        units = [f"role@{role}" for role in roles if self.has_farm or role != "farm"]
+        units = [f"role@{role}" for role in roles if self.has_farm or role not in FARM_LOADS]
         self.systems[name].run("systemctl", verb, *units)
 
     def control_loads(self, verb):
@@ -178,8 +201,8 @@ class Production:
         return json.loads(done.stdout or "{}")
 
     def await_machines(self):
-        count = len(MEMBERS) + (len(AGENTS) if self.has_farm else 0)
-        until(lambda: all(self.ask(name, "status").get("machines") == count for name in MEMBERS), 90,
+        count = len(self.members) + (len(AGENTS) if self.has_farm else 0)
+        until(lambda: all(self.ask(name, "status").get("machines") == count for name in self.members), 90,
               "a mesh of all members", every=0.3)
 
     def await_echoes(self) -> None:
@@ -203,9 +226,10 @@ class Production:
                 rows = self.ask(name, "services").get("services", [])
                 up = {(row["name"], row["machineId"]) for row in rows if row["health"] == "up" and row["reachable"]}
                 yield from ((name, *instance) for instance in wanted - up)
-                if self.has_farm and sum(service == "train" for service, _ in up) != len(AGENTS):
-                    yield name, "train"
-            for name in PUBLIC:
+                for pool in TOKENS if self.has_farm else []:
+                    if sum(service == pool for service, _ in up) != sum(one == pool for one, _ in AGENTS.values()):
+                        yield name, pool
+            for name in self.public:
                 rows = self.ask(name, "neighbours").get("neighbours", [])
                 sites = {SITES.get(row["machineId"]) for row in rows if row["state"] == "up"}
                 yield from ((name, site) for site in {"office", "town"} - sites)
@@ -224,10 +248,15 @@ class Production:
                 self._read[name] += sum(map(len, lines))
                 yield from map(json.loads, lines)
 
+    def _whole_log(self, name: str) -> str:
+        return self.systems[name].run("journalctl", "--output", "short-monotonic", check=False).stdout
+
     def keep_logs(self, folder: pathlib.Path) -> None:
         for name, system in self.systems.items():
-            log = system.run("journalctl", "--output", "short-monotonic", check=False).stdout
-            (folder / f"{name}.log").write_text(log)
+            if name in self._logs_of_lost:
+                (folder / f"{name}.log").write_text(self._logs_of_lost[name])
+                continue
+            (folder / f"{name}.log").write_text(self._whole_log(name))
             (folder / f"{name}.streams").write_text(system.run("jetway", "streams", check=False).stdout)
             if (journal := system.root / "var/log/rehearsal").exists():
                 shutil.copy(journal, folder / f"{name}.calls")

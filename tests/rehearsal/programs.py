@@ -7,30 +7,26 @@ import contextlib
 import hashlib
 import http.server
 import itertools
-import json
 import os
 import random
 import re
 import signal
-import socket
 import sys
 import threading
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Iterator
 
 from jetway.blocking import Client, JetwayError
 
-MACHINE = socket.gethostname()
+from tests.rehearsal import maps, models
+from tests.rehearsal.journal import MACHINE, expect, note
+
 SINK = "sink@shop" if MACHINE == "app" else "sink@app"
-JOURNAL = os.open("/var/log/rehearsal", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 TIMEOUT = 40
 FARM_TIMEOUT = 280  # outlasts several faults in a row
 PART = bytes(range(256)) * 256
-
-
-def note(what, call, **more):
-    os.write(JOURNAL, json.dumps({"what": what, "call": call, "at": time.monotonic(), **more}).encode() + b"\n")
 
 
 def note_run(envelope, call, **more):
@@ -46,9 +42,13 @@ def code_of(error: Exception) -> str:
     return next((code for code, pattern in patterns.items() if re.search(pattern, str(error))), "other")
 
 
-def expect(got, wanted):
-    if got != wanted:
-        raise AssertionError(f"wrong answer: {got!r} instead of {wanted!r}")
+@contextlib.contextmanager
+def noting_end(call: str) -> Iterator[None]:
+    try:
+        yield
+        note("end", call)
+    except Exception as error:  # noqa: BLE001
+        note("end", call, code=code_of(error), error=f"{type(error).__name__}: {error}".strip())
 
 
 def worker():
@@ -68,7 +68,7 @@ def worker():
             yield hashlib.sha256(part).hexdigest()
 
     with Client() as client:
-        for name in ("open", "vault"):
+        for name in ("open", "vault", "licence"):
             client.serve(name, double)
         client.serve("render", render, concurrency=3)
         client.serve("digest", digest, concurrency=8)
@@ -136,11 +136,8 @@ class Caller:
             while not self.ended.wait(self.draw.uniform(0, 2 * pause)):
                 call = f"{kind}-{MACHINE}-{next(numbers)}"
                 note("begin", call)
-                try:
+                with noting_end(call):
                     getattr(self, kind)(call, *length)
-                    note("end", call)
-                except Exception as error:  # noqa: BLE001
-                    note("end", call, code=code_of(error), error=f"{type(error).__name__}: {error}".strip())
         threads = [threading.Thread(target=loop, args=(kind.rstrip("_"), pause)) for kind, pause in pauses.items()]
         for thread in threads:
             thread.start()
@@ -176,6 +173,13 @@ class Caller:
     def batch(self, call: str) -> None:
         self.client.send("train", [call, self.draw.uniform(0, 2)], reply_to=SINK, id=call)
 
+    def map(self, call: str) -> None:
+        maps.prepare(call, self.draw)
+        maps.finish(call, FARM_TIMEOUT)
+
+    def completion(self, call: str) -> None:
+        models.complete(call, self.draw.randint(2, 16), FARM_TIMEOUT)
+
     def event(self, call):
         self.client.send("news@**", call)
 
@@ -205,6 +209,14 @@ class Caller:
                 cursor.execute("select name, repeat('x', 300000) from calls where name = %s", [call])
                 expect(cursor.fetchall(), [(call, "x" * 300_000)])
             session.commit()
+
+
+def mapper() -> None:
+    caller = Caller()
+    for call in maps.interrupted():
+        with noting_end(call):
+            maps.finish(call, FARM_TIMEOUT)
+    caller.keep_calling(map=12)
 
 
 def listener():
@@ -237,6 +249,8 @@ ROLES = {
                                               short_job=1),
     "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1, short_stream=1, short_sql=1),
     "farm": lambda: Caller().keep_calling(training=1, batch=2),
+    "maps": mapper,
+    "completions": lambda: Caller().keep_calling(completion=1, completion_=1, completion__=4, completion___=8),
     "outsider": lambda: Caller().keep_calling(forbidden=2),
 }
 

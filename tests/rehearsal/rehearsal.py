@@ -1,7 +1,8 @@
 """Rehearses production: an installed mesh carries every kind of call, while it is maintained and while parts fail.
 
-It begins with the last release, and upgrades each machine. It fails if a call fails that docs/reliability.md doesn't
-predict, if a call is unaccounted for, or if a router crashes or its needs keep growing.
+It begins with the last release, upgrades each machine, and ends with the issuer's loss for good. It fails if a call
+fails that docs/reliability.md doesn't predict, if a call is unaccounted for, or if a router crashes or its needs keep
+growing.
 """
 
 import argparse
@@ -19,10 +20,11 @@ from tests.fixtures.systems.system import ROOT, jetway_packages, until
 from tests.rehearsal.growth import Growth
 from tests.rehearsal.layout import MEMBERS
 from tests.rehearsal.ledger import Call, Ledger
-from tests.rehearsal.operations import NAMES, UPGRADES, Operations
+from tests.rehearsal.operations import NAMES, PROMOTION, UPGRADES, Operations
 from tests.rehearsal.production import Production
 
 TROUBLES_SHOWN_MAX = 40
+ONCE = ["upgrade", PROMOTION]
 
 
 def print_table(rows):
@@ -47,7 +49,7 @@ class Report:
         for call, why in troubles:
             last = [name for at, name in self.operations if at <= (call.ended or call.began)][-1]
             lasted = f" for {call.ended - call.began:.1f} s" if call.error else ""
-            places = "".join(f", run at {run['machine']}" for run in call.runs)
+            places = "".join(f", run at {run['machine']}" for run in call.runs if call.kind != "map")
             yield f"{call.name} at {call.began - self.began:.1f} s{lasted}{places}, after `{last}`: {why}"
 
     def show(self, troubles: Iterable[str]) -> None:
@@ -58,21 +60,23 @@ class Report:
 
 
 def schedule(draw: random.Random, only: list[str], end: float) -> Iterator[str]:
-    """The upgrades, and then rounds of operations. The first round is complete, even after the end."""
+    """The upgrades, rounds of operations, and the promotion. The first round is complete, even after the end."""
     def one_round() -> list[str]:
-        return [name for name in only if name != "upgrade"] if only else draw.sample(NAMES, len(NAMES))
+        return [name for name in only if name not in ONCE] if only else draw.sample(NAMES, len(NAMES))
     if not only or "upgrade" in only:
         yield from draw.sample(UPGRADES, len(UPGRADES))
     yield "start-farm"
     yield from one_round()
     while time.monotonic() < end and (names := one_round()):
         yield from (name for name in names if time.monotonic() < end)
+    if not only or PROMOTION in only:
+        yield PROMOTION
 
 
 def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=None):
     """Returns the troubles."""
     outage_seconds_max = outage_seconds_max or min(60, max(8, seconds / 30))
-    # A router renews after a third of the lifetime, so the rest outlasts every outage of the hub.
+    # A router renews after a third of the lifetime, so the rest outlasts every outage of both public machines.
     lifetime = round(4 * outage_seconds_max + 60)
     mesh = Production(stack, seed, job_seconds_max=outage_seconds_max / 2, lifetime=lifetime,
                       packages=packages or jetway_packages(), starts_old=not only or "upgrade" in only)
@@ -90,13 +94,15 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     try:
         for name in schedule(draw, only, report.began + seconds):
             report.operations.append((began := time.monotonic(), name))
+            if name == PROMOTION:
+                growth.finish()
             details = operations.run(name)
             report.say(f"{name} {details or ''}".strip() + f"; whole after {time.monotonic() - began:.1f} s", began)
             time.sleep(draw.uniform(0, max(2, seconds / 300)))  # undisturbed load
             troubles += [f"{name}: the router of {machine} has restarted" for machine in operations.crashed_routers()]
             ledger.add(mesh.new_journal_lines())
             report.show([*troubles, *report.describe(ledger.troubles(time.monotonic()))])
-            if mesh.has_farm:
+            if mesh.has_farm and name != PROMOTION:
                 growth.sample()
     except (AssertionError, RuntimeError, subprocess.SubprocessError) as error:
         troubles.append(f"{report.operations[-1][1]}: {error}")
@@ -104,15 +110,22 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     mesh.control_loads("stop")
     with contextlib.suppress(AssertionError):  # the ledger names the calls
         until(is_settled, 60, "the last answers", every=0.5)
-    growth.sample()
-    minutes = (time.monotonic() - report.began) / 60
+    minutes = watched_minutes = (time.monotonic() - report.began) / 60
+    if "hub" in mesh.members:
+        growth.finish()
+    else:
+        watched_minutes = (report.operations[-1][0] - report.began) / 60
     print(f"\n{len(report.operations) - 1} operations in {minutes:.1f} minutes, with certificates of {lifetime} s")
     print_table(ledger.table())
-    print_table(growth.table(minutes))
+    print("", *(figure for figure, _ in ledger.farm_figures()), sep="\n")
+    print_table(growth.table(watched_minutes))
     troubles += [*report.describe([*ledger.troubles(), *ledger.lost_commits(mesh.stored_rows())]),
                  *(f"no call of the kind {kind} has succeeded" for kind in ledger.kinds_without_success()),
+                 *(f"no call of the kind {kind} has succeeded without the hub"
+                   for times in operations.times_without_hub for kind in ledger.kinds_without_success(*times)),
+                 *(figure for figure, is_right in ledger.farm_figures() if not is_right),
                  *(f"the router of {name} has restarted" for name in operations.crashed_routers()),
-                 *growth.troubles(minutes)]
+                 *growth.troubles(watched_minutes)]
     if troubles:
         (folder := ROOT / f"build/test-logs/rehearsal-{seed}").mkdir(parents=True, exist_ok=True)
         mesh.keep_logs(folder)
@@ -127,13 +140,13 @@ def main():
     parser.add_argument("minutes", type=float, help="with 0, each operation runs once")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME[:MACHINE]",
-                        help=f"runs these operations, in this order: upgrade, {', '.join(NAMES)}")
+                        help=f"runs these operations, in this order: {', '.join(ONCE + NAMES)}")
     parser.add_argument("--outage", type=float, metavar="SECONDS", help="the longest outage")
     parser.add_argument("--packages", type=pathlib.Path, metavar="FOLDER", help="the result of scripts/package")
     options = parser.parse_args()
     for name in options.only:
-        if not {name, name.partition(":")[0]} & {"upgrade", *NAMES}:
-            parser.error(f"there is no operation {name}; choose from upgrade, {', '.join(NAMES)}")
+        if not {name, name.partition(":")[0]} & {*ONCE, *NAMES}:
+            parser.error(f"there is no operation {name}; choose from {', '.join(ONCE + NAMES)}")
     packages = options.packages and sorted(options.packages.glob("*.deb"))
     if packages == []:
         parser.error(f"{options.packages} has no packages; make them with scripts/package")
