@@ -34,9 +34,10 @@ class Manual(unittest.TestCase):
         self.assertEqual(dead, [])
 
     def test_the_map_lists_every_page(self):
-        pages = {page.name for page in ROOT.glob("docs/*.md")} - {"README.md"}
-        self.assertIn("tutorial.md", pages)
-        self.assertEqual(pages - set(links_of(ROOT / "docs/README.md")), set())
+        rows = re.findall(r"^\| \[.*?\]\((.*?)\)", prose_of(ROOT / "docs/README.md"), re.MULTILINE)
+        listed = {(ROOT / "docs" / link).resolve() for link in rows}
+        self.assertEqual(len(listed), len(rows), "a page is listed twice")
+        self.assertEqual(set(PAGES) - listed, {ROOT / "README.md", ROOT / "docs/README.md"})
 
 
 if __name__ == "__main__":
