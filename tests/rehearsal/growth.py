@@ -2,14 +2,19 @@
 
 import re
 import statistics
+import time
+
+from tests.rehearsal.layout import CALLERS, RESTARTING
 
 # How much more a router may need in the last third of a run than in the middle third. Each join, revocation and
 # `apply` adds a few KiB to `state`.
-SLACK = {"memory, KiB": 1024, "descriptors": 8, "state, KiB": 64}
+MEMORY = "memory, KiB"
+SLACK = {MEMORY: 1024, "descriptors": 8, "state, KiB": 64}
 LOG_KIB_A_MINUTE_MAX = 50
 # A router keeps its latest events in memory. That log takes about an hour to fill, and is left out of the memory here.
 EVENTS_KEPT = 4096
 EVENT_KIB = 0.5
+RELEASE_SECONDS = 22  # A router returns its unused buffers in two steps, which are 10 s apart.
 PROBE = """
 pid=$(systemctl show --value --property MainPID jetway)
 cat /proc/$pid/status
@@ -22,6 +27,7 @@ class Growth:
     def __init__(self, mesh, machines):
         self._mesh = mesh
         self._samples = {name: [] for name in machines}
+        self.rests: list[dict[str, int]] = []
         self._log_sizes: dict[str, int] = {}
 
     def sample(self):
@@ -31,9 +37,21 @@ class Growth:
             events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
             samples.append([memory - round(events * EVENT_KIB), *rest])
 
+    def rest(self) -> None:
+        """Measures the memory between two maps, since their buffers take several times the slack."""
+        for name in CALLERS:
+            self._mesh.control("stop", name, "maps")
+        time.sleep(RELEASE_SECONDS)
+        self.sample()
+        self.rests.append({name: samples[-1][0] for name, samples in self._samples.items()})
+
+    def resume(self) -> None:
+        for name in CALLERS:
+            self._mesh.control("start", name, "maps")
+
     def finish(self) -> None:
         """Takes the last measurements, for which all machines must still run."""
-        self.sample()
+        self.rest()
         self._log_sizes = {name: len(self._mesh.log_of(name)) for name in self._samples}
 
     def _thirds(self, name, column):
@@ -49,12 +67,17 @@ class Growth:
         for name in self._samples:
             for column, (what, slack) in enumerate(SLACK.items()):
                 _, middle, last = self._thirds(name, column)
+                if what == MEMORY:
+                    # A router that has just restarted is smaller than usual.
+                    middle = max(self.rests[0][name], middle if name in RESTARTING else 0)
+                    last = self.rests[-1][name]
                 if last > middle + slack:
                     yield f"{name}: {what}: {middle} in the middle of the run, and {last} at its end"
             if (rate := self._log_rate(name, minutes)) > LOG_KIB_A_MINUTE_MAX:
                 yield f"{name} logs {rate:.0f} KiB a minute"
 
     def table(self, minutes):
-        return [["by thirds", *SLACK, "log, KiB a minute"],
+        return [["by thirds", *SLACK, "memory between maps", "log, KiB a minute"],
                 *([name, *(" ".join(map(str, self._thirds(name, column))) for column in range(len(SLACK))),
+                   " ".join(str(rest[name]) for rest in self.rests),
                    f"{self._log_rate(name, minutes):.1f}"] for name in self._samples)]

@@ -91,11 +91,13 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     def is_settled():
         ledger.add(mesh.new_journal_lines())
         return not any(call.may_still_succeed(time.monotonic()) for call, _ in ledger.troubles())
+    rounds = 0.0
     try:
         for name in schedule(draw, only, report.began + seconds):
             report.operations.append((began := time.monotonic(), name))
             if name == PROMOTION:
                 growth.finish()
+                growth.resume()
             details = operations.run(name)
             report.say(f"{name} {details or ''}".strip() + f"; whole after {time.monotonic() - began:.1f} s", began)
             time.sleep(draw.uniform(0, max(2, seconds / 300)))  # undisturbed load
@@ -104,6 +106,10 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
             report.show([*troubles, *report.describe(ledger.troubles(time.monotonic()))])
             if mesh.has_farm and name != PROMOTION:
                 growth.sample()
+                rounds += 1 / len(only or NAMES)
+                if not growth.rests and rounds > 0.5 and time.monotonic() > report.began + seconds / 2:
+                    growth.rest()
+                    growth.resume()
     except (AssertionError, RuntimeError, subprocess.SubprocessError) as error:
         troubles.append(f"{report.operations[-1][1]}: {error}")
         report.show(troubles)
