@@ -145,7 +145,8 @@ void MeshRecords::take_policy(Connection& from, const envelope::PolicyRecord& re
             return;
         }
         const auto before = is_known ? authors_.author_of(*known) : std::nullopt;
-        has_better_proof = !before || author->not_before > before->not_before;
+        has_better_proof = !before || std::pair(author->not_before, author->not_after) >
+                                          std::pair(before->not_before, before->not_after);
     }
     if (!is_known) {
         services_.merge_policy(record);

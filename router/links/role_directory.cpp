@@ -55,9 +55,12 @@ bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
         return false;
     }
     // A begin in the future comes from a wrong clock, and must not hide later certificates.
+    // A standby's renewals all have the same begin, so their end tells which is newer.
     const auto replaces = [&](const PeerCertificate& other) {
         return revocations_.find(certificate) == nullptr &&
-               (certificate.not_before >= other.not_before || revocations_.find(other) != nullptr ||
+               (std::pair(certificate.not_before, certificate.not_after) >=
+                    std::pair(other.not_before, other.not_after) ||
+                revocations_.find(other) != nullptr ||
                 other.not_before > keys_.unix_seconds() + role_clock_skew_seconds);
     };
     const auto known = machines_.find(certificate.names.front());
