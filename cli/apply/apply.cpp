@@ -352,7 +352,8 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.footer(
         "Run it where the CA's key is. It shows what would change, signs the file, and reports\n"
         "which machines obey it. The file can have `access`, `seeds`, `names.domain`, `tracing`,\n"
-        "`services` with policies, and `policy_authors`. `jetway config` shows what is in force.\n"
+        "`services` with policies, `policy_authors` and `state_readers`.\n"
+        "`jetway config` shows what is in force.\n"
         "Exit codes: 0 all reachable machines obey it, 3 the file is invalid, 7 some don't "
         "obey.\n\n"
         "Examples:\n"

@@ -41,7 +41,8 @@ Refused why_not_connect(const TerminalRules& rules, const Arrival& arrival,
                "deployment allows at this terminal";
     }
     if (!rules.token.empty() && !envelope::same_secret(rules.token, token)) {
-        return "this terminal asks for a token: expected the one of the deployment in HELLO";
+        return "this terminal asks for a token: expected the one of the deployment in HELLO. Yours "
+               "is missing or wrong: check JETWAY_TOKEN, or the client's `token`";
     }
     return std::nullopt;
 }

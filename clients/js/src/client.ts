@@ -57,7 +57,9 @@ export interface Serving {
   tracebacks?: boolean;
   /** How many envelopes the handler works on at once. The default is 1, which keeps their order. */
   concurrency?: number;
+  /** Its share of the calls under the policy `weighted`. */
   weight?: number;
+  /** Splits and rules choose an instance by its version and its capabilities. */
   version?: string;
   capabilities?: string[];
   /** How long to wait until the router has the name, in ms. The default is to wait as long as it takes. */
@@ -286,7 +288,7 @@ export class BaseClient {
 
   /**
    * Gives back all names, lets handlers finish for at most `timeout` ms (8000), and ends the connection. It can only
-   * shorten a shutdown that is in progress. Without a `timeout`, that of an earlier close() holds.
+   * shorten a shutdown that is in progress. Without a `timeout`, the timeout of an earlier close() still applies.
    */
   close({ timeout = this.#wasClosed ? Infinity : TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
     this.#wasClosed = true;

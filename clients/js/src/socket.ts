@@ -60,5 +60,8 @@ export function explain(error: NodeJS.ErrnoException): string {
   if (code === "ENOENT" || code === "ECONNREFUSED") {
     return "it isn't running";
   }
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
+    return `${message}. Give the router's machine name in \`tls: { servername }\`, or in JETWAY_TLS_NAME`;
+  }
   return /CERT|SIGNATURE|VERIFY/.test(code) ? `${message}. Name the CA to trust in \`tls: { ca }\`, or in JETWAY_CA` : message;
 }

@@ -68,6 +68,7 @@ class Client:
 
         Returns when the router has the name. Without a `timeout`, it waits for the router as long as it takes.
         The handler gets one envelope at a time, or up to `concurrency`, in threads of the client's own.
+        `weight` is its share under the policy `weighted`. Splits and rules choose it by `version` and `capabilities`.
         With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         self._call(lambda engine, waiter: engine.serve(name, handler, concurrency, weight, version, capabilities,
@@ -149,10 +150,10 @@ class Client:
             thread.join()
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
+        """Takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
 
-        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, that of an earlier close()
-        holds. In a handler it returns at once.
+        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, the timeout of an
+        earlier close() still applies. In a handler it returns at once.
         """
         if self._thread is None:
             self._client.begin_close(timeout)

@@ -67,6 +67,7 @@ class Client:
         Returns when the router has the name. Without a `timeout`, it waits for the router as long as it takes.
         The handler gets one envelope at a time, or up to `concurrency`. If it is an `async def`, it runs on the loop,
         and otherwise in a thread. With `interrupt`, its task is cancelled when the caller cancels or times out.
+        `weight` is its share under the policy `weighted`. Splits and rules choose it by `version` and `capabilities`.
         With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         engine = self.engine()
@@ -143,10 +144,10 @@ class Client:
         await run_on_loop(self.engine(), self.stop, self._ending)
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """Ends well: takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
+        """Takes no more envelopes, lets the handlers finish for `timeout` seconds, and disconnects.
 
-        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, that of an earlier close()
-        holds. In a handler it returns at once.
+        It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, the timeout of an
+        earlier close() still applies. In a handler it returns at once.
         """
         self.begin_close(timeout)
         if self._engine is not None and not self._engine.is_in_handler():

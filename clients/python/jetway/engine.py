@@ -201,8 +201,10 @@ class Engine:
             except asyncio.TimeoutError:
                 self.lose(None, f"no connection within {DIALLING:g} s")
             except ssl.SSLCertVerificationError as error:
-                self.lose(None, f"{error.verify_message}. Name the CA that made the router's certificate: "
-                                "tls=ssl.create_default_context(cafile=...), or JETWAY_CA")
+                advice = ("Give the router's machine name as tls_name, or in JETWAY_TLS_NAME"
+                          if "mismatch" in error.verify_message else "Name the CA that made the router's certificate: "
+                          "tls=ssl.create_default_context(cafile=...), or JETWAY_CA")
+                self.lose(None, f"{error.verify_message.rstrip('.')}. {advice}")
             except (FileNotFoundError, ConnectionRefusedError):
                 self.lose(None, "no router listens there. Start one with `jetway run`, or name another in "
                                 "JETWAY_SOCKET")

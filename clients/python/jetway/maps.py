@@ -124,7 +124,7 @@ class _Dispatcher:
         self.proceed()
 
     def _say_waiting(self) -> None:
-        if self.queue and not self.calls and not self._has_said_waiting:
+        if self.queue and not self.calls and not self._has_said_waiting and self.engine.core.address:
             self._has_said_waiting = True
             logging.getLogger("jetway").warning("waiting for a free worker of %s", self._destination)
 
