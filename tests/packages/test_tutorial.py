@@ -5,12 +5,23 @@ import subprocess
 import unittest
 
 from tests.fixtures.systems.internet import Internet
-from tests.fixtures.systems.system import ROOT, System, jetway_packages, libraries_of, router_package, until
+from tests.fixtures.systems.release import PORT, offer_release, release_folder
+from tests.fixtures.systems.system import ROOT, System, libraries_of, router_package, run, until
 
-POSTGRES = ["postgresql", "postgresql-client"]
+OWN = ["systemd", "sudo"]
+POSTGRES = [*OWN, "postgresql", "postgresql-client"]
+INSTALL = re.search(r"^curl .*install.sh.*", (ROOT / "README.md").read_text(), re.M)[0]
+ONCE = ("sudo", "curl", "mkdir", "jetway map", "jetway send")  # these must succeed at the first try
+FARM = "docs/tutorial-farm.md"
+IS_SHRUNK = ("hub", "cmp <(cat logs/*) <(zcat done/*) && echo equal", "equal")
+PYTHON_WORKER = """import gzip
+from jetway.blocking import Client
+with Client() as client:
+    client.serve("shrink", lambda job: gzip.compress(job.data, 1))
+    client.run()"""
 # The README's first examples take this mesh for granted.
 JOINED = [
-    *((name, "sudo apt-get install --yes ./jetway_*.deb", "...") for name in ("hub", "store", "app", "rented")),
+    *((name, INSTALL, "...") for name in ("hub", "store", "app", "rented")),
     ("hub", "sudo jetway init --address 198.51.100.1:9001", "..."),
     ("hub", "sudo jetway invite store", "..."),
     ("store", "sudo jetway join TOKEN", "..."),
@@ -33,25 +44,29 @@ def pattern_of(output):
 
 
 class Tutorial(unittest.TestCase):
-    def start_systems(self, **installed):
+    def start_systems(self, uses_packages=False, **installed):
         """The systems have no network for apt, so they get what the page installs beforehand."""
-        packages = jetway_packages()
+        packages = list(release_folder().glob("*.deb"))
         package = router_package(packages)
         internet = Internet()
         self.addCleanup(internet.close)
         self.systems = {}
         for number, (name, programs) in enumerate(installed.items(), 1):
-            system = self.systems[name] = System("systemd", "sudo", *programs, *libraries_of(package), name=name)
+            host = f"debian-2gb-{number}"
+            libraries = libraries_of(package) if uses_packages else ["curl"]
+            system = self.systems[name] = System(*programs, *libraries, name=host)
             self.addCleanup(system.close)
             internet.connect(system.pid, number, behind_nat=name != "hub")
-            system.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
+            system.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {host}\n")
             system.write("/etc/resolv.conf", "nameserver 127.0.0.99\n")  # a server that knows nothing
             system.write("/etc/sudoers.d/user", "user ALL=(ALL) NOPASSWD: ALL\n")
-            system.run("useradd", "--create-home", "user")
-            wanted = [path for path in packages if path == package or path.name.startswith("python3")]
-            system.run("install", "--owner", "user", *system.copy(*wanted), "/home/user")
+            system.run("useradd", "--create-home", "--shell", "/bin/bash", "user")
+            if uses_packages:
+                system.run("install", "--owner", "user", *system.copy(package), "/home/user")
+        offer_release(self, self.systems["hub"])
 
     def paste(self, machine, command):
+        command = command.replace("$RELEASE", f"http://198.51.100.1:{PORT}")
         return subprocess.run([*self.systems[machine].inside, "runuser", "--login", "user", "--command", command],
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               timeout=120, check=False, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
@@ -67,7 +82,7 @@ class Tutorial(unittest.TestCase):
             until(prints_it, seconds_to_repeat, every=0.2)
         except AssertionError:
             self.fail(f"{machine}$ {command}\n{tries[-1].stdout}but the page shows:\n{shown}")
-        if command.startswith("sudo"):
+        if command.startswith(ONCE):
             self.assertEqual(tries[-1].returncode, 0, f"{command}: {tries[-1].stdout}")
         return tries[-1].stdout
 
@@ -76,27 +91,43 @@ class Tutorial(unittest.TestCase):
         self.assertGreaterEqual(len(all_steps), count_min)
         for machine, command, shown in all_steps:
             # News cross the mesh faster than a reader types, but not faster than this test.
-            is_repeatable = not command.startswith(("sudo", "echo", "JETWAY")) and not command.endswith("&")
+            is_repeatable = not command.startswith((*ONCE, "echo", "JETWAY")) and not command.endswith("&")
             output = self.check_step(machine, re.sub(r"\bTOKEN", token, command), shown, 40 if is_repeatable else 0)
             token = re.search(r"jetway join (\S+)", output)[1] if "invite" in command else token
 
     def test_the_database_tutorial(self):
-        self.start_systems(hub=[], store=POSTGRES, app=POSTGRES)
+        self.start_systems(uses_packages=True, hub=OWN, store=POSTGRES, app=POSTGRES)
         self.follow(list(steps("docs/tutorial.md")), 26)
 
+    def start_farm(self):
+        self.start_systems(hub=[*OWN, "python3"], rented=["python3"])
+
     def test_the_farm_tutorial(self):
-        page = "docs/tutorial-farm.md"
-        self.start_systems(**dict.fromkeys(("hub", "spot", "steady"), ("python3-msgpack",)))
-        for name, text in re.findall(r"^```\w+\n# (\S+)\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S):
+        self.start_farm()
+        for name, text in re.findall(r"^```\w+\n# (\S+)\n(.*?)^```", (ROOT / FARM).read_text(), re.M | re.S):
             for system in self.systems.values():
                 system.write(f"/home/user/{name}", text)
-        self.follow(list(steps(page)), 13)
+        self.assertIn("jetway map", list(steps(FARM))[7][1])
+        self.follow([*steps(FARM), IS_SHRUNK], 15)
+
+    def test_eight_commands_put_a_folder_through_a_python_worker(self):
+        self.start_farm()
+        *set_up, _, make_inputs, run_map = list(steps(FARM))[:8]
+        self.check_step(*make_inputs, 0)
+        commands = [*set_up, ("rented", f"echo '{PYTHON_WORKER}' >worker.py", ""),
+                    ("rented", "JETWAY_JOIN_TOKEN=TOKEN ./jetway agent -- python3 worker.py >log 2>&1 &", ""), run_map]
+        self.assertEqual(len(commands), 8)
+        self.follow([*commands, IS_SHRUNK], 9)
 
     def test_the_first_screen_of_the_readme(self):
-        self.start_systems(hub=[], store=POSTGRES, app=POSTGRES, rented=[])
-        *before, send, result = steps("README.md")
-        is_attached = ("app", "jetway explain archive >/dev/null && echo yes", "yes")
-        self.follow([*JOINED, *before, is_attached, send, result], len(JOINED) + 9)
+        self.start_systems(hub=OWN, store=POSTGRES, app=POSTGRES, rented=["sudo", "ffmpeg"])
+        hub, store = (self.systems[name].root / "home/user" for name in ("hub", "store"))
+        (hub / "videos").mkdir()
+        run(["ffmpeg", "-f", "lavfi", "-i", "testsrc=duration=2", "-c:v", "rawvideo", "-pix_fmt", "uyvy422",
+             hub / "videos/intro.mov"])
+        self.follow([*JOINED, *steps("README.md")], len(JOINED) + 8)
+        self.assertIn("h264", run(["ffprobe", hub / "done/intro.mp4"]).stderr)
+        until(lambda: (store / "intro.mp4").read_bytes() == (hub / "done/intro.mp4").read_bytes(), 60, "the hairpin")
 
 
 if __name__ == "__main__":
