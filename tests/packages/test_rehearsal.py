@@ -66,6 +66,11 @@ class Accounting(unittest.TestCase):
                                ([{**run, "loading": True}], ["its server was still loading"])):
             self.assertEqual(self.troubles("completion-app-1", *runs, error="reset", machine="rented"), troubles)
 
+    def test_only_a_lost_server_excuses_a_gateway_timeout(self) -> None:
+        for machine, at, troubles in (("rented", 100, []), ("rented", 110, ["504"]), ("hub", 100, ["504"])):
+            self.assertEqual(self.troubles("completion-app-1", run_at("rented"), error="504", machine=machine, at=at),
+                             troubles)
+
     def test_a_map_must_survive_its_workers(self) -> None:
         self.assertEqual(self.troubles("map-app-1", run_at("rented"), error="link-lost", machine="rented"),
                          ["link-lost"])

@@ -71,6 +71,9 @@ class Call:
                            {run["machine"] for run in self.runs}, receiver)
         if self.ended is None:
             yield "it has never ended", failure("loss", self.began + OUTCOME_SECONDS_MAX)
+        elif self.kind == "completion" and self.code == "504":
+            # A lost server's requests fail (docs/servers.md). Before the answer's head, a status replaces the reset.
+            yield self.error, failure("reset", self.ended)
         elif self.error:
             yield self.error, failure(self.code, self.ended)
         elif self.kind == "event" or self.kind in HAIRPINS:
