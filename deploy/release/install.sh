@@ -18,11 +18,11 @@ has() {
     command -v "$1" >/dev/null 2>&1
 }
 
-download() {  # download URL FILE; gives up after a minute without progress
+download() {  # download URL FILE
     if has curl; then
         curl -fsSLg --retry 3 --connect-timeout 30 --speed-time 60 --speed-limit 1 -o "$2" "$1"
     elif has wget; then
-        wget -q -T 60 -O "$2" "$1"
+        wget -q -O "$2" "$1"  # with its own timeout, since -T crashes some builds of BusyBox
     elif has python3; then
         python3 -c 'import socket, sys, urllib.request as u; socket.setdefaulttimeout(60); u.urlretrieve(*sys.argv[1:])' "$@"
     else
