@@ -57,7 +57,7 @@ private:
         std::uint64_t jobs = 0;
         base::Instant heard_at{};
         base::Instant waits_since = base::never;  // its oldest job, if it says so
-        std::uint64_t turn = 0;  // the lowest is next
+        std::uint64_t turn = 0;                   // the lowest is next
         bool is_urgent = false;
         bool has_route = false;       // false before its route arrives, and if it seems dead
         bool ignores_window = false;  // for this machine, and for routers that can't urge

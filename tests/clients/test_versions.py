@@ -35,7 +35,7 @@ class Versions(unittest.TestCase):
         self.assertEqual(status("--check"), 0)
         (copy / "VERSION").write_text("7.8.9\n")
         self.assertEqual([status("--check"), status(), status("--check")], [1, 0, 0])
-        self.assertEqual([name for name in files if ".md" not in name and self.release in (copy / name).read_text()], [])
+        self.assertFalse([name for name in files if ".md" not in name and self.release in (copy / name).read_text()])
         self.assertIn("_MINOR 8", (copy / "clients/cpp/include/jetway/version.h").read_text())
 
     def test_python(self):

@@ -63,4 +63,5 @@ class Release(unittest.TestCase):
         refused = system.run(*install, check=False)
         self.assertEqual(refused.returncode, 1)
         self.assertIn("wrong checksum", refused.stderr)
-        self.assertRegex(system.shell("cd /home/a*/.local/bin; ls -A; ./jetway --version"), f"^jetway\njetway {VERSION}")
+        self.assertRegex(system.shell("cd /home/a*/.local/bin; ls -A; ./jetway --version"),
+                         f"^jetway\njetway {VERSION}")
