@@ -32,10 +32,10 @@ TEST_CASE("only a close() with a timeout of its own shortens an earlier one") {
     services.close(now, 60s);
     services.close(now, detail::Services::usual_drain);
     CHECK((services.turn(now, [] {}) == now + 60s));
-    services.on_stop_signal(now);
-    CHECK_FALSE(services.has_given_up_jobs());
     services.close(now, 8s);
     CHECK((services.turn(now, [] {}) == now + 8s));
+    services.on_stop_signal(now);
+    CHECK_FALSE(services.has_given_up_jobs());
     services.close(now, 1s);
     services.turn(now + 1s, [] {});
     CHECK(services.has_given_up_jobs());

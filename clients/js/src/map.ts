@@ -10,6 +10,7 @@ const CALLS_MAX = 512;
 const LOSSES_MAX = 5;
 const QUEUE_TIMEOUT = 600_000; // then a call is made again
 const REDIAL_PAUSE = 500;
+const RETRY_PAUSE = 2000; // before an item may return to a machine at which it has failed
 const FINAL_CODES = ["forbidden", "unsupported", "closed", "bad-envelope"];
 const BARE_HINT = " (to see why, start the worker with `tracebacks`, or with `jetway serve --send-stderr`)";
 
@@ -18,6 +19,8 @@ export interface Mapping {
   ordered?: boolean;
   /** A JetwayError takes the place of its item's result, and isn't thrown. */
   returnErrors?: boolean;
+  /** How often an item whose handler has failed runs again, on another machine if one is working. The default is 0. */
+  retries?: number;
   /** How many items it reads ahead at most. */
   window?: number;
   /** Limits each wait without any worker. By default, there is no limit. */
@@ -34,7 +37,12 @@ interface Task {
   item: Item;
   losses: number;
   sentAt: number;
+  failures: string[]; // their machines
+  failedAt: number;
 }
+
+const attemptOf = (task: Task): number => 1 + task.losses + task.failures.length;
+const machineOf = (slot: Slot): string => slot.worker.slice(slot.worker.indexOf("@") + 1);
 
 // One streamed call.
 class Slot {
@@ -147,7 +155,7 @@ export class MapRun {
         // A generator may use its buffer again.
         const item = itemOf(value instanceof Uint8Array && !Array.isArray(source) ? new Uint8Array(value) : value);
         this.#servedAt = this.#queue.length === 0 ? performance.now() : this.#servedAt;
-        this.#queue.push({ index: this.#pulled++, item, losses: 0, sentAt: 0 });
+        this.#queue.push({ index: this.#pulled++, item, losses: 0, sentAt: 0, failures: [], failedAt: 0 });
         this.#bytes += sizeOf(item);
         this.#proceed();
         while (isFull() && this.#failure === undefined) {
@@ -238,21 +246,32 @@ export class MapRun {
         slot.depth = itemTime < 1000 ? Math.min(2 + Math.floor((2 * slot.roundTrip + 20) / itemTime), WINDOW / 8) : 1;
       }
       // After a failure, the pool can tell a broken worker, and hold it back.
-      slot.takesMany &&= !(outcome instanceof JetwayError && outcome.code === "failed");
-      this.#conclude(task, outcome);
+      const hasFailed = outcome instanceof JetwayError && outcome.code === "failed";
+      slot.takesMany &&= !hasFailed;
+      if (hasFailed && task.failures.length < (this.#options.retries ?? 0)) {
+        this.#queue.unshift({ ...task, failures: [...task.failures, machineOf(slot)], failedAt: performance.now() });
+      } else {
+        this.#conclude(task, outcome);
+      }
     }
   }
 
-  #choose({ sent, depth }: Slot): Task[] {
+  #nextFor(slot: Slot): Task | undefined {
+    return this.#queue.find(({ failures, failedAt }) => !failures.includes(machineOf(slot))
+      || (performance.now() >= failedAt + RETRY_PAUSE && [...this.#slots].every((one) => one.worker === "" || failures.includes(machineOf(one)))));
+  }
+
+  #choose(slot: Slot): Task[] {
+    const { sent, depth } = slot;
     const tasks: Task[] = [];
     let size = 0;
-    for (let task = this.#queue[0]; task !== undefined && sent.length < depth && size < PIECE_SIZE; task = this.#queue[0]) {
+    for (let task = this.#nextFor(slot); task !== undefined && sent.length < depth && size < PIECE_SIZE; task = this.#nextFor(slot)) {
       // An item that was lost twice runs alone, because it may be the one that kills its worker.
       const isApart = sent[0] !== undefined && Math.max(task.losses, sent[0].losses) > 1;
-      if (isApart || (tasks[0] ?? task).losses !== task.losses || (sent.length > 1 && sent.length * sizeOf(task.item) > 4 * PIECE_SIZE)) {
+      if (isApart || attemptOf(tasks[0] ?? task) !== attemptOf(task) || (sent.length > 1 && sent.length * sizeOf(task.item) > 4 * PIECE_SIZE)) {
         break;
       }
-      this.#queue.shift();
+      this.#queue.splice(this.#queue.indexOf(task), 1);
       task.sentAt = performance.now();
       tasks.push(task);
       sent.push(task);
@@ -272,10 +291,13 @@ export class MapRun {
       if (tasks[0] !== undefined) {
         hasSent = true;
         this.#notify();
-        yield* partsOf({ items: tasks.map((task) => task.item), attempt: 1 + tasks[0].losses });
+        yield* partsOf({ items: tasks.map((task) => task.item), attempt: attemptOf(tasks[0]) });
       } else if (slot.worker === "" || slot.sent.length > 0) {
         await this.#change();
       } else {
+        if (this.#queue.length > 0) { // these items wait for another machine, so the next call would be in vain, too
+          await new Promise((resolve) => setTimeout(resolve, 100));
+        }
         return;
       }
     }

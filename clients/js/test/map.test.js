@@ -64,3 +64,9 @@ test("a timeout or a signal ends the wait for a worker", async (context) => {
   controller.abort();
   await assert.rejects(results, { name: "AbortError" });
 });
+
+test("a failed item runs again as often as `retries` says", async (context) => {
+  const client = await callerOf(context, ({ data, attempt }) => attempt >= data ? attempt : Promise.reject(new Error("no GPU")));
+  const [first, second, third] = await all(client.map("work", [1, 2, 3], { retries: 1, returnErrors: true }));
+  assert.deepEqual([first, second, third.code], [1, 2, "failed"]);
+});

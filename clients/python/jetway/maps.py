@@ -28,6 +28,7 @@ CALLS_MAX = 512
 LOSSES_MAX = 5
 QUEUE_TIMEOUT = 600.0  # then a call is made again
 REDIAL_PAUSE = 0.5
+RETRY_PAUSE = 2.0  # before an item may return to a machine at which it has failed
 PULL_TIME = 0.02  # a slow source must not hold the results back
 LEAD_TIME = 0.02  # of the work that a worker has ahead, besides two round trips
 LEAD_BYTES = 4 << 20
@@ -36,10 +37,16 @@ BARE_HINT = "to see why, start the worker with `tracebacks=True`, or with `jetwa
 
 
 class _Task:
-    __slots__ = ("index", "item", "losses", "sent_at", "size")
+    __slots__ = ("failed_at", "failures", "index", "item", "losses", "sent_at", "size")
 
     def __init__(self, index: int, item: Item) -> None:
         self.index, self.item, self.size, self.losses, self.sent_at = index, item, size_of(item), 0, 0.0
+        self.failures: tuple[str, ...] = ()  # their machines
+        self.failed_at = 0.0
+
+    @property
+    def attempt(self) -> int:
+        return 1 + self.losses + len(self.failures)
 
 
 @dataclass
@@ -55,7 +62,9 @@ Outcome = tuple[int, Any]  # an index, and an item or a JetwayError
 class _Dispatcher:
     """Gets tasks to workers. All its methods belong to the thread of the loop."""
 
-    def __init__(self, engine: Engine, destination: str, headers: dict[str, str] | None, timeout: float | None) -> None:
+    def __init__(self, engine: Engine, destination: str, headers: dict[str, str] | None, timeout: float | None,
+                 retries: int = 0) -> None:
+        self.retries = retries
         self.engine, self._destination, self._headers, self._timeout = engine, destination, headers or {}, timeout
         self.queue: list[tuple[int, _Task]] = []  # a heap
         self.outcomes: list[Outcome] = []
@@ -171,6 +180,7 @@ class _Call:
     def __init__(self, owner: _Dispatcher, channel: ItemChannel) -> None:
         self._owner, self._channel, self._now = owner, channel, owner.engine.loop.time
         self._began = self._now()
+        self.machine = channel.worker.partition("@")[2]
         self._host, self._takes_many = "", False
         self._sent_bytes = 0
         self.sent: deque[_Task] = deque()
@@ -222,14 +232,24 @@ class _Call:
             pace.round_trip = min(pace.round_trip, round_trip)
         for result in results:
             outcome = self._error_of(decode(result)) if result[0] == ERROR else result
-            if type(outcome) is JetwayError and outcome.code == "failed":
+            has_failed = type(outcome) is JetwayError and outcome.code == "failed"
+            if has_failed:
                 self._takes_many = False  # so the pool can tell a broken worker, and hold it back
                 owner.paces.pop(worker, None)
             task = self.sent.popleft()
             self._sent_bytes -= task.size
-            owner.outcomes.append((task.index, outcome))
+            if has_failed and len(task.failures) < owner.retries:
+                task.failures, task.failed_at = (*task.failures, self.machine), self._now()
+                heapq.heappush(owner.queue, (task.index, task))
+                owner.proceed()
+            else:
+                owner.outcomes.append((task.index, outcome))
         self.wake.set()
         owner.changed.set()
+
+    def _leaves_to_others(self, task: _Task) -> bool:
+        return self.machine in task.failures and (self._now() < task.failed_at + RETRY_PAUSE or any(
+            call.machine not in task.failures for call in self._owner.calls))
 
     def _choose(self, pace: _Pace | None) -> list[_Task]:
         owner = self._owner
@@ -241,13 +261,16 @@ class _Call:
             share = (owner.known_left + len(owner.queue)) // (len(owner.calls) + 1)
             count = min(count, max(share, len(self.sent) <= self.depth // 3))
         tasks: list[_Task] = []
-        size, now = 0, self._now()
+        size, now, skipped = 0, self._now(), []
         while owner.queue and len(tasks) < count and size < PIECE_SIZE:
             task = owner.queue[0][1]
+            if task.failures and self._leaves_to_others(task):
+                skipped.append(heapq.heappop(owner.queue))
+                continue
             # An item that was lost twice runs alone, because it may be the one that kills its worker.
             is_apart = self.sent and max(task.losses, self.sent[0].losses) > 1
             is_ahead = len(self.sent) > 1 and self._sent_bytes > LEAD_BYTES
-            if is_apart or is_ahead or (tasks and task.losses != tasks[0].losses):
+            if is_apart or is_ahead or (tasks and task.attempt != tasks[0].attempt):
                 break
             heapq.heappop(owner.queue)
             if len(task.item) > 2 and not self._takes_many:
@@ -260,6 +283,8 @@ class _Call:
             self.sent.append(task)
             self._sent_bytes += task.size
             size += task.size
+        for entry in skipped:
+            heapq.heappush(owner.queue, entry)
         return tasks
 
     async def _send(self) -> None:
@@ -274,7 +299,7 @@ class _Call:
                 self.wake.clear()
                 if tasks := self._choose(pace):
                     self._owner.changed.set()
-                    await self._channel.send([task.item for task in tasks], attempt=1 + tasks[0].losses)
+                    await self._channel.send([task.item for task in tasks], attempt=tasks[0].attempt)
                     has_sent, active_at = True, self._now()
                 elif self.sent:
                     await self.wake.wait()

@@ -175,8 +175,13 @@ class Core:
             fields["headers"] = checked_headers(headers)
         if headers or type(destination) is not str or not destination.isascii():
             self._pack(fields)  # raises an error now and not when it is written
-        return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, self._pack(data), deadline,
-                                waiter))
+        try:
+            body = self._pack(data)
+        except TypeError as error:
+            if "numpy" in str(error) or "array(" in str(error):
+                raise TypeError(f"{error}. Only client.map carries numpy arrays") from None
+            raise
+        return self._begin(Call(GATHER if gather else REQUEST, number, destination, fields, body, deadline, waiter))
 
     def send(self, destination: str, data: Any, reply_to: Optional[str], id: Any, headers: Optional[Dict[str, str]],
              now: float, deadline: float, waiter: Any = None) -> Call:

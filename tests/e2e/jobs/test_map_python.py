@@ -63,6 +63,26 @@ class Maps(MapMesh):
             list(self.client().map("bare", ["secret"]))
         self.assertNotIn("secret", str(raised.exception))
 
+    def test_a_retry_avoids_the_broken_machine_and_ends_at_its_limit(self):
+        attempts, has_failed = [], threading.Event()
+
+        def fail(job):
+            attempts.append(job.attempt)
+            has_failed.set()
+            raise OSError("no GPU")
+        self.work(fail)
+        with self.assertRaises(jetway.JetwayError):
+            list(self.client().map("work", [1], retries=1))
+        self.assertEqual(attempts, [1, 2])
+        has_failed.clear()
+        self.client().serve("work", lambda job: has_failed.wait(30) and job.data)
+        self.assertEqual(list(self.client().map("work", range(50), retries=1)), list(range(50)))
+        self.assertEqual(set(attempts[2:]), {1})
+
+    def test_a_request_with_an_array_names_map(self):
+        with self.assertRaisesRegex(TypeError, "client.map"):
+            self.client().request("work", np.zeros(2))
+
     def test_results_can_come_as_they_finish(self):
         gate = threading.Event()
         self.work(lambda job: job.data or gate.wait(30), concurrency=2)
