@@ -4,7 +4,7 @@
 set -eu
 release='@URL@'
 checksums='@CHECKSUMS@'
-usage='Usage: install.sh [--to FOLDER] [RELEASE]
+usage='Usage: install.sh [RELEASE] [--to FOLDER]
 RELEASE is the URL or the path of the folder with this script.
 As root, it installs /usr/local/bin/jetway, and starts the router if systemd runs.
 Without root, it installs ~/.local/bin/jetway. With --to, it only puts the program into FOLDER.'
@@ -33,6 +33,7 @@ download() {  # download URL FILE
 fetch() {  # fetch PATTERN: puts the release's file with such a name into $work, and checks it
     line=$(printf '%s\n' "$checksums" | grep -x "[0-9a-f]*  $1") || fail "this release has no file $1"
     name=${line##* }
+    echo "Getting $name" >&2
     case $release in
         *://*) download "${release%/}/$name" "$work/$name" ;;
         *) cp -- "$release/$name" "$work/$name" ;;
@@ -71,11 +72,21 @@ copy_program() {
     printf 'Installed %s as %s\n' "$version" "$to/jetway"
 }
 
+is_current() {
+    [ "$(sha256sum 2>/dev/null <"$1")" = "$(sha256sum <"$program")" ]
+}
+
 install_for_system() {
     to=/usr/local/bin
     fetch_program
     if [ -d /run/systemd/system ]; then
-        "$program" install
+        router=$(systemctl show --property MainPID jetway.service | sed s/.*=//)
+        if is_current "/proc/$router/exe" && is_current "$to/jetway"; then
+            echo "$version is installed already, and its router runs."
+        else
+            [ "$router" = 0 ] || echo "Restarting with $version. Open connections end, and a map repeats its running jobs."
+            "$program" install
+        fi
     else
         copy_program
         echo "systemd doesn't run here. Use 'jetway agent', or start 'jetway run' after 'init' or 'join'."
@@ -110,6 +121,7 @@ main() {
         shift
     done
     [ -n "$release" ] || fail "name the release's URL, as in: curl -fsS URL/install.sh | sh -s URL" 2
+    [ -d "$release" ] || [ "${release#*://}" != "$release" ] || fail "$release is no folder, and no URL with https:// or http://" 2
     [ "$(uname -s)" = Linux ] || fail "the router needs Linux. The manual's page on platforms says how others can call."
     has sha256sum || fail "the check of the download needs sha256sum"
     umask 022

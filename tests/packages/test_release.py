@@ -38,6 +38,8 @@ class Release(unittest.TestCase):
         system = self.system("systemd", "sudo", "curl")
         system.write("/etc/sudoers.d/path", "Defaults secure_path=/usr/sbin:/usr/bin\n")
         system.shell(f"{INSTALL}; sudo jetway init --address 127.0.0.1:9001")
+        self.assertIn("installed already", system.shell(INSTALL))
+        system.shell("rm /usr/local/bin/jetway")
         self.assertIn("Replaced", system.shell(INSTALL))
         self.assertIn("issuer", system.shell("sudo jetway members"))
         system.shell("sudo jetway uninstall --purge")

@@ -6,7 +6,7 @@ import unittest
 
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.release import PORT, offer_release, release_folder
-from tests.fixtures.systems.system import ROOT, System, libraries_of, router_package, run, until
+from tests.fixtures.systems.system import ROOT, System, run, until
 
 OWN = ["systemd", "sudo"]
 POSTGRES = [*OWN, "postgresql", "postgresql-client"]
@@ -44,26 +44,22 @@ def pattern_of(output):
 
 
 class Tutorial(unittest.TestCase):
-    def start_systems(self, uses_packages=False, **installed):
+    def start_systems(self, **installed):
         """The systems have no network for apt, so they get what the page installs beforehand."""
-        packages = list(release_folder().glob("*.deb"))
-        package = router_package(packages)
+        release = release_folder()
         internet = Internet()
         self.addCleanup(internet.close)
         self.systems = {}
         for number, (name, programs) in enumerate(installed.items(), 1):
             host = f"debian-2gb-{number}"
-            libraries = libraries_of(package) if uses_packages else ["curl"]
-            system = self.systems[name] = System(*programs, *libraries, name=host)
+            system = self.systems[name] = System(*programs, "curl", name=host)
             self.addCleanup(system.close)
             internet.connect(system.pid, number, behind_nat=name != "hub")
             system.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {host}\n")
             system.write("/etc/resolv.conf", "nameserver 127.0.0.99\n")  # a server that knows nothing
             system.write("/etc/sudoers.d/user", "user ALL=(ALL) NOPASSWD: ALL\n")
             system.run("useradd", "--create-home", "--shell", "/bin/bash", "user")
-            if uses_packages:
-                system.run("install", "--owner", "user", *system.copy(package), "/home/user")
-        offer_release(self, self.systems["hub"])
+        offer_release(self, self.systems["hub"], release)
 
     def paste(self, machine, command):
         command = command.replace("$RELEASE", f"http://198.51.100.1:{PORT}")
@@ -96,7 +92,7 @@ class Tutorial(unittest.TestCase):
             token = re.search(r"jetway join (\S+)", output)[1] if "invite" in command else token
 
     def test_the_database_tutorial(self):
-        self.start_systems(uses_packages=True, hub=OWN, store=POSTGRES, app=POSTGRES)
+        self.start_systems(hub=OWN, store=POSTGRES, app=POSTGRES)
         self.follow(list(steps("docs/tutorial.md")), 26)
 
     def start_farm(self):
