@@ -64,9 +64,11 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    const auto client = reach_router(
-        runtime, verb.name == "status" ? with_running_agent(typed.router) : typed.router,
-        exit_code);
+    const auto client = reach_router(runtime,
+                                     verb.name == "status" || verb.name == "pools"
+                                         ? with_running_agent(typed.router)
+                                         : typed.router,
+                                     exit_code);
     if (!client) {
         return exit_code;
     }

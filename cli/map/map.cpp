@@ -48,6 +48,9 @@ public:
             static_cast<void>(client_.settle());  // the cancellations
         }
         const bool is_clean = report_.finish(inputs_.skipped());
+        if (!is_clean && options_.retries == 0) {
+            complain("the same command with --retries 2 tries a failed input on other machines");
+        }
         return exit_code_ != exit_yes || is_clean ? exit_code_ : exit_negative;
     }
 

@@ -141,6 +141,9 @@ void add_dismiss(CLI::App& verb, Context& context) {
         "  sudo jetway dismiss --token 3f9a61c07b2e");
     const auto options = std::make_shared<DismissOptions>();
     verb.add_option("MACHINE", options->machines, "the agents' names, from `jetway members --each`")
+        ->transform([](const std::string& worker) {  // as a job's error names it
+            return worker.substr(worker.find('@') + 1);
+        })
         ->check([](const std::string& name) {
             return envelope::valid_name(name)
                        ? ""

@@ -111,6 +111,9 @@ public:
             troubles_.add(*answer);
             answers_[asked.mapped()] = {{"pools", list_at(*answer, "pools")},
                                         {"workers", list_at(*answer, "workers")}};
+            if (answer->contains("agent")) {
+                answers_[asked.mapped()]["agent"] = true;
+            }
         } else {
             unanswered_.push_back(asked.mapped());
         }

@@ -191,7 +191,8 @@ class Operator(AgentMesh):
         for agent in agents[:2]:
             self.ends_with(agent, 0, "dismissed")
         self.assertTrue(agents[2].alive())
-        self.assertEqual(self.at("hub", "dismiss", other, "hub", "--file", self.file("hub")).returncode, 7)
+        self.assertEqual(self.at("hub", "dismiss", f"client-1@{other}", "hub", "--file", self.file("hub")).returncode,
+                         7)
         self.ends_with(agents[2], 0)
         self.run_agent(token, "--", "sh", "-c", "exit 42")
         until(lambda: "its command ended with status 42" in hub.text(), 30)
