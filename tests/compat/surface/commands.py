@@ -43,7 +43,7 @@ def option_facts(heading, description):
 
 
 def argument_facts(command, usage):
-    words = re.findall(r"(\[*)([^][ .]+)", usage.removesuffix("[OPTIONS]"))
+    words = re.findall(r"(\[*)([^][ .]+)", usage.replace("[OPTIONS]", "").replace("[-- ", "["))
     for position, (_, word) in enumerate(words, 1):
         for name in word.split("|"):
             yield f"argument {position} accepts {name}", ""
