@@ -311,8 +311,8 @@ private:
         } else if (what == "serve") {
             serve(order.at("name"), order.at("handler"), order.value("concurrency", 1));
         } else if (what == "close") {
-            client_->close(duration(order) > jetway::Duration::zero() ? duration(order)
-                                                                      : std::chrono::seconds(8));
+            duration(order) > jetway::Duration::zero() ? client_->close(duration(order))
+                                                       : client_->close();
         } else if (what == "threads") {
             line = {{"call", order.at("call")}, {"data", ask_on_threads(order)}};
         } else {
