@@ -24,13 +24,13 @@ export interface Envelope<T = any> {
   duplicate: boolean;
 }
 
-/** What a handler gets. These fields aren't enumerable. */
+/** A handler's envelope also has these fields, which aren't enumerable. */
 export interface Asked<T = any> extends Envelope<T> {
   /** Aborts when the caller cancels, or at the deadline. */
   readonly signal: AbortSignal;
   /** When the caller stops waiting, by performance.now(). */
   readonly deadline: number | undefined;
-  /** What the caller of a streamed call sends. */
+  /** In a streamed call, the handler reads the caller's parts from here. */
   readonly parts: AsyncIterable<any>;
   /** 1, or more if a pool runs this job again. It is missing only in an `Asked` that a program has made. */
   attempt?: number;

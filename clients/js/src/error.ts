@@ -29,7 +29,7 @@ export function describe(error: JetwayError): string {
   return error.message === error.code ? error.code : `${error.code}: ${error.message}`;
 }
 
-/** What a worker with `tracebacks` adds to its error. In a map, `index` is that of the item. */
+/** A worker with `tracebacks` adds `host` and `detail` to its error. In a map, `index` is the failed item's position. */
 export interface Failure extends JetwayError {
   readonly host?: string;
   readonly detail?: string;

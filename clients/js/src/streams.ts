@@ -9,7 +9,7 @@ import { setDeadline } from "./work.js";
 const JOIN_TIMEOUT = 30_000; // for the handler's connection to its caller
 const ANSWER_GRACE = 1000; // the request's own error comes first, since it says more
 
-/** What a caller sends: parts, or bytes of any length. */
+/** A caller sends either parts, or bytes of any length. */
 export type Parts = Uint8Array | Iterable<unknown> | AsyncIterable<unknown>;
 
 /** The request of a streamed call. */
