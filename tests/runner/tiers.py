@@ -29,7 +29,7 @@ LEFT_TO_CI = [
     *files("e2e/names", "dns_messages"),
     *files("ninep", "replicas"),
     *files("programs", "http_rules ingress programs resolvers restarts sites web_page"),
-    *files("faults", "bad_wire crowd direct_nat discovery farm_outages outages"),
+    *files("faults", "agent_stops bad_wire crowd direct_nat discovery farm_outages outages"),
     *files("clients", "cpp install js restarts types"),
     "conformance of blocking Python, *",
     "clients/js/test/package.test.js",
