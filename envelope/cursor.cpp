@@ -63,7 +63,7 @@ Cursor::Type Cursor::type() const {
     return formats[first - 0xc0].type;
 }
 
-bool Cursor::read_head(Head& head) const {
+[[gnu::always_inline, gnu::flatten]] inline bool Cursor::read_head(Head& head) const {
     if (at_ >= bytes_.size()) {
         return false;
     }

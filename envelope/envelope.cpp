@@ -197,6 +197,10 @@ void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by) {
 }
 
 void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
+    constexpr std::size_t usual_keys_size = 160;
+    if (to.empty()) {
+        to.reserve(usual_keys_size + fields.data.size());
+    }
     Packer packer(to);
     const bool has[] = {!fields.source.empty(),      !fields.destination.empty(),
                         !fields.reply_to.empty(),    !fields.id.empty(),

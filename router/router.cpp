@@ -736,10 +736,14 @@ void Router::collect_events() {
     if (forwarder_.refusal_log().next_report() <= now_) {
         add(forwarder_.refusal_log().take_reports(now_));
     }
-    add(forwarder_.answer_watch().take_reports());
-    add(calls_.take_breaker_reports());
-    add(calls_.jobs().owned().take_reports());
-    add(gossip_.take_reports());
+    // These lists are nearly always empty, and g++ would call a destructor twice for each.
+    const auto add_all = [&]() __attribute__((flatten)) {
+        add(forwarder_.answer_watch().take_reports());
+        add(calls_.take_breaker_reports());
+        add(calls_.jobs().owned().take_reports());
+        add(gossip_.take_reports());
+    };
+    add_all();
     feed_.collect(now_);
 }
 

@@ -56,14 +56,8 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_some(std::size_t bytes) {
     std::deque<Entry> taken;
     std::size_t size = 0;
     while (!entries_.empty() && size < bytes) {
-        const std::size_t cost = cost_of(entries_.front().body->size());
-        size += cost;
-        bytes_ -= cost;
-        if (entries_.size() == 1) {  // until then, an early expiry costs less than a search
-            next_expiry_.reset();
-        }
-        taken.push_back(std::move(entries_.front()));
-        entries_.pop_front();
+        size += cost_of(entries_.front().body->size());
+        taken.push_back(take_at(0));
     }
     return taken;
 }
@@ -117,7 +111,13 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
 WaitingQueue::Entry WaitingQueue::take_at(std::size_t index) {
     const auto wanted = entries_.begin() + static_cast<std::ptrdiff_t>(index);
     std::rotate(entries_.begin(), wanted, wanted + 1);
-    return std::move(take_some(1).front());
+    Entry taken = std::move(entries_.front());
+    entries_.pop_front();
+    bytes_ -= cost_of(taken.body->size());
+    if (entries_.empty()) {  // until then, an early expiry costs less than a search
+        next_expiry_.reset();
+    }
+    return taken;
 }
 
 }  // namespace jetway::router

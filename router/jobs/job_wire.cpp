@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::string_view alias_prefix = "job-";
 constexpr std::size_t note_text_max = 300;
+constexpr std::size_t usual_tag_size = 80;
 constexpr std::size_t searched_id_max = 64;
 constexpr std::uint64_t loss_timeout_ms_max = std::uint64_t{25} * 3'600'000;
 
@@ -134,6 +135,7 @@ std::optional<OutcomeTag> read_outcome_tag(base::ByteView body,
 base::Bytes with_tag(base::ByteView body, const envelope::EnvelopeView& view,
                      const JobTicket& tag) {
     base::Bytes entry;
+    entry.reserve(usual_tag_size);
     pack_ticket(envelope::Packer(entry).raw(base::as_bytes(job_tag_key)), tag);
     return with_first_entry(body, view, entry);
 }
@@ -141,6 +143,7 @@ base::Bytes with_tag(base::ByteView body, const envelope::EnvelopeView& view,
 base::Bytes with_tag(base::ByteView body, const envelope::EnvelopeView& view,
                      const OutcomeTag& tag) {
     base::Bytes entry;
+    entry.reserve(usual_tag_size);
     envelope::Packer packer(entry);
     packer.raw(base::as_bytes(job_tag_key));
     packer.array(3).number(tag.job).number(tag.answer).text(tag.owner);
@@ -159,6 +162,7 @@ base::Bytes without_tag(base::ByteView body, const envelope::EnvelopeView& view)
 base::Bytes with_attempt(base::ByteView body, const envelope::EnvelopeView& view,
                          std::uint64_t number) {
     base::Bytes entry;
+    entry.reserve(usual_tag_size);
     envelope::Packer(entry).text("attempt").number(number);
     return with_first_entry(body, view, entry);
 }

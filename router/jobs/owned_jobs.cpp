@@ -514,6 +514,9 @@ OwnedJobs::Changes OwnedJobs::take_changes(base::Instant now) {
 
 std::vector<base::Report> OwnedJobs::take_reports() {
     std::vector<base::Report> reports;
+    if (losses_.empty()) {
+        return reports;
+    }
     for (const auto& [loss, count] : std::exchange(losses_, {})) {
         const bool is_routine =
             loss.event == "job rerun" && peers_.availability().machines().is_ephemeral(

@@ -354,6 +354,9 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
             has_slot = true;
         }
     }
+    if (pool.arrived.size() + pool.bound.size() == 0) {
+        return;
+    }
     Entries returned;
     for (WaitingQueue::Entry& job : pool.arrived.take_all()) {
         const MachineEntry* sender =
