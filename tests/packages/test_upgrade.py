@@ -37,6 +37,9 @@ class Upgrade(unittest.TestCase):
                      "echo 'admin: {listen: []}' >>/root/stolen/d.yml")
         later = token("later")
         hub.shell("jetway revoke stolen; jetway register db tcp://127.0.0.1:1; jetway policy db random")
+        if self.release == "faf240de":  # its next start removes the revoked certificate, also without an upgrade
+            hub.shell("systemctl restart jetway")
+            until(lambda: "stolen.pem" not in hub.shell("ls /var/lib/jetway/certs"), 30, "the removal", every=0.1)
         laptop.shell("jetway register web http://127.0.0.1:3000")
         whole = {"hub": "up", "laptop": "up", "stolen": "revoked"}
         until(lambda: members(laptop) == whole and "db" in laptop.shell("jetway decisions"), 30, "the mesh", every=0.1)
