@@ -298,9 +298,13 @@ TEST_CASE("a slow reader fills a limited queue, and then gets it in order") {
         CHECK(most <= queue);
         ear.stream->start_reading();
         // Refused envelopes are reported to their sender; the others arrive.
-        CHECK(wait_for(tested.loop, [&] {
-            return ear.count(Kind::envelope) + mouth.count(Kind::envelope) == 1'000;
-        }));
+        const auto outcomes = [&] {
+            return ear.count(Kind::envelope) + mouth.count(Kind::envelope);
+        };
+        for (std::size_t wanted = 50; wanted <= 1'000; wanted += 50) {  // each step has a deadline
+            REQUIRE(wait_for(tested.loop, [&] { return outcomes() >= wanted; }));
+        }
+        CHECK(outcomes() == 1'000);
         CHECK(ear.count(Kind::envelope) > queue / size / 2);
     }
 }
