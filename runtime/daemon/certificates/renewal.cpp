@@ -13,6 +13,20 @@ namespace {
 // Timers stand still while a laptop sleeps, and the wall clock can be set.
 constexpr base::Duration renewal_check_interval = std::chrono::seconds(1);
 
+base::Result<std::string> store_and_read_cas(const std::string& certificate,
+                                             const io::TlsFiles& files, const std::string& key) {
+    constexpr std::size_t bytes_max = std::size_t{1} << 20U;
+    const base::Result<std::string> stored_key = io::read_regular_file(files.key, bytes_max);
+    if (!stored_key) {
+        return stored_key.error();
+    }
+    if (base::plain_text(*stored_key) != base::plain_text(key)) {
+        return base::Error{"certificate", files.key + " has changed: reload the router"};
+    }
+    const base::Result<void> written = io::write_file(files.certificate, certificate, 0644);
+    return written ? io::read_regular_file(files.ca, bytes_max) : written.error();
+}
+
 }  // namespace
 
 Renewal::Renewal(Carriers& carriers, EndToEnd& end_to_end, Issuing& issuing, const IssuerRole& role,
@@ -32,6 +46,7 @@ void Renewal::configure(std::string issuer, io::TlsFiles files,
     ephemeral_file_.set_path(
         tls_ && peer_certificate(*tls_->own()).claims.is_ephemeral ? files_.certificate : "");
     is_from_newest_ca_ = tls_ && tls_->is_from_newest_ca();
+    is_reloaded_ = true;
     timer_.set(tls_ ? carriers_.loop().now() : base::never);
 }
 
@@ -78,6 +93,7 @@ void Renewal::on_time() {
         timer_.set_next_poll(renewal_check_interval);
         return;
     }
+    is_reloaded_ = false;
     const base::Result<std::string> csr = io::signing_request(tls_->key_text());
     const std::vector<std::string> issuers = role_.reachable_issuers();
     issuer_ =
@@ -133,31 +149,9 @@ base::Result<void> Renewal::check(const std::string& certificate) const {
 }
 
 void Renewal::store(const std::string& certificate) {
-    const auto
-        write_and_read_cas = [certificate, files = files_,
-                              key =
-                                  tls_->key_text()]() -> base::
-                                                          Result<std::string> {
-                                                              constexpr std::size_t bytes_max =
-                                                                  std::size_t{1} << 20U;
-                                                              if (const auto stored =
-                                                                      io::read_regular_file(
-                                                                          files.key, bytes_max);
-                                                                  !stored ||
-                                                                  base::plain_text(*stored) !=
-                                                                      base::plain_text(key)) {
-                                                                  return stored ? base::Error{"certificate", files.key + " has changed: reload the router"} : stored.error();
-                                                              }
-                                                              const base::Result<void> written =
-                                                                  io::write_file(files.certificate,
-                                                                                 certificate, 0644);
-                                                              return written
-                                                                         ? io::read_regular_file(
-                                                                               files.ca, bytes_max)
-                                                                         : written.error();
-                                                          };
     storing_.emplace(
-        carriers_.loop(), write_and_read_cas,
+        carriers_.loop(),
+        std::bind_front(store_and_read_cas, certificate, files_, tls_->key_text()),
         [this, certificate, before = tls_](const base::Result<std::string>& cas) {
             storing_.reset();
             if (tls_) {  // a reload may have read newer CAs meanwhile
@@ -194,6 +188,7 @@ void Renewal::take(const base::Result<std::string>& certificate) {
 void Renewal::install(const base::Result<std::shared_ptr<const io::TlsContext>>& installed) {
     using Level = base::Report::Level;
     const base::Instant now = carriers_.loop().now();
+    const bool was_reloaded = is_reloaded_;  // `on_renewed_` sets it, too
     failures_in_row_ = installed ? 0 : failures_in_row_ + 1;
     if (installed) {
         if (const io::Certificate& fresh = *(*installed)->own();
@@ -215,8 +210,9 @@ void Renewal::install(const base::Result<std::shared_ptr<const io::TlsContext>>&
                                   now)) {
         carriers_.report(*report);
     }
+    const base::Duration delay =
+        is_due() && !was_reloaded ? validity().retry_delay() : renewal_check_interval;
     // A machine that was offline can learn of new roles before it has a route to the issuer.
-    const base::Duration delay = is_due() ? validity().retry_delay() : renewal_check_interval;
     backoff_ = is_outdated() ? base::next_backoff(backoff_, renewal_check_interval, delay)
                              : base::Duration();
     timer_.set(now + (is_outdated() ? backoff_ : delay));

@@ -55,6 +55,7 @@ private:
     std::unique_ptr<EnrollChannel> channel_;
     bool is_asking_ = false;
     bool is_from_newest_ca_ = false;
+    bool is_reloaded_ = false;  // since the last attempt began; the next one then follows soon
     base::Duration backoff_{};
     base::FailureLog failures_;
     io::Timer timer_;

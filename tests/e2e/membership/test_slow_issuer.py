@@ -1,9 +1,10 @@
-"""Many machines join at once, while the issuer's disk is slow."""
+"""Machines join and renew while the issuer's disk is slow."""
 
 import collections
 import concurrent.futures
 import json
 import os
+import shutil
 import unittest
 
 from tests.e2e.configuration.test_durability import STRACE, needs_strace
@@ -60,6 +61,17 @@ class SlowIssuer(AppliedMesh):
         for join in self.begin_joins(4):
             self.succeeds(join.result())
         self.assertEqual(self.uses_left(), 96)
+
+    def test_a_reload_during_a_renewal_starts_the_next_one(self):
+        new, certs = self.world.folder / "new-ca", self.certs("hub")
+        self.succeeds(run_jetway("certs", self.file("hub"), "--out", new))
+        before = (certs / "hub.pem").read_text()
+        (certs / "ca.pem").write_text((certs / "ca.pem").read_text() + (new / "ca.pem").read_text())
+        self.reload("hub")
+        until(lambda: (certs / "hub.pem").read_text() != before, what="a renewal with the former CA's key")
+        shutil.copy(new / "ca.key", certs)
+        self.reload("hub")
+        until(lambda: not all(row["formerCa"] for row in self.hub.ask("certificates")["issued"]), 30, "a renewal")
 
     @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "only with JETWAY_LONG=1")
     def test_a_join_that_waits_too_long_is_refused_and_takes_no_use(self):
