@@ -16,15 +16,20 @@
 #include "runtime/io/sockets/dialler.h"
 #include "runtime/io/sockets/listener.h"
 #include "runtime/io/sockets/stream.h"
+#include "tests/watchdog.h"
 
 namespace jetway::io {
 
-// Runs the loop until the condition holds. Returns false after ten seconds.
+// Runs the loop until the condition holds. Returns false after ten seconds, not counting the time
+// in which the test waits for a processor.
 inline bool wait_for(Loop& loop, const std::function<bool()>& condition) {
     loop.update();
     const base::Instant deadline = loop.now() + std::chrono::seconds(10);
+    const std::chrono::seconds waited_before(watchdog::cpu_wait_seconds());
     while (!condition()) {
-        if (loop.now() >= deadline) {
+        if (loop.now() >= deadline &&
+            loop.now() + waited_before >=
+                deadline + std::chrono::seconds(watchdog::cpu_wait_seconds())) {
             return false;
         }
         loop.run_once(std::chrono::milliseconds(100));
