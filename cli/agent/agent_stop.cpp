@@ -1,6 +1,7 @@
 #include "cli/agent/agent_stop.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/backoff.h"
 #include "cli/output.h"
@@ -190,8 +191,11 @@ FinalDelivery::Verdict FinalDelivery::step(const RouterOrder& order,
         std::max(drain_timeout_, order.is_asked && outbound.connections == 0
                                      ? base::ProgressWatch::stall_timeout
                                      : long_stall_timeout);
-    if (awaits_jobs || has_bytes) {
+    // The quiet time begins with the first step that finds nothing, however late that step comes.
+    if (std::exchange(was_pending_, awaits_jobs || has_bytes)) {
         pending_at_ = now;
+    }
+    if (awaits_jobs || has_bytes) {
         return awaits_jobs                                  ? Verdict::awaits_jobs
                : progress_.stalled_for(now) < stall_timeout ? Verdict::awaits_bytes
                                                             : Verdict::stalled;

@@ -119,6 +119,7 @@ private:
     base::ProgressWatch progress_;
     base::Duration drain_timeout_;
     base::Instant pending_at_;  // when something was last under way
+    bool was_pending_ = false;
 };
 
 }  // namespace jetway::cli

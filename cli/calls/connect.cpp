@@ -97,13 +97,17 @@ int finish_uploads(client::Runtime& runtime, const client::Forwards& forwards,
     const client::Forwards::Uploads first = forwards.uploads();
     client::Forwards::Uploads last = first;
     base::ProgressWatch progress(first.sent_bytes, 0, first.unfinished, runtime.now());
+    // When a backlog ends, the kernel still has the program's next bytes and its end of file.
+    constexpr int polls_after_backlog = 3;
+    int polls_left = first.unfinished > 0 ? polls_after_backlog : 0;
     for (bool has_said = false; !forwards.empty();) {
         runtime.wait_until([&] { return forwards.empty(); }, runtime.now() + poll_interval);
         last = forwards.uploads();
         progress.on_sent(last.sent_bytes, runtime.now());
+        polls_left = last.unfinished > 0 ? polls_after_backlog : std::max(polls_left - 1, 0);
         if (signalled_at >= notice_at ||
             progress.stalled_for(runtime.now()) >=
-                (last.unfinished > 0 ? base::ProgressWatch::stall_timeout : poll_interval)) {
+                (polls_left > 0 ? base::ProgressWatch::stall_timeout : poll_interval)) {
             break;
         }
         if (runtime.now() >= notice_at && !std::exchange(has_said, true)) {

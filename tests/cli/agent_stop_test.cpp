@@ -219,6 +219,16 @@ TEST_SUITE("cli.agent_stop") {
         }
     }
 
+    TEST_CASE("a late step after a backlog leaves the router time to read the rest") {
+        using enum FinalDelivery::Verdict;
+        const base::Instant start{};
+        const router::Outbound backlog{.connections = 1};
+        FinalDelivery delivery(backlog, {}, start);
+        CHECK(delivery.step({}, backlog, false, start) == awaits_bytes);
+        CHECK(delivery.step({}, {}, false, start + seconds(1)) == settles);
+        CHECK(delivery.step({}, {}, false, start + seconds(2)) == done);
+    }
+
     TEST_CASE("a command that keeps failing starts ever later, until a stop") {
         AgentStop stop({.has_command = true, .restarts = true});
         base::Instant now{};

@@ -11,6 +11,7 @@ import urllib.error
 import urllib.request
 
 from tests.e2e.agents.test_agent import ECHO, AgentMesh, children_of, has_ended, needs_namespaces
+from tests.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.fixtures.harness import BINARY, run_jetway, until
 
 
@@ -94,10 +95,19 @@ class Processes(AgentMesh):
         self.ends_with(agent, 0)
 
     def test_a_stopped_forward_delivers_what_a_program_has_written(self):
+        self.check_stopped_forward()
+
+    @needs_strace
+    def test_a_stopped_forward_also_delivers_if_each_turn_of_its_loop_is_slow(self):
+        delay = "--inject=/epoll_p?wait:delay_exit=60ms"
+        self.check_stopped_forward(*STRACE, "--daemonize", "--output=/dev/null", delay)
+
+    def check_stopped_forward(self, *wrapper):
         hub, port = self.init(), self.place / "port"
         server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         self.succeeds(self.at("hub", "register", "db", f"tcp://127.0.0.1:{server.getsockname()[1]}", "--check", "off"))
-        forward = self.world.process("forward", BINARY, "forward", f"unix://{port}", "db", "--socket", hub.socket)
+        forward = self.world.process("forward", *wrapper, BINARY, "forward", f"unix://{port}", "db",
+                                     "--socket", hub.socket)
         until(lambda: "listening" in forward.text(), 30)
         written = 0
         with socket.socket(socket.AF_UNIX) as program, self.assertRaises(TimeoutError):
