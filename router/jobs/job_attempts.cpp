@@ -24,6 +24,20 @@ bool is_given_up(const envelope::ErrorFields& error, bool is_attached, bool is_s
                                   : error.code == "no-instance" && !is_attached;
 }
 
+constexpr const char* given_up_text = "its worker gave it up at shutdown";
+
+// Says why the job was lost, or is empty if this outcome is the handler's own.
+std::string loss_in(const envelope::EnvelopeView& outcome) {
+    if (outcome.error.empty()) {
+        return {};
+    }
+    const auto error = envelope::read_error(outcome.error);
+    if (outcome.source.starts_with("router@")) {
+        return error.message;
+    }
+    return is_given_up(error, true, false) ? given_up_text : "";
+}
+
 // A worker that is stopping attaches nothing to a new router, so it answers from its own address.
 bool may_be_same_service(std::string_view one, std::string_view other) {
     return one == other || one.starts_with(envelope::client_prefix) ||
@@ -191,7 +205,7 @@ void JobAttempts::on_answer(Transit& answer, base::Instant now) {
                     now < signal_fails_until_)) {
         kept.release = KeptAnswer::Release::never;
         report(*attempt, now);  // so the owner knows the worker's name
-        set_state(*attempt, JobNote::Verb::lost, "its worker gave it up at shutdown", now);
+        set_state(*attempt, JobNote::Verb::lost, given_up_text, now);
     } else {
         attempt->state = JobNote::Verb::finished;
     }
@@ -291,9 +305,11 @@ bool JobAttempts::adopts(JobAttempt& attempt, base::Instant now) {
         adopted.hops = answer.hops;
         adopted.is_counted = answer.is_counted;
         adopted.kept_at = now;
-        adopted.release = KeptAnswer::Release::needed;
+        attempt.text = attempt.ticket.has_reruns && !attempt.is_disowned ? loss_in(view) : "";
+        const bool is_lost = !attempt.text.empty();
+        adopted.release = is_lost ? KeptAnswer::Release::never : KeptAnswer::Release::needed;
         answers_.put(std::move(adopted));
-        attempt.state = JobNote::Verb::finished;
+        attempt.state = is_lost ? JobNote::Verb::lost : JobNote::Verb::finished;
         return true;
     }
     return false;

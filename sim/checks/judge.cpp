@@ -122,6 +122,12 @@ bool has_dead_route(const Failure& failure, const Timeline& timeline) {
     });
 }
 
+// A router that stops sends a call on to another instance. Without a grace period, it misses the ACK.
+bool has_passed_on(const Instance& instance, const Failure& call, const Timeline& timeline) {
+    return call.error.detail.starts_with("this router stopped before") &&
+           has_effect_at(timeline.during(call.sent, call.ended), Effect::kill, instance.host);
+}
+
 bool is_an_end(const Failure& call, std::optional<HostId> host) {
     return host == call.caller || host == call.receiver ||
            std::ranges::count(call.instances, host, &Instance::host) > 0;
@@ -304,8 +310,9 @@ std::optional<Exemption> Judge::exemption_for(Failure failure) const {
         failure.only_instance.reset();
     } else if (failure.only_instance &&
                std::ranges::count(failure.instances, failure.only_instance, &Instance::host) > 0) {
-        std::erase_if(failure.instances,
-                      [&](const Instance& one) { return one.host != failure.only_instance; });
+        std::erase_if(failure.instances, [&](const Instance& one) {
+            return one.host != failure.only_instance && !has_passed_on(one, failure, timeline_);
+        });
     }
     const PathLog::Summary paths = paths_of(failure);
     const Incidents incidents = incidents_touching(failure, paths);
