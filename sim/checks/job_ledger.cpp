@@ -139,8 +139,14 @@ std::size_t JobLedger::waiting_jobs() const {
 }
 
 void JobLedger::review(base::Duration length_max) {
+    // Jobs that were lost together can be rerun one after the other: docs/jobs.md, "Reruns".
+    const bool has_long_rerun = std::ranges::any_of(entries_, [length_max](const Entry& one) {
+        return one.call.has_reruns && one.length > length_max && one.runs > 1 && one.running > 0;
+    });
     for (Entry& entry : entries_) {
-        if (entry.length > length_max || std::exchange(entry.is_reviewed, true)) {
+        const bool awaits_turn =
+            has_long_rerun && entry.call.has_reruns && entry.runs > 0 && !entry.is_done();
+        if (entry.length > length_max || awaits_turn || std::exchange(entry.is_reviewed, true)) {
             continue;
         }
         Failure call = entry.call;

@@ -256,6 +256,11 @@ PathLog::Summary Judge::paths_of(const Failure& failure) const {
             add(instance.host, failure.receiver);
         }
     }
+    // A router with a damaged copy of mesh.yml refuses even local calls until it reaches another machine.
+    const bool needs_copy = failure.error.detail.find("its copy is damaged") != std::string::npos;
+    for (HostId host = 0; needs_copy && host < world_.hosts(); ++host) {
+        add(failure.caller, host);
+    }
     // The call can go anywhere, or to an instance that is no longer listed.
     const auto is_unlisted = [&](const Incident& one) {
         return (one.fault == Fault::gone || one.fault == Fault::revocation) &&
