@@ -24,7 +24,17 @@ bool Router::hand_over_clients(base::Instant now) {
     begin_call(now);
     refresh();
     const bool has_passed_on = forwarder_.pass_on_stranded(now);
-    return restart_.hand_over_clients(now) && has_passed_on && !tunnels_.has_unacknowledged();
+    // drained() waits for such a link, too. But the route is gone by then, and the wait would use up
+    // the time that the other routers allow for the restart.
+    bool has_stalled_link = false;
+    peering_.neighbours().for_each([&](const Neighbour& neighbour) {
+        const Connection* connection = connections_.find(neighbour.terminal);
+        const bool has_output = connection != nullptr && connection->terminal.output().size() > 0;
+        has_stalled_link = has_stalled_link ||
+                           (neighbour.is_suspect && (has_output || neighbour.kept_bytes() > 0));
+    });
+    return restart_.hand_over_clients(now) && has_passed_on && !has_stalled_link &&
+           !tunnels_.has_unacknowledged();
 }
 
 void Router::begin_shutdown(base::Instant now) {

@@ -90,7 +90,8 @@ TEST_SUITE("sim.run") {
             {809'942, "a tunnel that was idle receives large jobs"},
             {7'002'830, "a router passes a call on to another instance, and ends at once"},
             {7'004'098, "a worker crashes before its new router knows the job's owner"},
-            {7'007'033, "a router with a damaged copy of mesh.yml is cut off"}};
+            {7'007'033, "a router with a damaged copy of mesh.yml is cut off"},
+            {7'007'454, "a router restarts while it has data for a dead neighbour"}};
         for (const auto& meeting : meetings) {
             INFO(meeting.second);
             CHECK(run(meeting.first, {}).violation == "");
