@@ -488,6 +488,9 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
             const base::Result<Neighbour*> tunnel = paths_.open_tunnel(transit.pin, now);
             next = tunnel ? *tunnel : next;
         }
+        if (next->is_opening) {
+            report_carried_at_ = std::min(report_carried_at_, now + JobPeers::beat_interval);
+        }
         if (outbox_.keeps(transit, *next, now)) {
             return;
         }

@@ -95,7 +95,13 @@ void Forwarder::report_carried(base::Instant now) {
     };
     const auto report_link = [&](const Neighbour& link) { link.fair_queue.for_each(report); };
     neighbours_.for_each(report_link);
-    neighbours_.for_each_direct(report_link);
+    neighbours_.for_each_direct([&](const Neighbour& link) {
+        report_link(link);
+        if (link.is_opening) {  // small ones wait for the switch, too, while queries overtake them
+            link.session.for_each_envelope(
+                [&](std::uint64_t, const envelope::Frame& frame) { report(frame.body); });
+        }
+    });
     for (const LinkId tunnel : neighbours_.tunnels()) {
         report_link(*neighbours_.find(tunnel));
     }

@@ -91,7 +91,8 @@ TEST_SUITE("sim.run") {
             {7'002'830, "a router passes a call on to another instance, and ends at once"},
             {7'004'098, "a worker crashes before its new router knows the job's owner"},
             {7'007'033, "a router with a damaged copy of mesh.yml is cut off"},
-            {7'007'454, "a router restarts while it has data for a dead neighbour"}};
+            {7'007'454, "a router restarts while it has data for a dead neighbour"},
+            {7'008'411, "a small job waits for the switch to a direct link"}};
         for (const auto& meeting : meetings) {
             INFO(meeting.second);
             CHECK(run(meeting.first, {}).violation == "");
