@@ -76,6 +76,7 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                   (code == "version" || code == "forbidden" || code == "bad-hello");
         if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
             normal.is_misdial(router, event) || is_event_of_departure(router, event) ||
+            normal.is_dial_of_stopping_router(event) ||
             (refused_peer && has_refusal(router, fields)) ||
             (level != "warning" && level != "error" && !refused_peer)) {
             continue;

@@ -150,6 +150,9 @@ NormalTrouble::NormalTrouble(const std::vector<RouterAnswers>& routers) {
         if (!router.member.is_null()) {
             members_.insert(router.machine);
         }
+        if (router.status.contains("uptimeMs")) {
+            uptime_ms_[router.machine] = number_at(router.status, "uptimeMs");
+        }
     }
     for (const RouterAnswers& router : routers) {
         for (const envelope::Json& event : list_at(router.events, "events")) {
@@ -173,6 +176,15 @@ bool NormalTrouble::is_misdial(const RouterAnswers& at, const envelope::Json& ev
            (misdialled_.contains(at.machine) &&
             text_at(event, "event") == base::event::handshake_refused &&
             cause_at(object_at(event, "fields")).code == base::cause::own_certificate_refused);
+}
+
+bool NormalTrouble::is_dial_of_stopping_router(const envelope::Json& event) const {
+    constexpr std::uint64_t skew_ms = 2'000;  // the two routers have answered at different times
+    const envelope::Json& fields = object_at(event, "fields");
+    const auto uptime = uptime_ms_.find(text_at(fields, "peer"));
+    return text_at(event, "event") == base::event::tls_failed &&
+           cause_at(fields).code == base::cause::hang_up && uptime != uptime_ms_.end() &&
+           uptime->second < number_at(event, "ageMs") + skew_ms;
 }
 
 bool NormalTrouble::is_lost_question(const RouterAnswers& at, const envelope::Json& refusal) {

@@ -1,6 +1,7 @@
 // The findings of `doctor` about a joined mesh as a whole: its members, and its one configuration.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -16,6 +17,8 @@ public:
 
     // Two sites use the same private address, so a dial has led to another member.
     bool is_misdial(const RouterAnswers& at, const envelope::Json& event) const;
+    // A dial has met a router that was stopping: that router has started again since then.
+    bool is_dial_of_stopping_router(const envelope::Json& event) const;
     // A question to a router, such as one of `doctor` itself, has met a member that was going off.
     static bool is_lost_question(const RouterAnswers& at, const envelope::Json& refusal);
 
@@ -24,6 +27,7 @@ private:
 
     std::set<std::string> members_;
     std::set<std::string> misdialled_;
+    std::map<std::string, std::uint64_t> uptime_ms_;  // of the routers that have answered
 };
 
 // A member that is off is an error only if a service went with it.

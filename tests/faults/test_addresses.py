@@ -36,7 +36,7 @@ class Addresses(TestCase):
     def test_a_seed_that_refuses_at_once_is_no_warning_if_another_answers(self):
         self.network.public("app")
         self.mesh.join("app")
-        self.mesh.await_settled()  # `doctor` would report a handshake that the restart cuts off
+        self.mesh.await_settled()
         file = self.mesh.file("app")
         file.write_text(file.read_text().replace("seeds: [", 'seeds: ["203.0.113.1:9001", '))
         self.restart("app")

@@ -55,6 +55,21 @@ TEST_SUITE("console.doctor_fleet") {
         CHECK(findings(0, "hang-up") == 1);
         CHECK(findings(1, "") == 1);
     }
+
+    TEST_CASE("a handshake that the peer's restart has cut off is no finding") {
+        const auto findings = [](unsigned uptime_ms, const char* peer, const char* cause) {
+            RouterAnswers hub{.machine = "hub"};
+            hub.events["events"][0] = {{"level", "warning"},
+                                       {"event", base::event::tls_failed},
+                                       {"ageMs", 20'000U},
+                                       {"fields", {{"peer", peer}, {"causeCode", cause}}}};
+            return examine({hub, {.machine = "app", .status = {{"uptimeMs", uptime_ms}}}}).size();
+        };
+        CHECK(findings(19'000, "app", "hang-up") == 0);
+        CHECK(findings(30'000, "app", "hang-up") == 1);
+        CHECK(findings(19'000, "laptop", "hang-up") == 1);
+        CHECK(findings(19'000, "app", "") == 1);
+    }
 }
 
 }  // namespace jetway::console::fleet
