@@ -10,6 +10,7 @@ import os
 import signal
 import sys
 import unittest
+from traceback import extract_stack
 
 from cpu_wait import job_clock
 
@@ -39,7 +40,7 @@ class Result(unittest.TestResult):
 def start_watchdog(name, seconds, result):
     deadline = job_clock() + seconds
 
-    def expire(*_):
+    def expire(_, frame):
         if (left := deadline - job_clock()) > 0:
             signal.setitimer(signal.ITIMER_REAL, max(left, 1))
             return
@@ -48,7 +49,8 @@ def start_watchdog(name, seconds, result):
         result.stop()
         signal.signal(signal.SIGALRM, signal.SIG_DFL)  # ends the process if the cleanup hangs too
         signal.alarm(CLEANUP_SECONDS)
-        raise Timeout(name)
+        lines = [f"{at.name}:{at.lineno}" for at in extract_stack(frame) if "/test_" in at.filename]
+        raise Timeout(f"{name} waits in {', '.join(lines)}")
 
     signal.signal(signal.SIGALRM, expire)
     signal.setitimer(signal.ITIMER_REAL, seconds)
