@@ -11,7 +11,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.e2e.agents.test_agent import has_ended
-from tests.fixtures.harness import BINARY, ROOT, TestCase, cut, in_namespace, until
+from tests.fixtures.harness import BINARY, ROOT, TestCase, cut, in_namespace, time_limit, until
 from tests.fixtures.meshes.sites import SiteMesh, why_no_sites
 
 ENDS = ("sigterm", "sigterm_to_all", "ctrl_c", "dismissal", "success", "crash", "two_signals", "stall")
@@ -73,6 +73,7 @@ class Rented:
 
 
 @unittest.skipIf(WHY_NOT := why_no_sites(), str(WHY_NOT))
+@time_limit(2 * TIMEOUT)  # a step's own deadline ends first, and names the step
 class Stops(TestCase):
     in_joined_mode = False  # the mesh is a joined one already
 
