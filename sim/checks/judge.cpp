@@ -128,8 +128,10 @@ bool has_passed_on(const Instance& instance, const Failure& call, const Timeline
            has_effect_at(timeline.during(call.sent, call.ended), Effect::kill, instance.host);
 }
 
+// The list of instances lacks a worker that came after the job, or is gone now.
 bool is_an_end(const Failure& call, std::optional<HostId> host) {
     return host == call.caller || host == call.receiver ||
+           (call.is_job && call.began != base::never && host == call.ran_at) ||
            std::ranges::count(call.instances, host, &Instance::host) > 0;
 }
 

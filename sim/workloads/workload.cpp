@@ -64,6 +64,7 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
     failure.caller = failure.receiver = entry.from;
     failure.needs_every_instance = entry.everywhere;
     failure.began = entry.delivered > 0 ? entry.at : base::never;
+    failure.ran_at = entry.served_at.empty() ? entry.from : *entry.served_at.begin();
     if (!entry.everywhere && entry.delivered == 1 && entry.unmarked == 1 &&
         entry.served_at.size() == 1) {
         failure.only_instance = *entry.served_at.begin();
