@@ -119,6 +119,7 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     hello.dialled_for = configured.peer;
     hello.dial_port = connection->arrival.dial_port;
     hello.own_frames = connection->arrival.encrypted;
+    const TerminalId older = dials_.dialled(link);
     Dialled& dialled = dialled_[id] = {.link = link, .for_streams = for_streams};
     if (for_streams) {
         offer_streams(*neighbour, *connection, hello);
@@ -140,6 +141,10 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     connection->terminal.say_hello(hello, now);
     of_.connections.list_for_write(*connection);
     of_.connections.arm(*connection);
+    // The peer keeps the newer of two dials. If we kept the one that it answers first, both would end.
+    if (Connection* unanswered = of_.connections.find(older)) {
+        refuse(*unanswered, "duplicate", std::string(other_kept));
+    }
     return id;
 }
 

@@ -92,13 +92,16 @@ struct LinkedPair {
 
     // a dials b.
     void connect() {
+        dial();
+        exchange();
+    }
+    void dial() {
         at_a = a.peering->on_dialled(0, {.by = Entry::dialled, .peer_address = "b"}, a.now);
         REQUIRE(at_a != 0);
         at_b = b.connections
                    .open(b.options.terminal, "new", terminal::Type::network,
                          {.by = Entry::network_listener, .peer_address = "a"}, b.now)
                    ->terminal.id();
-        exchange();
     }
 
     // Delivers until both queues are empty.
@@ -198,6 +201,23 @@ TEST_SUITE("router.peering") {
         CHECK(t.a.peering->take_dials(t.a.now).empty());
         CHECK(t.a.peering->on_dialled(0, {.by = Entry::dialled, .peer_address = "b"}, t.a.now) ==
               0);
+    }
+
+    TEST_CASE("of two overlapping dials by one router, both ends keep the newer") {
+        LinkedPair t;
+        t.dial();
+        const TerminalId older_at_a = t.at_a;
+        const TerminalId older_at_b = t.at_b;
+        LinkedPair::carry(t.a, older_at_a, t.b, older_at_b);
+        t.dial();
+        LinkedPair::carry(t.b, older_at_b, t.a, older_at_a);
+        t.exchange();
+        LinkedPair::carry(t.a, older_at_a, t.b, older_at_b);
+        LinkedPair::carry(t.b, older_at_b, t.a, older_at_a);
+        REQUIRE(t.a.events == LinkedPair::Events{"up b"});
+        t.a.send();
+        t.exchange();
+        CHECK(t.b.received == 1);
     }
 
     TEST_CASE("what was received is acknowledged, and then no longer kept") {
