@@ -11,17 +11,18 @@ namespace jetway::sim {
 class BreakerReasons {
 public:
     // A request counts until its answer. It is a failure if that takes `timeout`, or is an error.
-    void add(const Ledger::Entry& call, base::Duration timeout) {
+    // A request from before the breaker counts until its timeout, and is no failure.
+    void add(const Ledger::Entry& call, base::Duration timeout, bool has_breaker) {
         const bool is_refused = call.refused > 0;
         if (is_refused && call.last_news - call.at <= 4 * local_latency) {
             return;  // it has not left its router
         }
         const base::Instant end = is_refused ? call.last_news : call.answered_at;
-        if (is_refused || end - call.at >= timeout) {
+        if (has_breaker && (is_refused || end - call.at >= timeout)) {
             first_failure_ = std::min(first_failure_, call.at);
         }
         insert(begins_, call.at);
-        insert(ends_, end);
+        insert(ends_, has_breaker ? end : std::min(end, call.at + timeout));
     }
 
     // The simulator's policies allow three requests at a time.

@@ -137,8 +137,10 @@ bool is_an_end(const Failure& call, std::optional<HostId> host) {
 
 bool has_link_on_path(const Incident& incident, const Failure& call, const PathLog::Summary& paths,
                       const Topology& topology) {
+    // A direct link can carry the path while the seed is offline, but needs the seed to come back.
     const auto is_on_path = [&](HostId host) {
-        return paths.crosses(host) || is_an_end(call, host);
+        return paths.crosses(host) || is_an_end(call, host) ||
+               (incident.fault == Fault::offline && host < topology.seeds.size());
     };
     return std::ranges::any_of(incident.links, [&](std::size_t link) {
         return is_on_path(topology.links[link].a) && is_on_path(topology.links[link].b);

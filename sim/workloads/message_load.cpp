@@ -128,9 +128,8 @@ void MessageLoad::review() {
     for (const Sent& one : sent_) {
         const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
         const std::string name(envelope::split_address(entry.destination).service);
-        if (with_breaker_.contains(name)) {
-            breaker_reasons_[name].add(entry, stage_.plan.options.request_timeout);
-        }
+        breaker_reasons_[name].add(entry, stage_.plan.options.request_timeout,
+                                   with_breaker_.contains(name));
     }
     for (const Sent& one : std::exchange(sent_, {})) {
         const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
