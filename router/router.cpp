@@ -54,7 +54,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       records_({options_, connections_, limits_, traffic_, feed_.reports()}, peering_, gossip_,
                services_),
       table_(options_.machine),
-      paths_(peering_.neighbours(), table_, gossip_, &tunnels_),
+      paths_(peering_.neighbours(), table_, gossip_, &tunnels_, &options_.hop_limit),
       forwarder_(options_, connections_, peering_.neighbours(), table_, paths_, calls_,
                  availability_, services_.attachments(),
                  [this](const envelope::EnvelopeView& request, const Transit& transit) {

@@ -3,6 +3,7 @@
 //
 //   a frame of another router                      the next link of the route
 //   there is a direct link                         the direct link
+//   a stream's route exceeds the hop limit         the link to that machine, if it is a neighbour
 //   it is protected, and the link isn't private    a tunnel
 //   otherwise                                      the next link of the route
 //
@@ -41,8 +42,12 @@ class Paths {
 public:
     // All of these must outlive this object. Without `tunnels`, open_tunnel() fails.
     Paths(NeighbourTable& neighbours, const RouteTable& table, const gossip::Gossip& gossip,
-          Tunnels* tunnels = nullptr)
-        : neighbours_(neighbours), table_(table), gossip_(gossip), tunnels_(tunnels) {}
+          Tunnels* tunnels = nullptr, const std::uint8_t* hop_limit = nullptr)
+        : neighbours_(neighbours),
+          table_(table),
+          gossip_(gossip),
+          tunnels_(tunnels),
+          hop_limit_(hop_limit) {}
 
     // True if the router at the other end of that link may send frames for third machines.
     bool relays_for(LinkId link) const {
@@ -97,7 +102,14 @@ public:
         if (direct != nullptr && direct->streams) {
             return direct;
         }
-        const Neighbour* next = next_hop(machine);
+        const gossip::LearnedRoute* route = gossip_.selected(machine);
+        if (route == nullptr) {
+            return nullptr;
+        }
+        // A neighbour can open a stream over a link that the cheapest route back avoids.
+        const bool is_too_far = hop_limit_ != nullptr && route->hops >= *hop_limit_;
+        const Neighbour* adjacent = is_too_far ? neighbours_.to(machine) : nullptr;
+        const Neighbour* next = adjacent != nullptr ? adjacent : neighbours_.find(route->link);
         return next != nullptr && (!is_protected || next->is_private_to(machine)) ? next : nullptr;
     }
     bool stream_needs_tunnel(std::string_view machine, bool is_protected) const {
@@ -133,6 +145,7 @@ private:
     const RouteTable& table_;
     const gossip::Gossip& gossip_;
     Tunnels* tunnels_;
+    const std::uint8_t* hop_limit_;
     std::vector<DirectNews> news_;
 };
 

@@ -99,6 +99,19 @@ TEST_SUITE("router.paths") {
         CHECK(a.paths.for_stream("unknown", false) == nullptr);
     }
 
+    TEST_CASE("a stream takes the link to a neighbour whose route exceeds the hop limit") {
+        PathsOfA a;
+        std::uint8_t hop_limit = 2;
+        const Paths paths{a.neighbours, a.table, a.gossip, nullptr, &hop_limit};
+        Neighbour& unselected = a.neighbours.add("c", {});
+        CHECK(paths.for_stream("c", false) == &unselected);
+        CHECK(paths.stream_needs_tunnel("c", true));
+        unselected.is_private = true;
+        CHECK(paths.for_stream("c", true) == &unselected);
+        hop_limit = 3;
+        CHECK(paths.for_stream("c", false) == a.neighbours.to("b"));
+    }
+
     TEST_CASE("protected frames take a link only if it is private and ends at their machine") {
         PathsOfA a;
         a.check_all_take(nullptr, "b", true);
