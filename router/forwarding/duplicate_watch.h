@@ -2,6 +2,8 @@
 //
 // The marked copy from a suspect link can overtake its original, which arrives when the link
 // recovers. So the last router remembers the marked envelopes, and marks their originals, too.
+// The original can also be refused after its copy has run. So the caller's router remembers the
+// requests that it has copied, and corrects an error which says that they haven't arrived.
 #pragma once
 
 #include <algorithm>
@@ -10,6 +12,7 @@
 #include <unordered_set>
 
 #include "base/time.h"
+#include "envelope/request_key.h"
 #include "router/forwarding/transit.h"
 
 namespace jetway::router {
@@ -24,18 +27,23 @@ public:
         if (!is_marked && entries_.empty()) {
             return;
         }
-        while (!entries_.empty() &&
-               (entries_.front().expires <= now || entries_.size() >= entries_max)) {
-            digests_.erase(digests_.find(entries_.front().digest));
-            entries_.pop_front();
-        }
+        expire(now);
         const std::size_t digest = digest_of(transit.view);
         if (is_marked) {
-            digests_.insert(digest);
-            entries_.push_back({.digest = digest, .expires = now + lifetime});
+            add(digest, now + lifetime);
         } else if (digests_.contains(digest)) {
             transit.flags |= envelope::flag::possible_duplicate;
         }
+    }
+
+    void on_copied(const envelope::RequestKey& request, base::Duration lifetime,
+                   base::Instant now) {
+        expire(now);
+        add(request.hash(), now + lifetime);
+    }
+    bool was_copied(const envelope::RequestKey& request, base::Instant now) {
+        expire(now);
+        return digests_.contains(request.hash());
     }
 
     bool empty() const { return entries_.empty(); }
@@ -45,6 +53,18 @@ private:
         std::size_t digest = 0;
         base::Instant expires{};
     };
+
+    void add(std::size_t digest, base::Instant expires) {
+        digests_.insert(digest);
+        entries_.push_back({.digest = digest, .expires = expires});
+    }
+    void expire(base::Instant now) {
+        while (!entries_.empty() &&
+               (entries_.front().expires <= now || entries_.size() >= entries_max)) {
+            digests_.erase(digests_.find(entries_.front().digest));
+            entries_.pop_front();
+        }
+    }
 
     // Routers change none of these parts. A collision only marks one envelope too many.
     static std::size_t digest_of(const envelope::EnvelopeView& view) {

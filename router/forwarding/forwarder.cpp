@@ -297,12 +297,51 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
     }
 }
 
+// JobKeeper knows by itself whether a job has run.
+void Forwarder::remember_copy(Transit copy, base::Instant now) {
+    if ((copy.flags & flag::possible_duplicate) != 0 && copy.parse() == nullptr &&
+        !copy.view.id.empty() && !has_job_tag(copy.body, copy.view) &&
+        envelope::split_address(copy.view.answer_to()).machine == options_.machine) {
+        duplicates_.on_copied({copy.view.answer_to(), copy.view.id},
+                              duplicate_lifetime + options_.terminal.dead_after, now);
+    }
+}
+
+// Returns false unless another router has refused the original of a request that was copied here.
+bool Forwarder::deliver_corrected(const Transit& answer, base::Instant now) {
+    const envelope::EnvelopeView& view = answer.view;
+    if (view.error.empty() || !view.source.starts_with("router@") ||
+        !duplicates_.was_copied({view.destination, view.in_reply_to}, now)) {
+        return false;
+    }
+    envelope::ErrorFields error = envelope::read_error(view.error);
+    if (!Refuser::says_not_arrived(error.code)) {
+        return false;
+    }
+    error.code = refusal_code(Refusal::link_lost);
+    error.message += "; a copy took another route, and may have arrived";
+    envelope::EnvelopeFields fields;
+    fields.source = view.source;
+    fields.destination = view.destination;
+    fields.in_reply_to = view.in_reply_to;
+    fields.error = &error;
+    const auto body = std::make_shared<base::Bytes>();
+    envelope::append_envelope(*body, fields);
+    Transit corrected = answer;
+    corrected.set_body(body);
+    deliver_here(corrected, now);
+    return true;
+}
+
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
         if (calls_.jobs().overrules(transit.view)) {
             transit.needs_no_error = true;
             return refuser_.refuse(transit, Refusal::link_lost, "its job is sent again", now);
+        }
+        if (!duplicates_.empty() && deliver_corrected(transit, now)) {
+            return;
         }
         calls_.jobs().on_untagged_answer(transit, now);
         calls_.on_answer(transit, now);

@@ -198,6 +198,8 @@ private:
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
     void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
                             base::Instant now);
+    void remember_copy(Transit copy, base::Instant now);
+    bool deliver_corrected(const Transit& answer, base::Instant now);
     bool keep_if_held(Transit& transit, base::Instant now);
     void deliver_tagged(Transit& transit, base::Instant now);
     void deliver_here(Transit& transit, base::Instant now);

@@ -141,6 +141,7 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
     for (const OwnedEnvelope& envelope : envelopes) {
         ++counters_.returned;
         Transit transit = returned_transit(envelope.frame(), now);
+        remember_copy(transit, now);
         if (from.kind == LinkKind::direct) {
             transit.trust = from.has_had_routes ? transit.trust : Trust::local;
             transit.was_held = true;  // it is older than the envelopes that are held

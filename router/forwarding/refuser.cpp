@@ -1,6 +1,7 @@
 #include "router/forwarding/refuser.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/utf8.h"
 #include "envelope/address.h"
@@ -48,14 +49,15 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     return to;
 }
 
+bool Refuser::says_not_arrived(std::string_view code) {
+    using enum Refusal;
+    return std::ranges::count(std::array{no_route, no_instance, overloaded, hop_limit, too_large},
+                              code, refusal_code) != 0;
+}
+
 void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
                      base::Instant now) {
     transit.parse();
-    // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
-    // sender that it hasn't.
-    const bool says_not_arrived = refusal == Refusal::no_route || refusal == Refusal::no_instance ||
-                                  refusal == Refusal::overloaded || refusal == Refusal::hop_limit ||
-                                  refusal == Refusal::too_large;
     const bool is_job =
         transit.job_role != JobRole::none || has_job_tag(transit.body, transit.view);
     if (transit.needs_no_error ||
@@ -63,7 +65,10 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
         ++counters_.refused[static_cast<std::size_t>(refusal)];
         return;
     }
-    if ((transit.flags & flag::possible_duplicate) != 0 && says_not_arrived) {
+    // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
+    // sender that it hasn't.
+    if ((transit.flags & flag::possible_duplicate) != 0 &&
+        says_not_arrived(refusal_code(refusal))) {
         message =
             refusal == Refusal::hop_limit
                 ? "the link it was sent on died, and within the hop limit no other way leads "

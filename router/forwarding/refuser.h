@@ -29,6 +29,9 @@ public:
           counters_(counters),
           outlet_(outlet) {}
 
+    // True for the codes that must become `link-lost` if the envelope may have arrived.
+    static bool says_not_arrived(std::string_view code);
+
     void refuse(Transit transit, Refusal refusal, std::string_view message, base::Instant now);
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
     // `service` is the one that it is about; empty if there are several.

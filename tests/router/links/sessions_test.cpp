@@ -158,6 +158,40 @@ TEST_SUITE("router.sessions") {
         }
     }
 
+    TEST_CASE("the refusal of a request whose copy went another way becomes link-lost") {
+        Mesh mesh;
+        mesh.add("a", {"b", "c"});
+        mesh.add("b", {"c"});
+        mesh.add("c");
+        Peer& gpu = mesh.service("b", {"gpu"});
+        Peer& caller = mesh.service("a");
+        mesh.wait(milliseconds(400));
+        mesh.silence("a", "b");
+        caller.send("gpu", "copied", 1);
+        mesh.wait(seconds(2));
+        caller.send("gpu", "sent once", 2);
+        mesh.run();
+        REQUIRE(gpu.envelopes().size() == 2);
+
+        Peer& relay = mesh.connect("a", Entry::network_listener);
+        relay.hello_router("d");
+        const auto code_after_refusal = [&](std::uint64_t request, const std::string& code) {
+            const Bytes id = number(request);
+            const envelope::ErrorFields error{code, "refused", "d", "gpu"};
+            envelope::EnvelopeFields refusal;
+            refusal.source = "router@d";
+            refusal.destination = caller.address();
+            refusal.in_reply_to = id;
+            refusal.error = &error;
+            relay.send(refusal, 0, 8, "a");
+            mesh.run();
+            return caller.error();
+        };
+        CHECK(code_after_refusal(1, "no-route") == "link-lost");
+        CHECK(code_after_refusal(1, "forbidden") == "forbidden");
+        CHECK(code_after_refusal(2, "no-route") == "no-route");
+    }
+
     TEST_CASE("what had no machine in its destination goes to another instance") {
         Mesh mesh;
         mesh.add("a", {"b", "c"});
