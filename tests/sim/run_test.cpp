@@ -92,7 +92,10 @@ TEST_SUITE("sim.run") {
             {7'004'098, "a worker crashes before its new router knows the job's owner"},
             {7'007'033, "a router with a damaged copy of mesh.yml is cut off"},
             {7'007'454, "a router restarts while it has data for a dead neighbour"},
-            {7'008'411, "a small job waits for the switch to a direct link"}};
+            {7'008'411, "a small job waits for the switch to a direct link"},
+            {7'009'475, "a request is refused after its copy has run"},
+            {7'014'217, "only a stream's route back exceeds the hop limit"},
+            {7'014'736, "a full uplink delays a job until its grant has expired"}};
         for (const auto& meeting : meetings) {
             INFO(meeting.second);
             CHECK(run(meeting.first, {}).violation == "");
