@@ -81,6 +81,7 @@ bool is_lost_request(const base::Error& error) {
 bool is_refused_duplicate(const base::Error& error) {
     return error.code == "link-lost" &&
            (error.detail.find("no other way leads") != std::string::npos ||
+            error.detail.find("a copy took another route") != std::string::npos ||
             error.detail == "its answer was refused");
 }
 
