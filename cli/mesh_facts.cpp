@@ -13,7 +13,23 @@ namespace jetway::cli {
 
 namespace {
 
+// Reads `offers render; calls archive, log-*`.
+envelope::Limits limits_of_text(std::string_view text) {
+    envelope::Limits limits;
+    for (std::vector<std::string>* list : {&limits.offer, &limits.call}) {
+        std::string_view words = services::next_part(text, ";");
+        services::next_part(words, " ");  // the verb
+        while (!words.empty()) {
+            list->emplace_back(services::next_part(words, ", "));
+        }
+    }
+    return limits;
+}
+
 void add_claims(MeshFacts& facts, const std::string& machine, const envelope::Json& row) {
+    if (const std::string limits = console::text_at(row, "limits"); !limits.empty()) {
+        facts.limits[machine] = limits_of_text(limits);
+    }
     for (const envelope::Json& role : console::list_at(row, "roles")) {
         facts.roles[machine].insert(role.is_string() ? role.get<std::string>() : "");
     }
@@ -66,10 +82,15 @@ envelope::AccessRule rule_of_text(std::string_view text) {
 }  // namespace
 
 envelope::RoleLookup MeshFacts::role_lookup() const {
-    return {[this](std::string_view machine, std::string_view role) {
+    const auto has_role = [this](std::string_view machine, std::string_view role) {
         const auto found = roles.find(machine);
         return found != roles.end() && found->second.contains(std::string(role));
-    }};
+    };
+    const auto limits_of = [this](std::string_view machine) {
+        const auto found = limits.find(machine);
+        return found != limits.end() ? &found->second : nullptr;
+    };
+    return {.has = has_role, .limits_of = limits_of};
 }
 
 OwnRules read_own_rules(client::Client& router, const MeshFacts& mesh, base::Duration timeout) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "envelope/access.h"
+#include "envelope/claims.h"
 #include "envelope/mesh_document.h"
 #include "runtime/client/control.h"
 
@@ -25,6 +26,7 @@ struct MeshFacts {
     std::map<std::string, Policy> commanded;                 // those that a command has set
     std::map<std::string, std::set<std::string>, std::less<>> roles;  // of reachable machines
     std::set<std::string> ephemeral;
+    std::map<std::string, envelope::Limits, std::less<>> limits;  // of confined machines
 
     // The lookup borrows this object.
     envelope::RoleLookup role_lookup() const;

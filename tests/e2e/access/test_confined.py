@@ -41,6 +41,14 @@ class Confined(RentedMesh):
         self.succeeds(self.apply("access: {db: {call: [hub]}}", "--yes"))
         self.fails(self.at("rented", "connect", "db", stdin="x"), 6, "access: db")
 
+    def test_apply_previews_only_the_access_that_the_token_allows(self):
+        self.start_rented("--offer", "web-*", "--call", "archive", "--call", "db")
+        only_hub = "{call: [hub], offer: [hub]}"
+        said = self.succeeds(self.apply(f"access: {{db: {only_hub}, web-1: {only_hub}}}", "--yes"))
+        for line in ("rented, store may no longer call db", "store may no longer offer db",
+                     "store may no longer call web-1", "rented, store may no longer offer web-1"):
+            self.assertIn(f"  {line}\n", said)
+
     def test_a_streamed_call_reaches_it(self):
         self.start_rented()
         self.world.process("worker", BINARY, "serve", "render", "--exec", "cat",
