@@ -387,9 +387,10 @@ private:
                 what += "; if that should be allowed, change the rule in the deployment file";
                 what += is_shared ? " or in mesh.yml" : "";
             }
-            // The caller of a streamed call may end before the handler's closing answer, and an
-            // interrupted map leaves its spare calls behind.
+            // The caller of a streamed call may end before the handler's closing answer, and a
+            // map cancels its spare calls or leaves them behind.
             const bool is_harmless = text_at(row, "why") == "that connection is gone" ||
+                                     text_at(row, "why") == "its caller has cancelled it" ||
                                      text_at(row, "why") == "its caller has ended";
             add(by_rule || code == "overloaded" ? Severity::error
                 : is_harmless                   ? Severity::note

@@ -52,6 +52,16 @@ class Maps(MapMesh):
         self.assertLessEqual(next(source), 2050)
         until(lambda: self.waiting() == 0)
 
+    def test_doctor_does_not_warn_of_the_cancelled_spare_calls(self):
+        self.work()
+        client = self.client()
+
+        def cancels_a_spare_call():
+            self.assertEqual(list(client.map("work", range(5))), list(range(5)))
+            return "has cancelled it" in str(self.routers["hub"].ask("refusals"))
+        until(cancels_a_spare_call, 30)
+        self.assertRegex(" ".join(self.succeeds(self.at("hub", "doctor")).split()), "note .* has cancelled it")
+
     def test_a_failure_raises_or_is_returned(self):
         self.work(lambda job: 6 // job.data, tracebacks=True)
         first, error, last = self.client().map("work", [1, 0, 2], return_errors=True)
