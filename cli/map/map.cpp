@@ -47,6 +47,9 @@ public:
         if (client_.is_open()) {
             static_cast<void>(client_.settle());  // the cancellations
         }
+        if (exit_code_ > exit_by_signal) {
+            report_.remark("interrupted: the inputs that aren't counted below are not done");
+        }
         const bool is_clean = report_.finish(inputs_.skipped());
         if (!is_clean && options_.retries == 0) {
             complain("the same command with --retries 2 tries a failed input on other machines");

@@ -46,7 +46,11 @@ public:
                    const base::Result<envelope::Json>& answer) override {
         const console::Request asked = asked_.extract(id).mapped();
         if (!answer) {
-            miss(host, asked.machine, answer.error());
+            base::Error why = answer.error();
+            if (why.code == "no-route" && token_.empty()) {
+                why.detail += "; `jetway members --each` shows the agent's name for each host";
+            }
+            miss(host, asked.machine, why);
         } else if (asked.name == "graph") {
             for (const envelope::Json& row : console::list_at(*answer, "machines")) {
                 if (console::flag_at(row, "reachable")) {

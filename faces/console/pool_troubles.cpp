@@ -35,12 +35,12 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
             all.push_back({name + " hangs in " + format_plural(hung, "job") +
                            " whose time is over: restart it to free the slot"});
         } else if (is_broken(worker)) {
-            all.push_back(
-                {name + " has failed its last " +
-                 format_plural(number_at(worker, "failuresInRow"), "job") +
-                 " while others succeed, so it gets only trial jobs" +
-                 (answer.contains("agent") ? "; `jetway dismiss " + machine + "` removes it"
-                                           : "")});
+            all.push_back({name + " has failed its last " +
+                           format_plural(number_at(worker, "failuresInRow"), "job") +
+                           " while others succeed, so it gets only trial jobs" +
+                           (answer.contains("agent")
+                                ? "; `sudo jetway dismiss " + machine + "` at the issuer removes it"
+                                : "")});
         }
     }
     for (const envelope::Json& pool : list_at(answer, "pools")) {

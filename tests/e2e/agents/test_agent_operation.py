@@ -204,6 +204,7 @@ class Operator(AgentMesh):
         self.assertEqual(self.at("hub", "dismiss", f"client-1@{other}", "hub", "--file", self.file("hub")).returncode,
                          7)
         self.ends_with(agents[2], 0)
+        self.assertIn("members --each", self.at("hub", "dismiss", "a-host", "--file", self.file("hub")).stderr)
         self.run_agent(token, "--", "sh", "-c", "exit 42")
         until(lambda: "its command ended with status 42" in hub.text(), 30)
         self.assertEqual(hub.text().count("the issuer dismissed it"), 3)

@@ -128,6 +128,7 @@ class Faults(FileMesh):
         caller.signal(signal.SIGTERM)
         until(lambda: not list(self.scratch.rglob("in")), what="the end of the command")
         self.assertEqual(len(self.outputs()), 1)
+        until(lambda: "interrupted" in caller.text(), what="the summary")
 
     def test_it_outlives_restarts_of_both_routers_and_a_stopping_worker(self):
         files = self.write({str(number): bytes(100_000) for number in range(12)})
