@@ -8,4 +8,4 @@ export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
 
 /** The release of this library. */
-export const version: string = "0.4.0";
+export const version: string = "0.5.0";

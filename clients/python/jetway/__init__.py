@@ -10,7 +10,7 @@ from .messages import (ACK, AFTER_LENGTH, ANNOUNCE, ATTACH, DETACH, ENVELOPE, GO
                        HOLD, PING, PONG, RESUME)
 from .protocol import Envelope, JetwayError, Reply
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply",
            # Deprecated:
