@@ -1,18 +1,26 @@
-"""The files that 0.3.0 has stored open whole. store.py shows the commands that have written them."""
+"""The files that 0.3.0 and later releases have stored open whole. store.py shows the commands that wrote them."""
 
 import json
 
-from tests.compat.store import FIRST_RULES, RULES
+from tests.compat.store import FIRST_RULES, RULES, run_maps, start_unit
 from tests.compat.stored_mesh import HERE, StoredMesh
 from tests.fixtures.harness import BINARY, run_jetway, time_limit, until
+from tests.fixtures.meshes.standby_mesh import StandbyMesh
 
 DAY_MS = 86_400_000
+CONFINED = {"confined", "offer:upper", "call:log-*"}
 
 
 @time_limit(180)
-class OfFaf240de(StoredMesh):
-    release = "faf240de"
-    unix_seconds = int((HERE / release / "joined/stopped-at").read_text())
+class StoredFiles:
+    """The tests for every release."""
+
+    members = ("hub", "laptop", "lost")
+    decisions = ("tcp://127.0.0.1:1", "random outage_timeout=15m domain=db.internal")
+
+    @property
+    def unix_seconds(self):
+        return int((HERE / self.release / "joined/stopped-at").read_text())
 
     def tearDown(self):
         self.assertEqual(list(self.world.folder.rglob("*.damaged-*")), [])
@@ -23,11 +31,10 @@ class OfFaf240de(StoredMesh):
             laptop = self.start("laptop")
             self.assertEqual(self.succeeds(self.at("laptop", "config", "--yaml")), RULES)
             members = json.loads(self.at("laptop", "members", "--json").stdout)["members"]
-            self.assertEqual({row["machineId"] for row in members}, {"hub", "laptop", "lost"})
+            self.assertEqual({row["machineId"] for row in members}, set(self.members))
             (revocation,) = [row for row in laptop.ask("certificates")["revocations"] if row["machineId"] == "lost"]
             self.assertGreater(revocation["expiresUnixMs"], self.unix_seconds * 1000 + 100 * DAY_MS)
-            self.assertCountEqual([row["value"] for row in laptop.ask("decisions")["decisions"]],
-                                  ["tcp://127.0.0.1:1", "random outage_timeout=15m domain=db.internal"])
+            self.assertCountEqual([row["value"] for row in laptop.ask("decisions")["decisions"]], self.decisions)
             self.stop("laptop")
 
     def test_roles_and_revocations_hold_and_the_issuer_can_roll_back(self):
@@ -66,3 +73,79 @@ class OfFaf240de(StoredMesh):
         answer = results.receive(timeout=30)
         self.assertEqual((answer.data, answer.in_reply_to, answer.source), ("kept job", 7, f"render@{key.stem}"))
         self.assertEqual(self.tokens()["gpu-*"]["usesLeft"], 2)
+
+
+class OfFaf240de(StoredFiles, StoredMesh):
+    release = "faf240de"
+
+
+class OfCf4f0be4(StoredFiles, StoredMesh, StandbyMesh):
+    release = "cf4f0be4"
+    members = (*StoredFiles.members, "second")
+    decisions = (*StoredFiles.decisions, "pool")
+
+    def test_a_confined_token_keeps_its_limits_its_lifetime_and_its_uses(self):
+        self.start("hub")
+        self.assertEqual(self.tokens()["box-*"]["usesLeft"], 8)
+        name = self.enter((self.world.folder / "confined.token").read_text())
+        self.assertLessEqual({*CONFINED, "ephemeral"}, set(self.claims(name)))
+        self.assertEqual(round((self.certificate(name)["expiresUnixMs"] - self.unix_seconds * 1000) / DAY_MS), 7)
+
+    def test_a_confined_certificate_keeps_its_limits(self):
+        self.start("hub")
+        kiosk = self.start("kiosk")
+        self.await_settled(30)
+        self.serve("hub", "private")
+        self.serve("hub", "log-a")
+        self.assertEqual(self.call("kiosk", "log-a"), "hello")
+        with self.refuses("forbidden"):
+            self.call("kiosk", "private")
+        with self.refuses("forbidden"):
+            kiosk.client("other")
+        self.serve("kiosk", "upper")
+        self.assertEqual(self.call("hub", "upper"), "hello")
+
+    def test_the_standby_admits_its_share_of_a_token_and_the_issuer_counts_it(self):
+        self.start("second")
+        until(lambda: self.certificate("second")["issuing"], what="the standby's role")
+        admitted = [self.join_with("confined", f"new-{number}").returncode == 0 for number in range(5)]
+        self.assertEqual(admitted, [True] * 4 + [False])
+        self.start("hub")
+        until(lambda: self.tokens()["box-*"]["usesLeft"] == 4, 30, "the standby's count", every=0.1)
+        self.assertEqual(self.certificate("hub")["standby"], "second")
+
+    def test_the_standby_can_replace_the_issuer(self):
+        self.start("second")
+        self.succeeds(self.on("second", "standby", "--promote"))
+        self.assertRegex(self.succeeds(self.on("second", "roles", "laptop")), r"\bci\b")
+        self.succeeds(self.on("second", "apply", "--rollback", "--yes"))
+        self.assertEqual(self.succeeds(self.at("second", "config", "--yaml")), FIRST_RULES)
+        name = self.enter((self.world.folder / "confined.token").read_text())
+        self.assertLessEqual(CONFINED, set(self.claims(name)))
+
+    def test_the_listed_versions_are_removed_from_the_oldest_on(self):
+        self.start("hub")
+        stored, left = list(self.certs("hub").glob("mesh-versions/*")), []
+        for number in range(10):
+            self.succeeds(self.apply(f"{RULES}# {number}\n", "--yes"))
+            left.append({path.read_text() for path in stored if path.exists()})
+        self.assertEqual(left[-3:], [{"", FIRST_RULES}, {FIRST_RULES}, set()])
+
+    def test_agent_env_starts_the_same_member(self):
+        hub = self.start("hub")
+        (key,) = (self.world.folder / "unit").rglob("box-*.key")
+        start_unit(self.world)
+        until(lambda: hub.ask("lookup", service="upper")["instances"], 30, "the agent's command")
+        answer = hub.client().request("upper", "hello")
+        self.assertEqual((answer.data, answer.source), ("HELLO", f"upper@{key.stem}"))
+        self.assertEqual(self.tokens()["box-*"]["usesLeft"], 8)
+
+    def test_a_map_runs_only_the_inputs_without_an_output(self):
+        def files():
+            return {path: path.read_bytes() for path in (self.world.folder / "map").rglob("*") if path.is_file()}
+
+        hub, stored = self.start("hub"), files()
+        start_unit(self.world)
+        self.assertEqual(run_maps(self.world, hub.socket), [])
+        (self.world.folder / "map/suffix/inner/two.dots.up").unlink()
+        self.assertEqual((len(run_maps(self.world, hub.socket)), files()), (1, stored))

@@ -76,6 +76,8 @@ machines:
 """
 LOG_EVENTS = ["router started", "listening", "link up", "route selected", "instance up", "policy", "drained"]
 ROUTES = ["/", "/healthz", "/readyz", "/ui", "/sd/prometheus", "/api/v1/doctor", "/metrics", "/metrics?at=b"]
+# `history` has these only if the links came up in an order that replaced a route.
+BY_CHANCE = {f".changes[].before.{key}" for key in ("cost", "hops", "neighbour", "terminal")}
 
 
 def fields(*values):
@@ -92,7 +94,8 @@ def fields(*values):
 
     for value in values:
         visit(value, "")
-    return {path: " or ".join(sorted(found)) or NULL for path, found in types.items() if path}
+    return {path: " or ".join(sorted(found)) or NULL
+            for path, found in types.items() if path and path not in BY_CHANCE}
 
 
 def json_values(text):
@@ -185,16 +188,42 @@ def pool_facts(mesh):
     yield "jetway pools --jobs --json", fields(*json_values(mesh.jetway("pools", "--jobs", "--json").stdout))
 
 
+def map_facts(mesh):
+    """One input succeeds, and one fails."""
+    mesh.jetway("policy", "mapped", "pool")
+    worker = mesh.start("mapped", "serve", "mapped", "--send-stderr", "--exec", "echo why >&2; grep good")
+    for name, options in (("map", []), ("map --out", ["--out", mesh.world.folder / "outputs"])):
+        done = mesh.jetway("map", "mapped", *options, "--json", stdin="good\nbad\n")
+        yield f"jetway {name} --json", fields(*json_values(done.stdout))
+    worker.end()
+
+
+def standby_facts(joined):
+    """The mesh also gets a confined member."""
+    joined.start("ci")
+    token = joined.invite("kiosk", "--offer", "render", "--call", "db")
+    joined.output("kiosk", "join", token, "--file", joined.file("kiosk"), "--listen", free_address())
+    joined.start("kiosk")
+    joined.await_settled()
+    joined.output("ci", "standby", "--accept", "--file", joined.file("ci"))
+    joined.output("hub", "standby", "ci", "--file", joined.file("hub"))
+    yield "request status with a standby", fields({"certificate": joined.routers["hub"].ask("status")["certificate"]})
+    members = joined.output("hub", "members", "--json")
+    yield "jetway members --json with a standby and a confined member", fields(*json_values(members))
+
+
 def issuer_facts(world):
     joined = Mesh(world)
     joined.init()
     joined.start("hub")
     joined.invite("gpu-*", "--role", "gpu", "--ephemeral", "--uses", 2)
+    joined.invite("box-*", "--offer", "render", "--call", "db", "--ephemeral", "--lifetime", "7d")
     token = joined.invite("ci", "--role", "ci")
     joined.output("ci", "join", token, "--file", joined.file("ci"), "--listen", free_address())
     for command in ("tokens", "roles ci"):
         printed = joined.output("hub", *command.split(), "--json", "--file", joined.file("hub"))
         yield f"jetway {command} --json", fields(*json_values(printed))
+    yield from standby_facts(joined)
 
 
 def json_facts(mesh):
@@ -205,6 +234,7 @@ def json_facts(mesh):
     number = mesh.a.ask("lookup", service="web")["instances"][0]["instance"]
     yield "GET /metrics/SERVICE", {"status": str(mesh.http(f"GET /metrics/web?at=a&instance={number}").status)}
     yield from pool_facts(mesh)
+    yield from map_facts(mesh)
     yield from issuer_facts(mesh.world)
 
 

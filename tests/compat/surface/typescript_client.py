@@ -87,6 +87,8 @@ def unexported_types(facts):
     for (name, member), text in facts.items():
         if (name, "exported") not in facts and member == "type":
             yield f"type {name} = {text};"
+        elif (name, "exported") not in facts and member == CALL:
+            yield f"type CallOf{name} = {text}; interface {name} extends CallOf{name} {{}}"
         elif (name, "exported") not in facts and member != "interface":
             yield f"interface {name} {{ {member}: {text} }}"
 
@@ -120,10 +122,10 @@ def condition(facts, name, member, text):
         return f"accept<{text}>({name}.{member.split()[-1]});"
     key = member.split()[-1].rstrip("?")
     access = f"some<{name}>()" + (key if key.startswith("[") else f".{key}")
+    assignment = "" if member.startswith("readonly ") else f" {access} = some<{text}>();"
     if member.endswith("?"):
-        return f"accept<({text}) | undefined>({access}); {access} = some<{text}>();"
-    is_writable = not member.startswith("readonly ") and not text.startswith(("(", "<"))
-    return f"accept<{text}>({access});" + (f" {access} = some<{text}>();" if is_writable else "")
+        return f"accept<({text}) | undefined>({access});{assignment}"
+    return f"accept<{text}>({access});" + ("" if text.startswith(("(", "<")) else assignment)
 
 
 def is_type(facts, name):

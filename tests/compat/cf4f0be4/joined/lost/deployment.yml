@@ -1,0 +1,11 @@
+# Every key is explained in `man deployment.yml`. After a change, reload the router.
+machine: "lost"
+seeds: ["tls://127.103.235.160:40991"]
+state: state
+security:
+  network: tls
+  certificates: state/certs
+  issuer: "hub"
+machines:
+  "*":
+    listen: "127.119.99.199:47669"
