@@ -61,6 +61,10 @@ class AtLimits(WithRelease):
         self.assertEqual((len(before), self.restart().ask("decisions")["decisions"]), (2, before))
         self.succeeds(self.join("new", token))
 
+
+class WithUnmarkedFiles(AtLimits):
+    """The releases before 0.4.0 neither list their versions of `mesh.yml` nor say which release has signed one."""
+
     def test_its_history_stays(self):
         with self.as_release():
             self.init()
@@ -90,7 +94,7 @@ class AtLimits(WithRelease):
         self.assertEqual(self.meaning()[1], signed)
 
 
-class OfEf14ef45(AtLimits, IssuerMesh):
+class OfEf14ef45(WithUnmarkedFiles, IssuerMesh):
     release, text_bytes_max = "ef14ef45", 32 << 10
 
     def test_long_names_behind_aliases(self):
@@ -102,5 +106,16 @@ class OfEf14ef45(AtLimits, IssuerMesh):
         self.assertEqual(self.meaning(), before)
 
 
-class OfFaf240de(AtLimits, IssuerMesh):
+class OfFaf240de(WithUnmarkedFiles, IssuerMesh):
     release, text_bytes_max = "faf240de", 1 << 20
+
+
+class OfCf4f0be4(AtLimits, IssuerMesh):
+    release, text_bytes_max = "cf4f0be4", 1 << 20
+
+    def test_its_merged_rules_are_not_reported(self):
+        with self.as_release():
+            self.init()
+            self.succeeds(self.apply_text(MERGED))
+        before = self.meaning()
+        self.assertEqual((self.restart().ask("status")["warnings"], self.meaning()), ([], before))

@@ -199,6 +199,10 @@ class WithFaf240de(Line, TestCase):
     release = "faf240de"
 
 
+class WithCf4f0be4(Line, TestCase):
+    release = "cf4f0be4"
+
+
 class Joined(WithRelease):
     """A mesh as users have it: made by `init` and `join`, with access rules and end-to-end encryption."""
 
@@ -549,3 +553,11 @@ class JoinedFaf240deAtAnOldIssuer(JoinedWithApply, JoinedMesh):
 
 class JoinedFaf240deAtANewIssuer(JoinedWithApply, JoinedMesh):
     release, is_hub_old = "faf240de", False
+
+
+class JoinedCf4f0be4AtAnOldIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "cf4f0be4", True
+
+
+class JoinedCf4f0be4AtANewIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "cf4f0be4", False

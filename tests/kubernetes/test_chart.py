@@ -25,10 +25,11 @@ class Chart(unittest.TestCase):
         chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
         self.assertEqual(chart["appVersion"], run([BINARY, "--version"]).stdout.split()[1])
 
-    def test_the_values_of_0_3_0_are_still_the_defaults(self) -> None:
-        released = yaml.safe_load((ROOT / "tests/compat/faf240de/values.yaml").read_text())
-        del released["image"]
-        self.assertEqual(self.objects(**released), self.objects())
+    def test_the_values_of_each_release_are_still_the_defaults(self) -> None:
+        for release in ("faf240de", "cf4f0be4"):
+            released = yaml.safe_load((ROOT / "tests/compat" / release / "values.yaml").read_text())
+            del released["image"]
+            self.assertEqual(self.objects(**released), self.objects(), release)
 
     def test_values_stay_text(self) -> None:
         text = 'a"\n---\nkind: {{ .Chart }} # $(HOME)'

@@ -14,7 +14,7 @@ def members(system):
 
 
 class Upgrade(unittest.TestCase):
-    release = "faf240de"
+    release = "cf4f0be4"
 
     def test_a_joined_mesh_keeps_its_files_revocations_and_decisions(self):
         new = router_package(jetway_packages())
@@ -37,7 +37,8 @@ class Upgrade(unittest.TestCase):
                      "echo 'admin: {listen: []}' >>/root/stolen/d.yml")
         later = token("later")
         hub.shell("jetway revoke stolen; jetway register db tcp://127.0.0.1:1; jetway policy db random")
-        if self.release == "faf240de":  # its next start removes the revoked certificate, also without an upgrade
+        # Since 0.3.0, the next start removes the revoked certificate, also without an upgrade.
+        if self.release not in ("ef14ef45", "4a35586"):
             hub.shell("systemctl restart jetway")
             until(lambda: "stolen.pem" not in hub.shell("ls /var/lib/jetway/certs"), 30, "the removal", every=0.1)
         laptop.shell("jetway register web http://127.0.0.1:3000")
@@ -62,6 +63,10 @@ class Upgrade(unittest.TestCase):
         laptop.shell("systemd-run --unit stolen jetway run /root/stolen/d.yml --socket /root/stolen.sock")
         until(lambda: "is revoked" in laptop.shell("journalctl --unit stolen"), 30, "a refusal", every=0.1)
         laptop.shell(f"jetway join {later} --file /root/later/d.yml --listen 127.0.0.1:9003")
+
+
+class UpgradeFromFaf240de(Upgrade):
+    release = "faf240de"
 
 
 class UpgradeFromEf14ef45(Upgrade):

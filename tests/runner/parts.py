@@ -152,8 +152,9 @@ def qemu():
 
 def mixed_mesh(*releases: str) -> Iterator[Job]:
     files = [("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py"),
-             ("tests/compat", "test_files_at_limits.py"), ("tests/compat", "test_mixed_confinement.py"),
-             ("tests/compat", "test_mixed_standby.py")]
+             ("tests/compat", "test_files_at_limits.py")]
+    if "faf240de" in releases:
+        files += [("tests/compat", "test_mixed_confinement.py"), ("tests/compat", "test_mixed_standby.py")]
     if "ef14ef45" in releases:
         files += [("tests/compat", "test_mixed_revocations.py"), ("tests/compat", "test_released_tokens.py")]
     for folder, file in files:
@@ -251,7 +252,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "qemu": Part(qemu, optimized, Tier.ALL),
         "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
         "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
-        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:2]], Tier.ALL),
+        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:3]], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
         "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),

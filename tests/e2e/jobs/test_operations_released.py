@@ -15,7 +15,6 @@ from tests.fixtures.jobs.job_faults import (
 from tests.fixtures.meshes.pool_mesh import JOB_PROGRAMS, PATIENCE, PythonClients
 
 RELEASE = "ef14ef45"  # its routers owned no jobs
-LAST_RELEASE = "faf240de"
 
 
 class OlderPython(PythonClients):
@@ -72,14 +71,20 @@ def older(machine, release=RELEASE):
 
 @time_limit(900)
 class LastRelease(FaultTestCase):
+    release = "cf4f0be4"
+
     @classmethod
     def setUpClass(cls):
-        releases.skip_unless_wanted(LAST_RELEASE)
+        releases.skip_unless_wanted(cls.release)
 
     def test_jobs_survive_their_worker_with_its_router_in_each_role(self):
-        clients = PythonClients(releases.source(LAST_RELEASE))
-        self.cross([WorkerKill(clients=clients, programs=older(machine, LAST_RELEASE))
+        clients = PythonClients(releases.source(self.release))
+        self.cross([WorkerKill(clients=clients, programs=older(machine, self.release))
                     for machine in ("hub", "caller", "worker", "receiver")])
+
+
+class WithFaf240de(LastRelease):
+    release = "faf240de"
 
 
 @time_limit(900)
