@@ -216,6 +216,9 @@ std::vector<Setting> make_settings() {
                 "The longest frame, and so the largest message."),
         setting("limits.unacknowledged", Size{KiB, 64 * GiB}, FIELD(router.terminal.unacknowledged),
                 "Bytes kept for one neighbour until it has acknowledged them."),
+        setting("limits.backlog", Size{KiB, GiB}, FIELD(router.terminal.backlog),
+                "Bytes that may wait in a program for the handler of one name, before "
+                "[backpressure](backpressure.md) begins."),
         setting("limits.held", Size{KiB, 64 * GiB}, FIELD(router.terminal.held),
                 "Bytes that wait for destinations on hold, in all."),
         setting(

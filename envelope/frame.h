@@ -38,6 +38,8 @@ enum class Kind : std::uint8_t {
     work = 20,
     returned = 21,  // RETURN
     direct = 22,
+    backlog = 23,
+    discard = 24,
 };
 
 namespace flag {

@@ -17,11 +17,12 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 28> hello_keys = {
+constexpr std::array<std::string_view, 29> hello_keys = {
     "protocol",     "role",    "machineId", "incarnation",  "services", "token",     "session",
     "received",     "address", "limits",    "catalogParts", "streams",  "carries",   "connect",
     "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",     "accept",
-    "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames", "lastPath"};
+    "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames", "lastPath",
+    "backlog"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -129,6 +130,9 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
+    }
+    if (key == "backlog") {
+        return cursor.read_boolean(hello.backlog);
     }
     if (key == "jobs") {
         return cursor.read_boolean(hello.jobs);
@@ -300,7 +304,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U) +
                (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
-               (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U));
+               (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
+               (hello.backlog ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -347,6 +352,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.calls) {
         packer.text("calls").boolean(true);
+    }
+    if (hello.backlog) {
+        packer.text("backlog").boolean(true);
     }
     if (hello.jobs) {
         packer.text("jobs").boolean(true);
@@ -435,8 +443,24 @@ std::optional<std::string_view> read_hold(base::ByteView body) {
     return fits && cursor.at_end() ? std::optional(destination) : std::nullopt;
 }
 
-void append_hold(base::Bytes& to, std::string_view destination) {
-    Packer(to).map(1).text("destination").text(destination);
+std::uint32_t read_allowance(base::ByteView body) {
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    std::uint64_t bytes = 0;
+    std::string_view key;
+    cursor.read_map(keys);
+    while (keys-- > 0 && cursor.read_text(key) &&
+           (key == "allow" ? cursor.read_unsigned(bytes) : cursor.skip())) {
+    }
+    return static_cast<std::uint32_t>(std::min<std::uint64_t>(bytes, UINT32_MAX));
+}
+
+void append_hold(base::Bytes& to, std::string_view destination, std::size_t allowance) {
+    Packer packer(to);
+    packer.map(allowance > 0 ? 2 : 1).text("destination").text(destination);
+    if (allowance > 0) {
+        packer.text("allow").number(allowance);
+    }
 }
 
 }  // namespace jetway::envelope

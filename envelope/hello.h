@@ -53,6 +53,7 @@ struct Hello {
     std::uint64_t dial_port = 0;  // the dialler's TCP port, as the sender sees it
     bool own_frames = false;  // this router sees mutual TLS, and knows flag::is_protected on links
     bool last_path = false;   // this direct link may carry routes and records
+    bool backlog = false;     // the sender understands BACKLOG, DISCARD and allowances
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and
@@ -81,6 +82,8 @@ void append_detach(base::Bytes& to, const std::vector<std::string>& names);
 // The destination of a HOLD or a RESUME, as a view into the body; nothing if it can't be read or is
 // longer than an address.
 std::optional<std::string_view> read_hold(base::ByteView body);
-void append_hold(base::Bytes& to, std::string_view destination);
+// The bytes that a HOLD allows in spite of itself; 0 if it allows none.
+std::uint32_t read_allowance(base::ByteView body);
+void append_hold(base::Bytes& to, std::string_view destination, std::size_t allowance = 0);
 
 }  // namespace jetway::envelope

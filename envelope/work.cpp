@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/utf8.h"
+#include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "envelope/service_entry.h"
@@ -35,6 +37,7 @@ bool read_entry(Cursor& cursor, WorkReport::Service& service) {
     return read_keys(cursor, [&](std::string_view key) {
         return key == "name"       ? read_short_text(cursor, service.name)
                : key == "count"    ? cursor.read_unsigned(service.count)
+               : key == "bytes"    ? cursor.read_unsigned(service.bytes)
                : key == "oldestMs" ? read_milliseconds(cursor, service.oldest_ms)
                                    : cursor.skip();
     });
@@ -81,6 +84,42 @@ std::optional<WorkReport> read_work(base::ByteView body) {
                                    : cursor.skip();
     });
     return is_read ? std::optional(std::move(report)) : std::nullopt;
+}
+
+std::optional<BacklogReport> read_backlog(base::ByteView body) {
+    BacklogReport report;
+    Cursor cursor(body);
+    const bool is_read = read_keys(cursor, [&](std::string_view key) {
+        return key == "services" ? read_entries(cursor, report.services)
+               : key == "deep"   ? cursor.read_boolean(report.is_deep)
+                                 : cursor.skip();
+    });
+    return is_read ? std::optional(std::move(report)) : std::nullopt;
+}
+
+std::optional<Discard> read_discard(base::ByteView body) {
+    constexpr std::uint64_t count_max = UINT32_MAX;
+    Discard discard;
+    Cursor cursor(body);
+    const auto read_cut = [&cursor](std::string& to) {
+        std::string_view text;
+        const bool is_text = cursor.read_text(text);
+        to = base::utf8_prefix(text, 2 * max_address);
+        return is_text;
+    };
+    const bool is_read = read_keys(cursor, [&](std::string_view key) {
+        return key == "service"    ? read_cut(discard.service)
+               : key == "source"   ? read_cut(discard.source)
+               : key == "answerTo" ? read_cut(discard.answer_to)
+               : key == "code"     ? read_cut(discard.code)
+               : key == "message"  ? read_cut(discard.message)
+               : key == "count"    ? cursor.read_unsigned(discard.count)
+               : key == "notify"   ? cursor.read_boolean(discard.notifies)
+                                   : cursor.skip();
+    });
+    return is_read && discard.count > 0 && discard.count <= count_max
+               ? std::optional(std::move(discard))
+               : std::nullopt;
 }
 
 void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& view,

@@ -1,4 +1,5 @@
-// The bodies of WORK and RETURN (docs/protocol.md, "Work in progress" and "Client sessions").
+// The bodies of the frames about a client's work: WORK, BACKLOG, DISCARD and RETURN
+// (docs/protocol.md, "Flow control" and "Calls").
 #pragma once
 
 #include <cstdint>
@@ -19,6 +20,7 @@ struct WorkReport {
         std::string name;
         std::uint64_t count = 0;
         std::uint64_t oldest_ms = 0;
+        std::uint64_t bytes = 0;  // in BACKLOG: of the envelopes that no handler has begun
     };
     struct Job {
         std::string service;
@@ -38,6 +40,25 @@ struct WorkReport {
 
 // Returns nothing if the body is malformed. Times above a year count as a year.
 std::optional<WorkReport> read_work(base::ByteView body);
+
+// The envelopes that a client has received and not finished.
+struct BacklogReport {
+    std::vector<WorkReport::Service> services;
+    bool is_deep = false;  // it asks for three times limits.backlog
+};
+std::optional<BacklogReport> read_backlog(base::ByteView body);
+
+// Envelopes with the same addresses that were given up for the same reason, outside a router's queues.
+struct Discard {
+    std::string service;    // that has received them
+    std::string source;     // who has sent them
+    std::string answer_to;  // if it is set, they were handled, and their answers are lost
+    std::string code;
+    std::string message;
+    std::uint64_t count = 1;
+    bool notifies = false;  // `source` shall get an error for each
+};
+std::optional<Discard> read_discard(base::ByteView body);
 
 // Appends the RETURN for an envelope of the client at `own_address`. `view` was read from `body`.
 void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& view,

@@ -49,6 +49,7 @@ bool GracefulRestart::hand_over_clients(base::Instant now) {
     of_.connections.for_each([&](Connection& client) {
         if (client.client_number != 0 && !client.session.empty() && client.terminal.up() &&
             !std::exchange(client.is_handed_over, true)) {
+            discard_unread(client, now);
             base::Bytes received;
             envelope::Packer(received).number(client.forwarding.envelopes_in);
             client.terminal.send_control(envelope::Kind::ack, received, now);
@@ -59,7 +60,37 @@ bool GracefulRestart::hand_over_clients(base::Instant now) {
     of_.calls.pools().turn(now);
     const bool has_more = hand_back(now);
     keep_left_behind(now);
-    return !has_more;
+    return !has_more && of_.forwarder.discards().next_deadline() == base::never;
+}
+
+// A client that has not read its messages by now will hardly do so in time, and errors still have a
+// route. Requests have their timeouts, and jobs their owners.
+void GracefulRestart::discard_unread(Connection& client, base::Instant now) {
+    terminal::OutputQueue& output = client.terminal.output();
+    if (output.size() == output.waiting() || client.forwarding.pool_jobs > 0) {
+        return;
+    }
+    std::map<std::pair<std::string, std::string>, std::uint64_t> counts;  // by service and source
+    output.for_each_unwritten([&counts](const envelope::Frame& frame) {
+        envelope::EnvelopeView view;
+        if (frame.kind == envelope::Kind::envelope &&
+            envelope::read_envelope(frame.body, view) == nullptr && view.error.empty() &&
+            view.timeout_at == 0 && !view.destination.starts_with(envelope::client_prefix)) {
+            ++counts[{std::string(envelope::split_address(view.destination).service),
+                      std::string(view.source)}];
+        }
+    });
+    for (const auto& [addresses, count] : counts) {
+        of_.forwarder.discards().report(
+            {.service = addresses.first,
+             .source = addresses.second,
+             .answer_to = {},
+             .code = std::string(refusal_code(Refusal::link_lost)),
+             .message = "its program had not read it when its router stopped (shutdown_grace)",
+             .count = count,
+             .notifies = true},
+            &client, now);
+    }
 }
 
 // Gives the waiting envelopes of handed-over clients back to them, as far as their queues have room.

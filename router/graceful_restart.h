@@ -67,6 +67,7 @@ public:
 
 private:
     bool hand_back(base::Instant now);
+    void discard_unread(Connection& client, base::Instant now);
     void keep_left_behind(base::Instant now);
 
     Parts of_;

@@ -87,6 +87,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     }
     if (hello.session.size() >= session_size_min) {
         connection.session = envelope::sha256_hex(hello.session);
+        connection.terminal.output().keep_taken();
     }
     if (!hello.connect.empty() || !hello.accept.empty()) {
         const std::string& destination = hello.connect.empty() ? hello.accept : hello.connect;
@@ -129,6 +130,9 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     of_.calls.tracer().choose_next(connection.forwarding, of_.now);
     envelope::Hello ours = hello_to_client(of_.options);
     ours.address = connection.address;
+#ifndef JETWAY_WITHOUT_BACKLOGS  // a test build without them: the simulator must find the loss
+    ours.backlog = connection.forwarding.backlog.is_reported = hello.backlog;
+#endif
     if (before) {
         continue_session(connection, *before);
         ours.session = hello.session;
@@ -221,7 +225,47 @@ void LocalClients::on_attach(Connection& connection, base::ByteView body) {
     } else {
         of_.services.attach(connection.terminal.id(), *services, of_.now, connection.owner);
         of_.on_services_changed();
+        of_.forwarder.backlogs().ask(connection,
+                                     of_.now);  // an earlier connection may have left one
     }
+}
+
+// A client can't claim work for a service that it may not offer.
+bool LocalClients::is_foreign(const Connection& connection, const std::string& service) const {
+    return !envelope::valid_name(service) || envelope::reserved_name(service) ||
+           !of_.options.access.may_offer(service, of_.options.machine) ||
+           why_not_attach(connection, {{.name = service, .capabilities = {}, .version = {}}});
+}
+
+void LocalClients::on_backlog(Connection& connection, base::ByteView body) {
+    std::optional<envelope::BacklogReport> report = envelope::read_backlog(body);
+    if (!report) {
+        ++connection.terminal.counters().skipped;
+        return;
+    }
+    std::erase_if(report->services, [&](const auto& one) {
+        return !connection.forwarding.backlog.names.contains(one.name) &&
+               is_foreign(connection, one.name);
+    });
+    of_.forwarder.backlogs().on_report(connection, *report, of_.now);
+}
+
+// The error has the client's text, so it goes only where the client itself may send.
+void LocalClients::on_discard(Connection& connection, base::ByteView body) {
+    std::optional<envelope::Discard> discard = envelope::read_discard(body);
+    if (!discard ||
+        (discard->service != connection.client && is_foreign(connection, discard->service))) {
+        ++connection.terminal.counters().skipped;
+        return;
+    }
+    if (discard->notifies &&
+        ((connection.rules != nullptr &&
+          !may_send(*connection.rules, discard->source, of_.options.machine)) ||
+         discard->code == refusal_code(Refusal::forbidden))) {
+        discard->notifies = false;  // libraries take `forbidden` for the refusal of an ATTACH
+        of_.forwarder.counters().errors_suppressed += discard->count;
+    }
+    of_.forwarder.discards().report(std::move(*discard), &connection, of_.now);
 }
 
 void LocalClients::on_work(Connection& connection, base::ByteView body) {
@@ -230,19 +274,14 @@ void LocalClients::on_work(Connection& connection, base::ByteView body) {
         ++connection.terminal.counters().skipped;
         return;
     }
-    // A client can't claim work for a service that it may not offer.
-    const auto is_foreign = [&](const std::string& name) {
-        return !envelope::valid_name(name) || envelope::reserved_name(name) ||
-               !of_.options.access.may_offer(name, of_.options.machine) ||
-               why_not_attach(connection, {{.name = name, .capabilities = {}, .version = {}}});
-    };
-    std::erase_if(report->services, [&](const auto& one) { return is_foreign(one.name); });
+    std::erase_if(report->services,
+                  [&](const auto& one) { return is_foreign(connection, one.name); });
     if (!connection.forwarding.work.on_report(*report, of_.now)) {
         return;
     }
     std::erase_if(report->jobs, [&](const auto& job) {
         const std::string& answer_to = job.reply_to.empty() ? job.source : job.reply_to;
-        return is_foreign(job.service) ||
+        return is_foreign(connection, job.service) ||
                (connection.rules != nullptr &&
                 !may_send(*connection.rules, answer_to, of_.options.machine));
     });

@@ -51,6 +51,8 @@ public:
     void on_detach(Connection& connection, base::ByteView body);
     void on_cancel(Connection& connection, base::ByteView body);
     void on_work(Connection& connection, base::ByteView body);
+    void on_backlog(Connection& connection, base::ByteView body);
+    void on_discard(Connection& connection, base::ByteView body);
 
     // For a drain: asks the clients with a session what they are working on.
     void ask_for_work();
@@ -73,6 +75,7 @@ public:
     std::vector<Connect> take_connects();
 
 private:
+    bool is_foreign(const Connection& connection, const std::string& service) const;
     void continue_session(Connection& client, const ClientSession& session);
     Refused why_not_attach(const Connection& connection,
                            const std::vector<envelope::ServiceEntry>& services) const;

@@ -268,6 +268,9 @@ void Router::on_ended(Connection& connection) {
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.flow().forget({.service = terminal.id(), .link = 0});
+    for (envelope::Discard& lost : forwarder_.backlogs().on_ended(connection)) {
+        forwarder_.discards().report(std::move(lost), &connection, now_);
+    }
     calls_.pools().on_client_ended(connection, now_);
     if (connection.kind != LinkKind::ordinary) {
         connection.kind == LinkKind::direct ? direct_paths_.links().on_ended(connection)
@@ -501,6 +504,12 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::work:
             clients_.on_work(connection, frame.body);
             break;
+        case Kind::backlog:
+            clients_.on_backlog(connection, frame.body);
+            break;
+        case Kind::discard:
+            clients_.on_discard(connection, frame.body);
+            break;
         case Kind::attach:
             clients_.on_attach(connection, frame.body);
             break;
@@ -549,7 +558,8 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         ++connection.terminal.counters().skipped;
     } else if (frame.kind == Kind::hold) {
         refresh();
-        forwarder_.flow().on_hold(*neighbour, *destination, now_);
+        forwarder_.flow().on_hold(*neighbour, *destination, now_,
+                                  envelope::read_allowance(frame.body));
     } else {
         forwarder_.flow().on_resume(*neighbour, *destination, now_);
     }
@@ -670,7 +680,8 @@ void Router::on_deadline(base::Instant now) {
     records_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
-    if (forwarder_.waiting() > 0 || !calls_.pools().empty()) {
+    if (forwarder_.waiting() > 0 || !calls_.pools().empty() ||
+        forwarder_.discards().next_deadline() <= now) {
         refresh();
     }
     if (availability_.machines().next_sweep() <= now) {

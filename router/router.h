@@ -118,7 +118,7 @@ public:
     base::Instant forwarding_deadline() const {
         return std::min({connections_.next_deadline(), peering_.next_ack(),
                          calls_.in_flight().next_deadline(), forwarder_.refusal_log().next_report(),
-                         tunnels_.next_deadline()});
+                         tunnels_.next_deadline(), forwarder_.backlogs().next_deadline()});
     }
 
     // The number of envelopes whose time isn't measured yet. If there are any at the end of a turn,
@@ -334,6 +334,18 @@ public:
         begin_call(now);
         refresh();
         forwarder_.originate(fields, 0, now);
+    }
+    // The daemon has given up an envelope that it had taken.
+    void discard(envelope::Discard discard, base::Instant now) {
+        begin_call(now);
+        forwarder_.discards().report(std::move(discard), nullptr, now);
+    }
+    // Logs an error that has come for a part of the daemon, where nobody waits for it.
+    void log_unreceived(const envelope::ErrorFields& error, std::string_view terminal,
+                        base::Instant now) {
+        begin_call(now);
+        forwarder_.refusal_log().note(refusal_of(error.code), error.destination, {}, terminal,
+                                      error.message + " (at " + error.at + ")", now);
     }
 
     // For tests and the simulator. `changed` is called at once for every machine whose selected

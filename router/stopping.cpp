@@ -33,7 +33,11 @@ bool Router::hand_over_clients(base::Instant now) {
         has_stalled_link = has_stalled_link ||
                            (neighbour.is_suspect && (has_output || neighbour.kept_bytes() > 0));
     });
-    return restart_.hand_over_clients(now) && has_passed_on && !has_stalled_link &&
+    if (!restart_.hand_over_clients(now)) {
+        return false;
+    }
+    forwarder_.flow().stop();
+    return has_passed_on && !has_stalled_link && forwarder_.flow().waiting() == 0 &&
            !tunnels_.has_unacknowledged();
 }
 

@@ -6,6 +6,7 @@
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
 #include "sim/workloads/message_load.h"
+#include "sim/workloads/pipeline.h"
 #include "sim/workloads/servers.h"
 
 namespace jetway::sim {
@@ -355,7 +356,15 @@ std::vector<std::string> Totals::unmet_pairs() const {
 }
 
 Outcome run(std::uint64_t seed, const RunOptions& options) {
-    return Run(seed, options).run();
+    Outcome outcome = Run(seed, options).run();
+    if (outcome.violation.empty() && seed % 2 == 0 && options.works.empty()) {
+        if (PipelineOutcome pipeline = run_pipeline(seed, options.story);
+            !pipeline.violation.empty()) {
+            outcome.violation = std::move(pipeline.violation);
+            outcome.story = std::move(pipeline.story);
+        }
+    }
+    return outcome;
 }
 
 }  // namespace jetway::sim

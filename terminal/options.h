@@ -37,6 +37,8 @@ struct Options {
     } fixed{};
     // This router's proposal for the time between two PINGs of an idle link; 0 for `measure`.
     base::Duration idle_interval{};
+    // limits.backlog: bytes that may wait in a program for the handler of one name.
+    std::size_t backlog = 10U << 20U;
 
     // When a queue grows above the high mark, its senders get a HOLD. When it falls below the low
     // mark, they get a RESUME. The space above the high mark is for frames that are already on

@@ -59,6 +59,9 @@ void OutputQueue::push_shared(base::SharedView frames) {
 
 void OutputQueue::take(std::vector<base::Chunk>& chunks) {
     end_chunk();
+    if (keeps_taken_) [[unlikely]] {
+        being_written_.insert(being_written_.end(), chunks_.begin(), chunks_.end());
+    }
     chunks.swap(chunks_);
     last_copied_ = std::exchange(copied_, 0);
     taken_ = size_;
@@ -72,6 +75,26 @@ std::vector<base::Chunk> OutputQueue::take() {
     std::vector<base::Chunk> chunks;
     take(chunks);
     return chunks;
+}
+
+void OutputQueue::for_each_unwritten(const std::function<void(const envelope::Frame&)>& visit) {
+    end_chunk();
+    std::vector<base::Chunk> all = being_written_;
+    all.insert(all.end(), chunks_.begin(), chunks_.end());
+    std::size_t left = 0;
+    for (const base::Chunk& chunk : all) {
+        left += chunk.view().size();
+    }
+    envelope::FrameReader reader(UINT32_MAX);
+    for (const base::Chunk& chunk : all) {
+        reader.feed(chunk.view(), nullptr, [&](const envelope::Frame& frame) {
+            left -= envelope::header_size + frame.pin.size() + frame.body.size();
+            if (left < size_) {
+                visit(frame);
+            }
+            return true;
+        });
+    }
 }
 
 }  // namespace jetway::terminal

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstring>
+#include <functional>
 #include <vector>
 
 #include "base/bytes.h"
@@ -58,7 +59,14 @@ public:
     void written(std::size_t bytes) {
         size_ -= bytes;
         taken_ -= bytes;
+        if (keeps_taken_ && taken_ == 0) {
+            being_written_.clear();
+        }
     }
+
+    // After keep_taken(), for_each_unwritten() visits each frame whose last byte isn't written yet.
+    void keep_taken() { keeps_taken_ = true; }
+    void for_each_unwritten(const std::function<void(const envelope::Frame&)>& visit);
 
     // Bytes that wait to be taken, or were taken and aren't written yet.
     std::size_t size() const { return size_; }
@@ -105,6 +113,8 @@ private:
     std::size_t copied_ = 0;       // bytes of runs in `chunks_`
     std::size_t last_copied_ = 0;  // the same at the latest take(): the next run has as many
     bool keeps_run_ = false;
+    bool keeps_taken_ = false;
+    std::vector<base::Chunk> being_written_;
 };
 
 }  // namespace jetway::terminal

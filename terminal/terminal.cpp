@@ -168,6 +168,8 @@ bool Terminal::wants(Kind kind) const {
         case Kind::detach:
         case Kind::cancel:
         case Kind::work:
+        case Kind::backlog:
+        case Kind::discard:
             return !is_router();
         default:
             return false;

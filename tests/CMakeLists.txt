@@ -140,5 +140,6 @@ jetway_broken_test(router/stream_ends/stream_access.cpp tunnel_choice JETWAY_WIT
 jetway_broken_test(router/forwarding/forwarder_shortcut.cpp direct_shortcut JETWAY_WITHOUT_DIRECT_SHORTCUT)
 jetway_broken_test(router/links/role_directory.cpp role_proofs JETWAY_WITHOUT_ROLE_PROOFS)
 jetway_broken_test(router/forwarding/confinement.cpp confinement JETWAY_WITHOUT_CONFINEMENT_CHECK)
+jetway_broken_test(router/local_clients.cpp backlogs JETWAY_WITHOUT_BACKLOGS)
 add_subdirectory(scenarios)
 add_dependencies(units test_layers test_scenarios jetway-client-tests)

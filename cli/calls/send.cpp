@@ -47,6 +47,7 @@ struct SendOptions {
     RouterOptions router;
     PayloadOptions payload;
     OutgoingEnvelope envelope;
+    bool is_paced = false;
 };
 
 // A terminal's rules can forbid the question. Warns of a pool without workers.
@@ -84,7 +85,11 @@ int run_send(const SendOptions& options) {
         may_be_pool(*client, what, options.router.timeout)) {
         what.reply_to = "echo";
     }
-    return send_one_way(*client, what, *data);
+    exit_code = send_one_way(*client, what, *data);
+    if (options.is_paced && exit_code == exit_yes) {
+        client->await_room(what.destination, data->size());
+    }
+    return exit_code;
 }
 
 }  // namespace
@@ -154,6 +159,8 @@ void add_send(CLI::App& verb, Context& context) {
     const auto options = std::make_shared<SendOptions>();
     add_one_way(verb, options->envelope);
     add_payload(verb, options->payload);
+    verb.add_flag("--paced", options->is_paced,
+                  "If the service is behind, wait for its progress before exiting");
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_send(*options); });
 }

@@ -194,7 +194,7 @@ int run_listen(const ListenOptions& options) {
     std::uint64_t seen = 0;
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
         if (++seen > options.count && options.count != 0) {
-            service.client().answer(job, base::Error{"no-instance", "the service ends"});
+            service.client().refuse(job, {"no-instance", "the service ends"});
             return;
         }
         if (!view.stream.empty()) {
@@ -332,7 +332,7 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
                 if (!output) {
                     fail("the command for an answer from " + asker, output.error());
                 }
-                client.skip(job);
+                client.answer(job, output ? base::Result(base::ByteView()) : output.error());
                 return;
             }
             const auto data = output ? pack_output(*output, options) : output;
@@ -416,7 +416,7 @@ int run_serve(const ServeOptions& options) {
             service.client().answer(job, view.data, headers_for(view, options));
         } else if (const base::Result<void> showable = check_showable(view.data); !showable) {
             fail("data from " + std::string(view.source), showable.error());
-            service.client().answer(job, showable.error());
+            service.client().refuse(job, showable.error());
         } else if (options.has_files ||
                    (!view.stream.empty() &&
                     !envelope::find_header(view.headers, map_header).empty())) {

@@ -100,11 +100,17 @@ std::string ledger_text(const Reconciled& result, bool colour) {
                    row.known ? format_count(row.on_its_way) : "",
                    row.queued_bytes > 0 ? format_bytes(row.queued_bytes) : ""});
     }
-    Table services(
-        {"SERVICE", "MACHINE", {"DELIVERED", true}, {"SENT", true}, "REFUSED", "QUEUED"});
+    Table services({"SERVICE",
+                    "MACHINE",
+                    {"DELIVERED", true},
+                    {"SENT", true},
+                    "REFUSED",
+                    "QUEUED",
+                    "HANDLERS"});
     for (const ServiceRow& row : result.services) {
         services.add({row.service, row.machine, format_count(row.delivered), format_count(row.sent),
-                      row.refused, row.queued_bytes > 0 ? format_bytes(row.queued_bytes) : ""});
+                      row.refused, row.queued_bytes > 0 ? format_bytes(row.queued_bytes) : "",
+                      row.handlers});
     }
     std::string text;
     for (const Table* table : {&links, &services}) {

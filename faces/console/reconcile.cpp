@@ -109,12 +109,19 @@ private:
 
     void add_services(const std::string& machine, const Json& answer) {
         for (const Json& service : list_at(answer, "services")) {
+            Json handlers = Json::object();
+            for (const char* key : {"handled", "failed", "pending", "discarded"}) {
+                if (number_at(service, key) > 0) {
+                    handlers[key] = number_at(service, key);
+                }
+            }
             result_.services.push_back({.service = text_at(service, "name"),
                                         .machine = machine,
                                         .delivered = number_at(service, "delivered"),
                                         .sent = number_at(service, "sent"),
                                         .queued_bytes = number_at(service, "queuedBytes"),
-                                        .refused = refusals(object_at(service, "refused"))});
+                                        .refused = refusals(object_at(service, "refused")),
+                                        .handlers = refusals(handlers)});
         }
     }
 

@@ -581,6 +581,8 @@ private:
         workers("failed");
         counter("jetway_missed_events_total", "Events that stalled listeners here have lost.",
                 number(all_, "missedEvents"));
+        counter("jetway_discarded_total", "Envelopes and answers that programs here have given up.",
+                number(all_, "discarded"));
     }
 
     void spans() {

@@ -120,15 +120,18 @@ void ServiceClient::answer(RequestId id, base::Result<base::Bytes> answer) {
     }
 }
 
-void ServiceClient::on_envelope(const envelope::EnvelopeView& envelope) {
+bool ServiceClient::on_envelope(const envelope::EnvelopeView& envelope) {
     RequestId id = 0;  // no request has this one
     if (!envelope.in_reply_to.empty()) {
         static_cast<void>(envelope::Cursor(envelope.in_reply_to).read_unsigned(id));
     }
+    const bool is_awaited = pending_.find(id) != nullptr;
     answer(id, envelope.error.empty() ? to_text(envelope.data) : to_error(envelope.error));
+    return is_awaited;
 }
 
 void ServiceClient::on_deadline(base::Instant now) {
+    held_writes_.on_deadline(now);
     while (const RequestId id = pending_.due(now)) {
         abandon(id);
         answer(id, error("ETIMEDOUT"));

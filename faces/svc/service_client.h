@@ -18,6 +18,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "envelope/envelope.h"
+#include "faces/svc/held_writes.h"
 #include "faces/svc/owner.h"
 
 namespace jetway::svc {
@@ -66,9 +67,14 @@ public:
     std::vector<Abandoned> take_abandoned() { return std::exchange(abandoned_, {}); }
     bool has_abandoned() const { return !abandoned_.empty(); }
 
-    void on_envelope(const envelope::EnvelopeView& envelope);
+    HeldWrites& held_writes() { return held_writes_; }
+
+    // Returns false if no request waits for it.
+    bool on_envelope(const envelope::EnvelopeView& envelope);
     void on_deadline(base::Instant now);
-    base::Instant next_deadline() const { return pending_.next_deadline(); }
+    base::Instant next_deadline() const {
+        return std::min(pending_.next_deadline(), held_writes_.next_deadline());
+    }
 
     std::size_t pending() const { return pending_.size(); }
     // Envelopes that came without a pending request.
@@ -80,6 +86,7 @@ private:
     OnAnswer take(RequestId id);
 
     Send send_;
+    HeldWrites held_writes_;
     struct Pending {
         OnAnswer on_answer;
         std::shared_ptr<Owner> owner;

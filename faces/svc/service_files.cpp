@@ -4,6 +4,33 @@
 
 namespace jetway::svc {
 
+void SendingFile::write(std::uint64_t /*offset*/, base::Bytes data, Reply<std::uint32_t> reply) {
+    HeldWrites& held = tree().service_client().held_writes();
+    end_wait();  // of a write that was flushed
+    if (held.admit(destination(), data.size())) {
+        return take(std::move(data), reply);
+    }
+    if (!client().owner->take(client().owner->bytes, data.size())) {
+        return reply(error("EAGAIN", "too many of your writes wait for slow services"));
+    }
+    waiting_ = std::move(data);
+    const auto go_on = [this, reply](const base::Result<void>& allowed) {
+        base::Bytes waited = end_wait();
+        if (!allowed) {
+            reply(allowed.error());
+        } else if (reply.wanted()) {
+            take(std::move(waited), reply);
+        }
+    };
+    ticket_ = held.wait(destination(), waiting_.size(), go_on, tree().now());
+}
+
+base::Bytes SendingFile::end_wait() {
+    client().owner->bytes.used -= waiting_.size();
+    ticket_.reset();
+    return std::exchange(waiting_, {});
+}
+
 RequestFile::~RequestFile() {
     reset(State::idle);
     tree().service_watchers().remove(watcher_);
@@ -31,7 +58,7 @@ void RequestFile::reset(State state) {
     forget_kept();
 }
 
-void RequestFile::write(std::uint64_t /*offset*/, base::Bytes data, Reply<std::uint32_t> reply) {
+void RequestFile::take(base::Bytes data, const Reply<std::uint32_t>& reply) {
     if (removed()) {
         return reply(error("EIDRM"));
     }
@@ -154,7 +181,7 @@ void ControlFile::write(std::uint64_t /*offset*/, base::Bytes data, Reply<std::u
 }
 
 DataFile::DataFile(Location at, std::shared_ptr<Conversation> conversation)
-    : LocalFile(std::move(at), 0666), conversation_(std::move(conversation)) {
+    : SendingFile(std::move(at)), conversation_(std::move(conversation)) {
     answer_watcher_ = conversation_->watchers().add([this] { answer_reads(); });
     service_watcher_ = tree().service_watchers().add([this] {
         if (removed()) {
@@ -168,7 +195,7 @@ DataFile::~DataFile() {
     tree().service_watchers().remove(service_watcher_);
 }
 
-void DataFile::write(std::uint64_t /*offset*/, base::Bytes data, Reply<std::uint32_t> reply) {
+void DataFile::take(base::Bytes data, const Reply<std::uint32_t>& reply) {
     if (removed()) {
         return reply(error("EIDRM"));
     }

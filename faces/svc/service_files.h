@@ -8,6 +8,23 @@
 
 namespace jetway::svc {
 
+// A file whose writes become envelopes. A write waits while their destination is on HOLD.
+class SendingFile : public LocalFile {
+public:
+    explicit SendingFile(Location at) : LocalFile(std::move(at), 0666) {}
+    ~SendingFile() override { end_wait(); }
+
+    void write(std::uint64_t offset, base::Bytes data, Reply<std::uint32_t> reply) final;
+
+private:
+    virtual std::string destination() const = 0;
+    virtual void take(base::Bytes data, const Reply<std::uint32_t>& reply) = 0;
+    base::Bytes end_wait();
+
+    HeldWrites::Ticket ticket_;  // the session starts no other write of this file meanwhile
+    base::Bytes waiting_;
+};
+
 // `request`: write the data, then read the answer, in the same open file.
 //
 //     idle --write--> writing --read--> pending --answer--> answered
@@ -16,16 +33,15 @@ namespace jetway::svc {
 //
 // Offsets are ignored: each read continues after the last one. A write drops an answer, or gives up
 // waiting for it. Closing the file sends what was written and not yet sent.
-class RequestFile final : public LocalFile {
+class RequestFile final : public SendingFile {
 public:
     static constexpr std::size_t most_data = 8U << 20U;  // bytes of a request
 
     RequestFile(Location at, std::string destination)
-        : LocalFile(std::move(at), 0666), destination_(std::move(destination)) {}
+        : SendingFile(std::move(at)), destination_(std::move(destination)) {}
     ~RequestFile() override;
 
     void read(std::uint64_t offset, std::uint32_t count, Reply<base::Bytes> reply) override;
-    void write(std::uint64_t offset, base::Bytes data, Reply<std::uint32_t> reply) override;
     void clunk(Reply<Done> reply) override;
 
 protected:
@@ -33,6 +49,8 @@ protected:
 
 private:
     enum class State { idle, writing, pending, answered };
+    std::string destination() const override { return destination_; }
+    void take(base::Bytes data, const Reply<std::uint32_t>& reply) override;
     ServiceRequest take_request();
     void send();
     void on_answer(base::Result<base::Bytes> answer);
@@ -73,15 +91,16 @@ private:
 
 // `data` of a conversation. Each write sends an envelope; reads give the answers in the order in
 // which they arrive.
-class DataFile final : public LocalFile {
+class DataFile final : public SendingFile {
 public:
     DataFile(Location at, std::shared_ptr<Conversation> conversation);
     ~DataFile() override;
 
     void read(std::uint64_t offset, std::uint32_t count, Reply<base::Bytes> reply) override;
-    void write(std::uint64_t offset, base::Bytes data, Reply<std::uint32_t> reply) override;
 
 private:
+    std::string destination() const override { return conversation_->remote(); }
+    void take(base::Bytes data, const Reply<std::uint32_t>& reply) override;
     void answer_reads();
 
     std::shared_ptr<Conversation> conversation_;

@@ -16,6 +16,7 @@
 #include "base/time.h"
 #include "gossip/routes.h"
 #include "router/connections/arrival.h"
+#include "router/connections/client_backlog.h"
 #include "router/connections/client_work.h"
 #include "router/connections/link_kind.h"
 #include "router/connections/open_requests.h"
@@ -60,6 +61,7 @@ struct ForwardingState {
     std::string own_source;           // the last `source` that passed the check
     OpenRequests open_requests;
     ClientWork work;
+    ClientBacklog backlog;
     std::uint64_t missed_events = 0;  // copies that it lost because it was stalled: see FlowControl
     // Services that it has detached. It may still owe answers in their names.
     std::deque<std::string> detached;

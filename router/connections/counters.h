@@ -40,6 +40,13 @@ inline std::string_view refusal_code(Refusal refusal) {
     return refusal_codes[static_cast<std::size_t>(refusal)];
 }
 
+// An unknown code becomes `link-lost`, which promises nothing.
+inline Refusal refusal_of(std::string_view code) {
+    const auto* found = std::ranges::find(refusal_codes, code);
+    return found != refusal_codes.end() ? static_cast<Refusal>(found - refusal_codes.begin())
+                                        : Refusal::link_lost;
+}
+
 using Refusals = std::array<std::uint64_t, refusal_codes.size()>;
 
 struct Counters {
@@ -56,6 +63,7 @@ struct Counters {
     std::uint64_t missed_events = 0;  // the part of `refused` that stalled listeners have lost
     std::uint64_t dropped_own =
         0;  // the part that were answers and one-way envelopes of programs here
+    std::uint64_t discarded = 0;    // by programs, after they were delivered; also their answers
     std::uint64_t by_router = 0;    // the part of `delivered` that was for this router
     std::uint64_t by_loopback = 0;  // the part of `delivered` that was for `echo`
 

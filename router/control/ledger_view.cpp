@@ -33,7 +33,7 @@ void add_link(Rows& links, const RouterState& router, const Neighbour& neighbour
               packed(streams_json(counts != nullptr ? counts->streams : StreamCounters{})));
 }
 
-// A row for each service that is attached here, or for which envelopes were refused.
+// A row for each service that is attached here, or for which envelopes are pending or were lost.
 Rows service_rows(const RouterState& router) {
     struct Sums {
         std::size_t instances = 0;
@@ -41,6 +41,8 @@ Rows service_rows(const RouterState& router) {
         std::uint64_t sent = 0;
         std::size_t queued_bytes = 0;
         const Refusals* refused = nullptr;
+        std::uint64_t pending = 0;
+        Backlogs::Results results;
     };
     std::map<std::string_view, Sums> services;
     for (const auto& [name, instances] : router.attachments.instances()) {
@@ -54,14 +56,26 @@ Rows service_rows(const RouterState& router) {
             }
         }
     }
+    router.connections.for_each([&](const Connection& connection) {
+        for (const auto& [name, backlog] : connection.forwarding.backlog.names) {
+            services[name].pending += backlog.pending.count;
+        }
+    });
     for (const auto& [name, refused] : router.forwarder.refused_by_service()) {
         services[name].refused = &refused;
+    }
+    for (const auto& [name, results] : router.forwarder.backlogs().results()) {
+        if (services.contains(name) || results.discarded + results.failed > 0) {
+            services[name].results = results;
+        }
     }
     Rows rows;
     for (const auto& [name, sums] : services) {
         rows.add("name", name, "instances", sums.instances, "delivered", sums.delivered, "sent",
                  sums.sent, "queuedBytes", sums.queued_bytes, "refused",
-                 packed(sums.refused != nullptr ? refusals(*sums.refused) : Json::object()));
+                 packed(sums.refused != nullptr ? refusals(*sums.refused) : Json::object()),
+                 "pending", sums.pending, "handled", sums.results.handled(), "failed",
+                 sums.results.failed, "discarded", sums.results.discarded);
     }
     return rows;
 }

@@ -532,6 +532,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
     answer["missedEvents"] = router.forwarder.counters().missed_events;
+    answer["discarded"] = router.forwarder.counters().discarded;
     const tracing::SpanQueue::Counters& spans = router.calls.tracer().queue().counters();
     answer["spans"] = {{"exported", spans.exported},
                        {"dropped", {{"queue", spans.overflowed}, {"collector", spans.failed}}}};

@@ -139,8 +139,11 @@ EventFeed::Held held_now(const FlowControl& holds, const WorkerPools& pools,
     for (const auto& [id, since] : holds.congested_services()) {
         if (const Connection* service = connections.find(id)) {
             const services::Attachments::Names& names = attachments.names(id);
-            held.emplace(names.empty() ? service->address
-                                       : envelope::make_address(*names.begin(), options.machine),
+            const auto slow = std::ranges::find_if(names, [&](const std::string& name) {
+                return holds.congested(service->terminal.id(), name);
+            });
+            held.emplace(slow == names.end() ? service->address
+                                             : envelope::make_address(*slow, options.machine),
                          since);
         }
     }

@@ -246,7 +246,8 @@ TerminalId Decider::by_policy_here(const Destination& to, Pick& pick) const {
     };
     const auto is_open = [&](std::size_t i) {
         return !taker(i)->unhealthy &&
-               (policy.kind == services::Policy::Kind::sticky || !flow_.congested(service.here[i]));
+               (policy.kind == services::Policy::Kind::sticky ||
+                !flow_.congested(service.here[i], service.name));
     };
     bool any_open = false;
     for (std::size_t i = 0; i < among.size(); ++i) {
@@ -324,7 +325,7 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
             const TerminalId terminal = service->here[(turn + i) % service->here.size()];
             const Connection* taker = connections_.find(terminal);
             if (taker != nullptr && taker->terminal.up()) {
-                if (!flow_.congested(terminal) && !taker->unhealthy) {
+                if (!flow_.congested(terminal, service->name) && !taker->unhealthy) {
                     return delivered(terminal, std::max(turns, std::uint8_t{1}));
                 }
                 second_best = second_best != 0 ? second_best : terminal;

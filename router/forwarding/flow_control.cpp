@@ -3,18 +3,17 @@
 #include <algorithm>
 
 #include "envelope/address.h"
-#include "envelope/hello.h"
 
 namespace jetway::router {
-
-using envelope::Kind;
 
 namespace {
 
 // Envelopes that waited go on in slices, so that a new HOLD can come back in between.
 constexpr std::size_t slice = std::size_t{256} << 10U;  // bytes
 constexpr base::Duration between_slices = std::chrono::milliseconds(5);
-constexpr std::size_t frames_in_flight_max = 4;
+// Small steps of progress are collected for so long, since each allowance is a frame for each sender.
+constexpr base::Duration allowance_interval = std::chrono::milliseconds(50);
+constexpr base::Duration route_review_interval = std::chrono::milliseconds(500);
 
 // Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
 bool can_be_held(Transit& transit) {
@@ -22,10 +21,14 @@ bool can_be_held(Transit& transit) {
            envelope::split_address(transit.view.destination).service != "router";
 }
 
-// Grows when a client reads, or reports that it has finished a job.
-std::uint64_t progress_of(const Connection& client) {
-    return client.terminal.counters().bytes_out - client.terminal.output().size() +
-           client.forwarding.work.finished();
+bool listens(const Offer& offer) {
+    return offer.takes == Takes::envelopes && offer.health != envelope::Health::detached;
+}
+
+// Half is enough, so that the room of one envelope always lets the next one of its size go on.
+bool is_next_allowed(const HeldDestination& held) {
+    return held.waiting.size() > 0 &&
+           std::cmp_greater_equal(2 * held.allowance, held.waiting.entries().front().body->size());
 }
 
 }  // namespace
@@ -40,64 +43,185 @@ FlowControl::FlowControl(const terminal::Options& options, ConnectionTable& conn
       paths_(paths),
       transmitter_(transmitter),
       destinations_(destinations),
-      counters_(counters) {}
+      senders_(options, connections, neighbours, counters) {}
 
 // Congested queues.
 
-HoldReason FlowControl::reason_of(Congestions& among, std::uint32_t id, base::Instant now) {
+// Other traffic waits until the queue of a link or a connection is short. A backlog may stay as it is.
+FlowControl::QueueState FlowControl::state_of(const Congestions& among, const QueueId& id) const {
+    if (&among == &links_) {
+        const Neighbour* link = neighbours_.find(id.first);
+        return link == nullptr
+                   ? QueueState{}
+                   : QueueState{transmitter_.is_short(*link), link->session.acknowledged(),
+                                link->fair_queue.acknowledged_bytes()};
+    }
+    const Connection* client = connections_.find(id.first);
+    if (client == nullptr || !client->terminal.up()) {
+        return {};
+    }
+    if (id.second.empty()) {
+        const std::uint64_t read =
+            client->terminal.counters().bytes_out - client->terminal.output().size();
+        return {transmitter_.is_short(*client), read + client->forwarding.work.finished(), read};
+    }
+    const std::uint64_t excess = client->forwarding.backlog.excess(id.second, options_);
+    const std::uint64_t begun = client->forwarding.backlog.of(id.second).begun_bytes;
+    return {excess <= options_.low_mark(), begun, begun, excess > options_.queue};
+}
+
+HoldReason FlowControl::reason_of(Congestions& among, const QueueId& id, base::Instant now) {
     const auto [found, fresh] = among.try_emplace(id);
     if (fresh) {
-        found->second = {.reason = ++last_reason_, .since = now, .renewed = now};
+        const QueueState state = state_of(among, id);
+        found->second = {.reason = ++last_reason_,
+                         .since = now,
+                         .renewed = now,
+                         .repeated = now,
+                         .progress = state.progress,
+                         .drained = state.drained};
     }
     return found->second.reason;
 }
 
 std::vector<std::pair<std::uint32_t, base::Instant>> FlowControl::list(const Congestions& among) {
     std::vector<std::pair<std::uint32_t, base::Instant>> all;
-    all.reserve(among.size());
     for (const auto& [id, congestion] : among) {
-        all.emplace_back(id, congestion.since);
+        if (all.empty() || all.back().first != id.first) {
+            all.emplace_back(id.first, congestion.since);
+        }
     }
     return all;
 }
 
-void FlowControl::end_congestion(Congestions& among, std::uint32_t id, base::Instant now) {
-    const auto found = among.find(id);
-    const HoldReason reason = found->second.reason;
-    among.erase(found);
-    end_reason(reason, now);
+// The envelope itself doesn't count, so that one large envelope holds nobody.
+void FlowControl::on_backlog_grown(const Connection& to, const std::string& name, Transit& transit,
+                                   base::Instant now) {
+    const QueueId id{to.terminal.id(), name};
+    if ((to.forwarding.backlog.excess(name, options_) >
+             options_.high_mark() + transit.body.size() ||
+         services_.contains(id)) &&
+        !transit.redirected && !is_stalled(id.first, name)) {
+        hold_sender(transit, reason_of(services_, id, now), now);
+    }
 }
+
+void FlowControl::hold_for_link(const Neighbour& to, Transit& transit, base::Instant now) {
+    hold_sender(transit, reason_of(links_, {to.id, {}}, now), now);
+    base::Instant& stalls_at = links_.at({to.id, {}}).stalls_at;
+    if (stalls_at == base::never && to.session.numbered() &&
+        delays_other_listeners(transit, to.id)) {
+        stalls_at = now + stall_timeout;
+    }
+}
+
+void FlowControl::on_progress(Congestion& congestion, const QueueState& state, base::Instant now) {
+    const std::uint64_t drained = state.drained - std::min(state.drained, congestion.drained);
+    congestion.drained = state.drained;
+    congestion.room += drained - (state.must_shrink ? drained / 4 : 0);
+    congestion.renewed = now;
+    if (now >= congestion.repeated + options_.hold_timeout / 2) {
+        congestion.repeated = now;
+        senders_.repeat(congestion.reason, now);
+    }
+}
+
+void FlowControl::review(Congestions& among, base::Instant now) {
+    for (auto one = among.begin(); one != among.end();) {
+        Congestion& congestion = one->second;
+        const QueueState state = state_of(among, one->first);
+        const bool has_moved = std::exchange(congestion.progress, state.progress) != state.progress;
+        const bool is_backlog = !one->first.second.empty();
+        if (has_moved && !state.is_short && (is_backlog || !options_.fixed.hold_timeout)) {
+            on_progress(congestion, state, now);
+        }
+        if (state.is_short ||
+            (congestion.is_stalled ? has_moved
+                                   : now >= congestion.renewed + options_.hold_timeout)) {
+            end_reason(congestion.reason, now);
+            one = among.erase(one);
+            continue;
+        }
+        if (has_moved && congestion.stalls_at != base::never) {
+            congestion.stalls_at = now + stall_timeout;
+        }
+        if (now >= congestion.stalls_at && !std::exchange(congestion.is_stalled, true)) {
+            end_reason(congestion.reason, now);
+        }
+        if (congestion.room > (now >= congestion.allow_at ? 0 : options_.low_mark() / 4)) {
+            congestion.allow_at = now + allowance_interval;
+            senders_.allow(congestion.reason, std::exchange(congestion.room, 0), now);
+        }
+        ++one;
+    }
+}
+
+// Listeners of events.
 
 // A listener can stall only if the service has others.
 void FlowControl::on_event_queued(const Connection& to, const ServiceEntry& service,
                                   base::Instant now) {
-    const auto listens = [](const Offer& offer) {
-        return offer.takes == Takes::envelopes && offer.health != envelope::Health::detached;
-    };
-    const auto found = services_.find(to.terminal.id());
-    if (found != services_.end() && found->second.stalls_at == base::never &&
-        std::ranges::count_if(service.offers, listens) > 1) {
-        found->second.stalls_at = now + stall_timeout;
-        found->second.progress = progress_of(to);
+    for (const std::string& name : {std::string(), service.name}) {
+        const auto found = services_.find({to.terminal.id(), name});
+        if (found != services_.end() && found->second.stalls_at == base::never &&
+            std::ranges::count_if(service.offers, listens) > 1) {
+            found->second.stalls_at = now + stall_timeout;
+        }
     }
 }
 
-// Returns true if the congestion shall end, because a stalled listener works again.
-bool FlowControl::review_listener(Congestion& congestion, const Connection& listener,
-                                  base::Instant now) {
-    if (congestion.stalls_at == base::never) {
+bool FlowControl::is_stalled(TerminalId client, const std::string& name) const {
+    const auto found = services_.find({client, name});
+    return (found != services_.end() && found->second.is_stalled) ||
+           (!name.empty() && is_stalled(client));
+}
+
+// True if the envelope is an event that also has a listener whose way doesn't lead over the link.
+bool FlowControl::delays_other_listeners(Transit& transit, LinkId link) const {
+    if (transit.parse() != nullptr || !transit.view.destination.ends_with('*')) {
         return false;
     }
-    const std::uint64_t progress = progress_of(listener);
-    if (std::exchange(congestion.progress, progress) != progress) {
-        congestion.stalls_at = now + stall_timeout;
-        return congestion.is_stalled;
-    }
-    if (now >= congestion.stalls_at && !std::exchange(congestion.is_stalled, true)) {
-        end_reason(congestion.reason, now);
-    }
-    return false;
+    const RouteTable& table = destinations_.table();
+    const ServiceEntry* service =
+        table.service(envelope::split_address(transit.view.destination).service);
+    return service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
+               const MachineEntry& machine = table.machine_at(offer.machine);
+               return listens(offer) && machine.name != transit.pin &&
+                      (machine.self || (machine.is_sound() && machine.next != link));
+           });
 }
+
+bool FlowControl::is_stalled(const Neighbour& next, Transit& transit) {
+    if (const auto link = links_.find({next.id, {}});
+        link != links_.end() && link->second.is_stalled) {
+        return delays_other_listeners(transit, next.id);
+    }
+    if (!held_.contains(transit.pin) || transit.was_held || transit.parse() != nullptr) {
+        return false;
+    }
+    const HeldDestination* held =
+        find_held(transit.pin, envelope::split_address(transit.view.destination).service);
+    return held != nullptr && held->is_stalled && delays_other_listeners(transit, 0);
+}
+
+// A machine that vanishes during its HOLD sends no RESUME. Its link is idle, so it needs a PING.
+void FlowControl::review_route(const std::string& machine, HeldDestination& held,
+                               base::Instant now) {
+    const MachineEntry* entry = destinations_.table().machine(machine);
+    const Neighbour* by = neighbours_.find(held.by);
+    Connection* carrier = by != nullptr ? connections_.find(by->terminal) : nullptr;
+    const bool is_silent =
+        entry == nullptr || !entry->is_sound() || carrier == nullptr || carrier->terminal.silent();
+    held.stalls_at = now + route_review_interval;
+    if (!std::exchange(held.is_stalled, is_silent) && is_silent) {
+        end_reason(held.reason, now);
+    } else if (!is_silent) {
+        carrier->terminal.hurry(now);
+        connections_.list_for_write(*carrier);
+    }
+}
+
+// Queues of other classes.
 
 void FlowControl::on_route_wait(Transit& transit, std::size_t bytes, base::Instant now) {
     if (bytes > options_.high_mark() && transit.origin == Origin::service) {
@@ -117,7 +241,9 @@ void FlowControl::hold_for(QueueHold& hold, Transit& transit, base::Instant now)
         hold = {.reason = ++last_reason_, .since = now, .renew_at = now + options_.hold_timeout / 2};
         queue_reasons_.insert(hold.reason);
     }
-    hold_sender(transit, hold.reason, now, !hold.is_nearly_full);
+    // The hold of a pool can last for hours, and its queue has room for a library's frames in flight.
+    hold_sender(transit, hold.reason, now,
+                hold.is_nearly_full ? HeldSenders::Tolerance::few : HeldSenders::Tolerance::any);
 }
 
 // A paused client is read again, since the queue may wait for its own answers or cancellations.
@@ -126,14 +252,8 @@ void FlowControl::renew_hold(QueueHold& hold, base::Instant now) {
         return;
     }
     hold.renew_at = now + options_.hold_timeout / 2;
-    repeat_holds(hold.reason, now);
-    const auto is_for_queue = [&hold](const auto& one) { return one.second.contains(hold.reason); };
-    for (auto& [sender, sent] : sent_holds_) {
-        if (sent.paused && std::ranges::any_of(sent.addresses, is_for_queue)) {
-            sent.paused = false;
-            pauses_.push_back({sender.service, false});
-        }
-    }
+    senders_.repeat(hold.reason, now);
+    senders_.read_again(hold.reason);
 }
 
 void FlowControl::end_hold(QueueHold& hold, base::Instant now) {
@@ -175,16 +295,25 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
     const ServiceEntry* service =
         destinations_.table().service(envelope::split_address(transit.view.destination).service);
     const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
+    // A library is paused late or never, and a few large frames are always in flight.
+    const Connection* from = connections_.find(transit.from);
+    const std::size_t bytes_max =
+        std::max(options_.queue * (from != nullptr && from->forwarding.backlog.is_reported ? 2 : 1),
+                 transit.body.size() < slice ? 0 : options_.queue + 4 * transit.body.size());
     if ((most > 0 && held->waiting.size() >= most) ||
         waiting_bytes() + transit.body.size() > options_.held ||
-        !held->waiting.add(transit, options_.queue, now)) {
+        !held->waiting.add(transit, bytes_max, now)) {
         return Keeping::no_room;
     }
     hold_sender(transit, held->reason, now);
+    if (held->stalls_at == base::never && delays_other_listeners(transit, 0)) {
+        held->stalls_at = now + stall_timeout;
+    }
     return Keeping::waits;
 }
 
-void FlowControl::on_hold(const Neighbour& by, std::string_view destination, base::Instant now) {
+void FlowControl::on_hold(const Neighbour& by, std::string_view destination, base::Instant now,
+                          std::uint32_t allowance) {
     const envelope::Address address = envelope::split_address(destination);
     const MachineEntry* machine = destinations_.table().machine(address.machine);
     if (!envelope::valid_address(destination) || machine == nullptr ||
@@ -199,12 +328,20 @@ void FlowControl::on_hold(const Neighbour& by, std::string_view destination, bas
         }
         held = &held_[std::string(address.machine)][std::string(address.service)];
         held->reason = ++last_reason_;
-    } else if (!held->ending) {
-        repeat_holds(held->reason, now);
+    } else if (!held->ending && allowance == 0) {
+        senders_.repeat(held->reason, now);
     }
     held->by = by.id;
-    if (is_new || !options_.fixed.hold_timeout) {
+    if (is_new || !options_.fixed.hold_timeout || allowance > 0) {
         held->until = now + options_.hold_timeout;
+    }
+    held->allowance = (is_new ? 0 : held->allowance) + allowance;
+    if (allowance > 0) {
+        const bool must_shrink = held->waiting.bytes() > options_.queue / 2;
+        senders_.allow(held->reason, allowance - (must_shrink ? allowance / 4 : 0), now);
+        held->next_slice = now;
+        held->is_stalled = false;
+        held->stalls_at = held->stalls_at != base::never ? now + stall_timeout : base::never;
     }
     held->ending = false;
 }
@@ -219,12 +356,7 @@ void FlowControl::on_resume(const Neighbour& by, std::string_view destination, b
 }
 
 void FlowControl::on_link_resumed(const Neighbour& neighbour, base::Instant now) {
-    const Sender sender{.service = 0, .link = neighbour.id};
-    if (const auto sent = sent_holds_.find(sender); sent != sent_holds_.end()) {
-        for (const auto& [address, reasons] : sent->second.addresses) {
-            send(sender, Kind::hold, address, now);
-        }
-    }
+    senders_.repeat_to({.service = 0, .link = neighbour.id}, now);
     // The neighbour's own HOLDs end unless it repeats them soon.
     for (auto& [machine, services] : held_) {
         for (auto& [service, held] : services) {
@@ -253,6 +385,47 @@ void FlowControl::on_table_changed(base::Instant now) {
     changed_ = true;
 }
 
+std::deque<WaitingQueue::Entry> FlowControl::take_unreachable() {
+    std::deque<WaitingQueue::Entry> taken;
+    for (auto& [machine, services] : held_) {
+        const MachineEntry* entry = destinations_.table().machine(machine);
+        if (entry == nullptr || !entry->reachable()) {
+            for (auto& [service, held] : services) {
+                std::ranges::move(held.waiting.take_all(), std::back_inserter(taken));
+            }
+        }
+    }
+    return taken;
+}
+
+base::Instant FlowControl::due_at(const HeldDestination& held) const {
+    return held.ending || is_next_allowed(held) || (is_stopping_ && held.waiting.size() > 0)
+               ? held.next_slice
+               : held.until;
+}
+
+std::deque<WaitingQueue::Entry> FlowControl::take_allowed(HeldDestination& held,
+                                                          base::Instant now) {
+    const std::size_t before = held.waiting.bytes();
+    std::deque<WaitingQueue::Entry> taken;
+    if (held.ending || is_stopping_) {
+        taken = held.waiting.take_some(slice);
+        if (held.waiting.size() > 0 && !is_stopping_) {
+            std::size_t bytes = 0;
+            for (const WaitingQueue::Entry& entry : taken) {
+                bytes += entry.body->size();
+            }
+            senders_.allow(held.reason, bytes / 2, now);
+        }
+    }
+    while (!held.ending && is_next_allowed(held) &&
+           before - held.waiting.bytes() < options_.high_mark()) {
+        taken.push_back(held.waiting.take_at(0));
+        held.allowance -= std::ssize(*taken.back().body);
+    }
+    return taken;
+}
+
 void FlowControl::release(const std::string& machine, const std::string& service, base::Instant now,
                           const GoOn& go_on) {
     HeldDestination& held = *find_held(machine, service);
@@ -261,20 +434,24 @@ void FlowControl::release(const std::string& machine, const std::string& service
         entry == nullptr ? nullptr
                          : neighbours_.find(Paths::own_link(
                                *entry, paths_.leads_to(held.by, *entry) ? held.by : entry->next));
-    const bool too_late = !held.ending;
+    const bool too_late = !held.ending && now >= held.until;
+    // A router that stops would refuse them. They wait for the next one, ahead of all later ones.
+    const bool awaits_restart = entry != nullptr && entry->stopping && entry->reachable() &&
+                                !is_stopping_ && now < held.until &&
+                                !service.starts_with(envelope::client_prefix);
     std::deque<WaitingQueue::Entry> released;
     if (too_late) {
         released = held.waiting.take_all();
-    } else if (next == nullptr || !transmitter_.congested(*next)) {
-        released = held.waiting.take_some(slice);
+    } else if (!awaits_restart && (next == nullptr || !transmitter_.congested(*next))) {
+        released = take_allowed(held, now);
     }
     for (WaitingQueue::Entry& one : released) {
         Transit& transit = one.ready(now);
         transit.was_held = true;
         go_on(transit, too_late);
     }
-    if (held.waiting.size() > 0) {
-        held.next_slice = now + between_slices;
+    if (held.waiting.size() > 0 || (!held.ending && !too_late)) {
+        held.next_slice = held.waiting.size() > 0 ? now + between_slices : now;
         return;
     }
     const HoldReason reason = held.reason;
@@ -289,10 +466,10 @@ void FlowControl::release(const std::string& machine, const std::string& service
 bool FlowControl::held_at(const MachineEntry& machine, const ServiceEntry& service) const {
     if (machine.self) {
         return std::all_of(service.here.begin(), service.here.end(),
-                           [this](TerminalId id) { return congested(id); });
+                           [&](TerminalId id) { return congested(id, service.name); });
     }
     const auto [link, tunnel] = paths_.own_links(machine);
-    return links_.contains(link) || links_.contains(tunnel) ||
+    return links_.contains({link, {}}) || links_.contains({tunnel, {}}) ||
            held(machine.name, service.name) != nullptr;
 }
 
@@ -308,155 +485,58 @@ bool FlowControl::held_everywhere(const std::string& service) const {
 // Senders that got a HOLD.
 
 void FlowControl::hold_sender(Transit& transit, HoldReason reason, base::Instant now,
-                              bool has_room) {
+                              HeldSenders::Tolerance tolerance) {
     const Connection* from = connections_.find(transit.from);
     if (from == nullptr || transit.is_kept || !can_be_held(transit)) {
         return;
     }
-    Sender sender{.service = from->terminal.id(), .link = 0};
     std::string address(transit.view.destination);  // a service gets the address that it wrote
     if (from->neighbour != 0) {                     // a router always gets `service@machine`
-        sender = {.service = 0, .link = from->neighbour};
         address = envelope::make_address(envelope::split_address(address).service,
                                          transit.pin.empty()
                                              ? std::string_view(destinations_.table().self().name)
                                              : transit.pin);
     }
-    SentHolds& sent = sent_holds_[sender];
-    if (const auto known = sent.addresses.find(address); known != sent.addresses.end()) {
-        known->second.insert(reason);
-    } else if (sent.addresses.size() < most_addresses) {
-        sent.addresses[address].insert(reason);
-        send(sender, Kind::hold, address, now);
-    }
-    // The hold of a pool can last for hours, and its queue has room for a library's frames in flight.
-    const bool is_in_flight = queue_reasons_.contains(reason) && !from->session.empty() &&
-                              (++sent.frames <= frames_in_flight_max || has_room);
-    if (sender.service != 0 && !is_in_flight) {
-        // A service that obeys HOLD stops after the frames that it has already written. If more
-        // comes, we stop reading from it.
-        sent.bytes += transit.body.size();
-        if (sent.bytes > options_.low_mark() && !sent.paused) {
-            sent.paused = true;
-            pauses_.push_back({sender.service, true});
-        }
-    }
-}
-
-// A slow link that makes progress keeps its holds.
-void FlowControl::renew(Congestion& congestion, const Neighbour& link, base::Instant now) {
-    if (options_.fixed.hold_timeout || congestion.acknowledged == link.session.acknowledged()) {
-        return;
-    }
-    congestion.acknowledged = link.session.acknowledged();
-    if (now >= congestion.renewed + options_.hold_timeout / 2) {
-        congestion.renewed = now;
-        repeat_holds(congestion.reason, now);
-    }
-}
-
-// A router ends a hold after limits.hold_timeout, unless it gets the HOLD again.
-void FlowControl::repeat_holds(HoldReason reason, base::Instant now) {
-    for (const auto& [sender, sent] : sent_holds_) {
-        for (const auto& [address, reasons] : sent.addresses) {
-            if (sender.link != 0 && reasons.contains(reason)) {
-                send(sender, Kind::hold, address, now);
-            }
-        }
-    }
+    senders_.hold(*from, address, reason, transit.body.size(), tolerance, now);
 }
 
 // Senders that were held only for this reason get a RESUME.
 void FlowControl::end_reason(HoldReason reason, base::Instant now) {
-    HoldList over;
-    for (auto& [sender, sent] : sent_holds_) {
-        for (auto& [address, reasons] : sent.addresses) {
-            if (reasons.erase(reason) > 0 && reasons.empty()) {
-                over.emplace_back(sender, address);
-            }
-        }
-    }
-    resume(over, now);
+    senders_.end(reason, now);
     changed_ = true;
-}
-
-void FlowControl::resume(const HoldList& holds, base::Instant now) {
-    for (const auto& [sender, address] : holds) {
-        send(sender, Kind::resume, address, now);
-        const auto sent = sent_holds_.find(sender);
-        sent->second.addresses.erase(address);
-        if (sent->second.addresses.empty()) {
-            if (sent->second.paused) {
-                pauses_.push_back({sender.service, false});
-            }
-            sent_holds_.erase(sent);
-        }
-    }
-}
-
-void FlowControl::send(Sender to, Kind kind, std::string_view address, base::Instant now) {
-    TerminalId terminal = to.service;
-    if (to.link != 0) {
-        const Neighbour* neighbour = neighbours_.find(to.link);
-        terminal = neighbour != nullptr ? neighbour->terminal : 0;
-    }
-    Connection* connection = connections_.find(terminal);
-    if (connection == nullptr || !connection->terminal.up()) {
-        return;  // on_link_resumed() repeats it
-    }
-    counters_.holds_sent += kind == Kind::hold ? 1 : 0;
-    base::Bytes body;
-    envelope::append_hold(body, address);
-    connection->terminal.send_control(kind, body, now);
-    connections_.list_for_write(*connection);
 }
 
 void FlowControl::turn(base::Instant now, const GoOn& go_on) {
     if (empty()) {
         return;
     }
-    for (const auto& [id, since] : congested_services()) {
-        const Connection* service = connections_.find(id);
-        if (service == nullptr || !service->terminal.up() || transmitter_.is_short(*service) ||
-            review_listener(services_.at(id), *service, now) ||
-            (now >= since + options_.hold_timeout && !is_stalled(id))) {
-            end_congestion(services_, id, now);
-        }
-    }
-    for (const auto& [id, since] : congested_links()) {
-        const Neighbour* neighbour = neighbours_.find(id);
-        Congestion& congestion = links_.at(id);
-        if (neighbour != nullptr) {
-            renew(congestion, *neighbour, now);
-        }
-        if (neighbour == nullptr || transmitter_.is_short(*neighbour) ||
-            now >= congestion.renewed + options_.hold_timeout) {
-            end_congestion(links_, id, now);
-        }
-    }
+    review(services_, now);
+    review(links_, now);
     std::vector<std::pair<std::string, std::string>> due;
-    for_each_held(
-        [&](const std::string& machine, const std::string& service, const HeldDestination& held) {
-            if ((held.ending ? held.next_slice : held.until) <= now) {
+    for (auto& [machine, services] : held_) {
+        for (auto& [service, held] : services) {
+            if (held.stalls_at <= now) {
+                review_route(machine, held, now);
+            }
+            if (due_at(held) <= now) {
                 due.emplace_back(machine, service);
             }
-        });
+        }
+    }
     for (const auto& [machine, service] : due) {
         release(machine, service, now, go_on);
     }
     if (std::exchange(changed_, false)) {
         // A sender that names no machine must hold only while all instances are held.
-        HoldList over;
-        const auto is_of_queue = [this](HoldReason one) { return queue_reasons_.contains(one); };
-        for (const auto& [sender, sent] : sent_holds_) {
-            for (const auto& [address, reasons] : sent.addresses) {
-                if (address.find('@') == std::string::npos && !held_everywhere(address) &&
-                    std::ranges::none_of(reasons, is_of_queue)) {
-                    over.emplace_back(sender, address);
-                }
-            }
-        }
-        resume(over, now);
+        const auto is_of_queue = [this](const auto& one) {
+            return one.first == route_reason_ || queue_reasons_.contains(one.first);
+        };
+        senders_.resume_if(
+            [&](const std::string& address, const HeldSenders::Reasons& reasons) {
+                return address.find('@') == std::string::npos && !held_everywhere(address) &&
+                       std::ranges::none_of(reasons, is_of_queue);
+            },
+            now);
     }
 }
 
@@ -465,13 +545,14 @@ base::Instant FlowControl::next_deadline() const {
     for (const Congestions* among : {&services_, &links_}) {
         for (const auto& [id, congestion] : *among) {
             if (!congestion.is_stalled) {
-                next = std::min(
-                    {next, congestion.renewed + options_.hold_timeout, congestion.stalls_at});
+                next = std::min({next, congestion.renewed + options_.hold_timeout,
+                                 congestion.stalls_at,
+                                 congestion.room > 0 ? congestion.allow_at : base::never});
             }
         }
     }
     for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
-        next = std::min(next, held.ending ? held.next_slice : held.until);
+        next = std::min({next, due_at(held), held.stalls_at});
     });
     return next;
 }
@@ -484,11 +565,6 @@ std::deque<WaitingQueue::Entry> FlowControl::take_if(const WaitingQueue::Filter&
         }
     }
     return taken;
-}
-
-bool FlowControl::paused(TerminalId service) const {
-    const auto sent = sent_holds_.find({.service = service, .link = 0});
-    return sent != sent_holds_.end() && sent->second.paused;
 }
 
 std::size_t FlowControl::destinations() const {
@@ -512,14 +588,6 @@ std::size_t FlowControl::waiting_bytes() const {
     for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
         sum += held.waiting.bytes();
     });
-    return sum;
-}
-
-std::size_t FlowControl::sent_holds() const {
-    std::size_t sum = 0;
-    for (const auto& [sender, sent] : sent_holds_) {
-        sum += sent.addresses.size();
-    }
     return sum;
 }
 

@@ -2,20 +2,25 @@
 // "Flow control").
 //
 //   a queue grows above its high mark ──► its senders get a HOLD
+//   it makes progress ──────────────────► they are allowed as many bytes
 //   it falls below its low mark ────────► they get a RESUME
 //
 //   the next router sends a HOLD ───────► envelopes for that destination wait here, and their
 //                                         senders get a HOLD
+//   it allows some bytes ───────────────► as many go on, and their senders are allowed as many
 //   it sends a RESUME ──────────────────► the envelopes go on, some at a time; after the last one,
 //                                         their senders get a RESUME
 //
-// A listener of events is *stalled* if it makes no progress for `stall_timeout` while the other
-// listeners wait for it. Nobody is held for it then, and it gets no copies until it makes progress.
+// A queue is that of a link, that of a client's connection, or the backlog of one name in a client.
 //
-// Promises: a sender gets one HOLD for each address, and one RESUME when all reasons for the HOLD
-// are gone. Waiting envelopes use no more memory than limits.held. A hold ends after
-// limits.hold_timeout, and envelopes that still wait then are refused.
-// Left to Forwarder: sending the envelopes that have waited, and refusing them.
+// A listener of events is *stalled* if its queue, or one on the way to it, makes no progress for
+// `stall_timeout` while the other listeners wait. Nobody is held for it then, and it gets no copies
+// until there is progress.
+//
+// Promises: waiting envelopes use no more memory than limits.held. A hold ends after
+// limits.hold_timeout without progress, and envelopes that still wait then are refused.
+// Left to others: HeldSenders tells the senders. Forwarder sends the envelopes that have waited, or
+// refuses them.
 #pragma once
 
 #include <compare>
@@ -27,22 +32,12 @@
 #include <vector>
 
 #include "router/connections/counters.h"
+#include "router/forwarding/held_senders.h"
 #include "router/forwarding/paths.h"
 #include "router/forwarding/transmitter.h"
 #include "router/table/route_table.h"
 
 namespace jetway::router {
-
-// A sender is a service's connection or a neighbour's link. The other member is 0.
-struct Sender {
-    TerminalId service = 0;
-    LinkId link = 0;
-
-    friend auto operator<=>(const Sender&, const Sender&) = default;
-};
-
-// The number of a reason to hold: one congested queue, or one held destination.
-using HoldReason = std::uint64_t;
 
 // The hold of a queue that another class keeps, such as that of a pool.
 struct QueueHold {
@@ -62,11 +57,14 @@ struct HeldDestination {
     bool ending = false;         // the hold is over, and the waiting envelopes are being sent
     base::Instant next_slice{};  // if `ending`: when the next of them are sent
     WaitingQueue waiting;
+    std::int64_t allowance = 0;             // bytes that may go on in spite of the hold
+    base::Instant stalls_at = base::never;  // if events wait, and the route is suspect by then
+    bool is_stalled = false;
 };
 
 class FlowControl {
 public:
-    static constexpr std::size_t most_addresses = 4096;     // for which one sender has a HOLD
+    static constexpr std::size_t most_addresses = HeldSenders::addresses_max;
     static constexpr std::size_t most_destinations = 4096;  // that are held at the same time
 
     static constexpr base::Duration stall_timeout = std::chrono::seconds(3);
@@ -85,21 +83,23 @@ public:
     void on_queued(const Connection& to, Transit& transit, base::Instant now) {
         // A HOLD names the service that the sender wrote. If that isn't this one, it may be quick.
         if (transmitter_.congested(to) && !transit.redirected && !is_stalled(to.terminal.id())) {
-            hold_sender(transit, reason_of(services_, to.terminal.id(), now), now);
+            hold_sender(transit, reason_of(services_, {to.terminal.id(), {}}, now), now);
         }
     }
     void on_queued(const Neighbour& to, Transit& transit, base::Instant now) {
         if (transmitter_.must_hold(to, transit)) {
-            hold_sender(transit, reason_of(links_, to.id, now), now);
+            hold_for_link(to, transit, now);
         }
     }
+    // The same for the backlog of a name.
+    void on_backlog_grown(const Connection& to, const std::string& name, Transit& transit,
+                          base::Instant now);
 
     // Call it after that for a copy of `service@*`.
     void on_event_queued(const Connection& to, const ServiceEntry& service, base::Instant now);
-    bool is_stalled(TerminalId service) const {
-        const auto found = services_.find(service);
-        return found != services_.end() && found->second.is_stalled;
-    }
+    bool is_stalled(TerminalId client, const std::string& name = {}) const;
+    // True if the envelope is an event, and its way to a listener on another machine is stalled.
+    bool is_stalled(const Neighbour& next, Transit& transit);
 
     // Call these when an envelope has begun to wait for a route, and when fewer may wait. `bytes`
     // is what waits now.
@@ -119,18 +119,23 @@ public:
     Keeping keep(Transit& transit, base::Instant now);
 
     // Handle a HOLD or a RESUME from a neighbour.
-    void on_hold(const Neighbour& by, std::string_view destination, base::Instant now);
+    void on_hold(const Neighbour& by, std::string_view destination, base::Instant now,
+                 std::uint32_t allowance = 0);
     void on_resume(const Neighbour& by, std::string_view destination, base::Instant now);
     // Sends a HOLD for all destinations, because this router stops.
     void hold_all(TerminalId client, base::Instant now) {
-        send({.service = client}, envelope::Kind::hold, "*", now);
+        senders_.send({.service = client}, envelope::Kind::hold, "*", now);
     }
     // Call it when a new connection carries the link. Both sides repeat the HOLDs that still apply.
     void on_link_resumed(const Neighbour& neighbour, base::Instant now);
     // Call it when the sender is gone.
-    void forget(Sender sender) { sent_holds_.erase(sender); }
+    void forget(Sender sender) { senders_.forget(sender); }
     // Call it when the route table has changed.
     void on_table_changed(base::Instant now);
+    // Removes the envelopes whose machine has no route.
+    std::deque<WaitingQueue::Entry> take_unreachable();
+    // This router stops. What still waits goes on, into the headroom of the next queue.
+    void stop() { is_stopping_ = true; }
 
     // Call it at the end of every turn. It ends the holds that are over, and calls `go_on` for each
     // envelope that has waited. If `too_late` is true, the envelope must be refused.
@@ -140,16 +145,16 @@ public:
     // For a router that stops: removes envelopes that wait for held destinations.
     std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted);
 
-    // Tells the daemon to stop reading from a service, or to read from it again.
-    struct Pause {
-        TerminalId service = 0;
-        bool pause = false;
-    };
-    std::vector<Pause> take_pauses() { return std::exchange(pauses_, {}); }
-    bool has_pauses() const { return !pauses_.empty(); }
-    bool paused(TerminalId service) const;
+    using Pause = HeldSenders::Pause;
+    std::vector<Pause> take_pauses() { return senders_.take_pauses(); }
+    bool has_pauses() const { return senders_.has_pauses(); }
+    bool paused(TerminalId service) const { return senders_.is_paused(service); }
 
-    bool congested(TerminalId service) const { return services_.contains(service); }
+    // True if the client's connection is congested, or its backlog for this name.
+    bool congested(TerminalId client, const std::string& name = {}) const {
+        return !services_.empty() &&
+               (services_.contains({client, {}}) || services_.contains({client, name}));
+    }
     // The congested queues, and since when they are congested.
     std::vector<std::pair<TerminalId, base::Instant>> congested_services() const {
         return list(services_);
@@ -175,42 +180,49 @@ public:
     std::size_t destinations() const;   // number of held destinations
     std::size_t waiting() const;        // number of envelopes that wait for them
     std::size_t waiting_bytes() const;  // the size of these envelopes
-    std::size_t sent_holds() const;     // HOLDs that were sent and not yet followed by a RESUME
+    std::size_t sent_holds() const { return senders_.size(); }
 
 private:
     struct Congestion {
         HoldReason reason = 0;
         base::Instant since{};
         base::Instant renewed{};         // limits.hold_timeout counts from here
-        std::uint64_t acknowledged = 0;  // by the link at that time
+        base::Instant repeated{};        // the HOLDs to routers
         base::Instant stalls_at = base::never;  // of a listener that others wait for
-        std::uint64_t progress = 0;             // when that was set
+        std::uint64_t progress = 0;             // at the last review
+        std::uint64_t drained = 0;              // the same
+        std::size_t room = 0;                   // that the senders have not been allowed yet
+        base::Instant allow_at{};
         bool is_stalled = false;
     };
-    using Congestions = std::map<std::uint32_t, Congestion>;  // by terminal or link
-    struct SentHolds {
-        std::map<std::string, std::set<HoldReason>> addresses;
-        std::size_t bytes = 0;  // how much the service has sent in spite of the HOLDs
-        std::size_t frames = 0;
-        bool paused = false;    // the service isn't read, because it ignores the HOLDs
+    // A link, a client's connection, or a client with a name.
+    using QueueId = std::pair<std::uint32_t, std::string>;
+    using Congestions = std::map<QueueId, Congestion>;
+    struct QueueState {
+        bool is_short = true;
+        std::uint64_t progress = 0;  // changes with any sign of work
+        std::uint64_t drained = 0;   // bytes that have ever left it
+        bool must_shrink = true;     // so its senders get only a part of the room
     };
-    using HoldList = std::vector<std::pair<Sender, std::string>>;
 
-    HoldReason reason_of(Congestions& among, std::uint32_t id, base::Instant now);
+    QueueState state_of(const Congestions& among, const QueueId& id) const;
+    HoldReason reason_of(Congestions& among, const QueueId& id, base::Instant now);
     static std::vector<std::pair<std::uint32_t, base::Instant>> list(const Congestions& among);
-    void end_congestion(Congestions& among, std::uint32_t id, base::Instant now);
-    bool review_listener(Congestion& congestion, const Connection& listener, base::Instant now);
+    void review(Congestions& among, base::Instant now);
+    void on_progress(Congestion& congestion, const QueueState& state, base::Instant now);
+    void hold_for_link(const Neighbour& to, Transit& transit, base::Instant now);
+    bool delays_other_listeners(Transit& transit, LinkId link) const;
     HeldDestination* find_held(std::string_view machine, std::string_view service);
+    base::Instant due_at(const HeldDestination& held) const;
+    void review_route(const std::string& machine, HeldDestination& held, base::Instant now);
+    std::deque<WaitingQueue::Entry> take_allowed(HeldDestination& held, base::Instant now);
     void release(const std::string& machine, const std::string& service, base::Instant now,
                  const GoOn& go_on);
     bool held_everywhere(const std::string& service) const;
 
-    void hold_sender(Transit& transit, HoldReason reason, base::Instant now, bool has_room = false);
-    void renew(Congestion& congestion, const Neighbour& link, base::Instant now);
-    void repeat_holds(HoldReason reason, base::Instant now);
+    void hold_sender(Transit& transit, HoldReason reason, base::Instant now,
+                     HeldSenders::Tolerance tolerance = HeldSenders::Tolerance::none);
     void end_reason(HoldReason reason, base::Instant now);
-    void resume(const HoldList& holds, base::Instant now);
-    void send(Sender to, envelope::Kind kind, std::string_view address, base::Instant now);
 
     const terminal::Options& options_;
     ConnectionTable& connections_;
@@ -218,15 +230,14 @@ private:
     const Paths& paths_;
     Transmitter& transmitter_;
     const Destinations& destinations_;
-    Counters& counters_;
+    HeldSenders senders_;
     HoldReason last_reason_ = 0;
     HoldReason route_reason_ = 0;  // while many envelopes wait for a route
     std::set<HoldReason> queue_reasons_;
     Congestions services_;
     Congestions links_;
     std::map<std::string, std::map<std::string, HeldDestination, std::less<>>, std::less<>> held_;
-    std::map<Sender, SentHolds> sent_holds_;
-    std::vector<Pause> pauses_;
+    bool is_stopping_ = false;
     bool changed_ = false;  // a hold has ended, or the route table has changed
 };
 

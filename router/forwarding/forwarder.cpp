@@ -540,7 +540,8 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                         now);
         return;
     }
-    if (!flow_.empty() && keep_if_held(transit, now)) {
+    if (!flow_.empty() && ((next != nullptr && drop_for_stalled(transit, *next, now)) ||
+                           keep_if_held(transit, now))) {
         return;
     }
     if (next != nullptr && (!flow_.empty() || next->fair_queue.has_flows())) {
@@ -614,22 +615,31 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
                                                       const ServiceEntry* service,
                                                       base::Instant now) {
     if (!transit.dry()) {
-        if (!flow_.empty() && drop_for_stalled(transit, to, now)) {
+        if (!flow_.empty() && service != nullptr && drop_for_stalled(transit, to, *service, now)) {
             return;
         }
+        const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported;
+        const bool is_limited = has_backlog && transit.job_role == JobRole::none;  // else by slots
         duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
         const envelope::Header header{
             .kind = Kind::envelope,
             .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
             .hops = transit.hops,
             .pin = {}};
-        if (!transmitter_.send(to, header, transit, now)) {
+        if ((is_limited && !backlogs_.has_room(to, service->name)) ||
+            !transmitter_.send(to, header, transit, now)) {
             refuser_.refuse(transit, Refusal::overloaded, "the queue to the service is full", now);
             return;
         }
         to.forwarding.last_envelope = now;
         to.forwarding.open_requests.on_delivered(transit.view);
         flow_.on_queued(to, transit, now);
+        if (has_backlog) {
+            backlogs_.on_delivered(to, service->name, transit.body.size(), now);
+        }
+        if (is_limited) {
+            flow_.on_backlog_grown(to, service->name, transit, now);
+        }
         if (answer_watch_.watches(to.terminal.id())) {
             answer_watch_.on_delivered(transit.view, now);
         }

@@ -27,8 +27,10 @@
 #include "router/forwarding/access_check.h"
 #include "router/forwarding/address_check.h"
 #include "router/forwarding/answer_watch.h"
+#include "router/forwarding/backlogs.h"
 #include "router/forwarding/confinement.h"
 #include "router/forwarding/decision.h"
+#include "router/forwarding/discards.h"
 #include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
 #include "router/forwarding/job_outbox.h"
@@ -115,7 +117,8 @@ public:
 
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min({waiting_.next_deadline(), flow_.next_deadline(), report_carried_at_});
+        return std::min({waiting_.next_deadline(), flow_.next_deadline(), report_carried_at_,
+                         backlogs_.next_deadline(), discards_.next_deadline()});
     }
 
     // Call it at the end of every turn. It sends the envelopes whose hold is over.
@@ -135,13 +138,17 @@ public:
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
-        return waiting_.size() + flow_.waiting() > 0 || calls_.jobs().answers().has_one_under_way();
+        return waiting_.size() + flow_.waiting() > 0 || discards_.next_deadline() != base::never ||
+               calls_.jobs().answers().has_one_under_way();
     }
     Counters& counters() { return counters_; }
     const Counters& counters() const { return counters_; }
     Passage& passage() { return passage_; }
     const Passage& passage() const { return passage_; }
 
+    Backlogs& backlogs() { return backlogs_; }
+    const Backlogs& backlogs() const { return backlogs_; }
+    Discards& discards() { return discards_; }
     Refuser& refuser() { return refuser_; }
     const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
         return refuser_.record().by_service();
@@ -245,7 +252,9 @@ private:
     void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
                            base::Instant now);
     void copy_to_returning(Transit& copy, base::Instant now);
-    bool drop_for_stalled(const Transit& transit, Connection& to, base::Instant now);
+    bool drop_for_stalled(const Transit& transit, Connection& to, const ServiceEntry& service,
+                          base::Instant now);
+    bool drop_for_stalled(Transit& transit, const Neighbour& next, base::Instant now);
 
     // forwarder_failover.cpp
     void refund_detour(Transit& transit, const MachineEntry& machine) const;
@@ -292,6 +301,8 @@ private:
     AccessCheck access_;
     Confinement confinement_{options_};
     Refuser refuser_;
+    Backlogs backlogs_{options_.terminal, connections_};
+    Discards discards_{options_, counters_, refuser_.record().log(), backlogs_, *this};
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Decision by_policy_;       // for the envelope that is on the shortcut
 };

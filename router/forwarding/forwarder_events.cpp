@@ -89,14 +89,28 @@ void Forwarder::copy_to_returning(Transit& copy, base::Instant now) {
 }
 
 // Returns true if the envelope is an event, and the listener loses it.
-bool Forwarder::drop_for_stalled(const Transit& transit, Connection& to, base::Instant now) {
-    if (!flow_.is_stalled(to.terminal.id()) || !transit.view.destination.ends_with('*')) {
+bool Forwarder::drop_for_stalled(const Transit& transit, Connection& to,
+                                 const ServiceEntry& service, base::Instant now) {
+    if (!transit.view.destination.ends_with('*') ||
+        !flow_.is_stalled(to.terminal.id(), service.name)) {
         return false;
     }
     ++to.forwarding.missed_events;
     ++counters_.missed_events;
     refuser_.refuse(transit, Refusal::overloaded,
                     "the listener " + to.address + " makes no progress, so it has lost its copy",
+                    now);
+    return true;
+}
+
+bool Forwarder::drop_for_stalled(Transit& transit, const Neighbour& next, base::Instant now) {
+    if (!flow_.is_stalled(next, transit)) {
+        return false;
+    }
+    ++counters_.missed_events;
+    refuser_.refuse(transit, Refusal::overloaded,
+                    "nothing gets through to " + std::string(transit.pin) +
+                        ", so its listeners have lost their copy",
                     now);
     return true;
 }

@@ -205,6 +205,11 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
     }
     const std::string_view source = view.source.empty() ? frame.added_source : view.source;
     if (to.service != nullptr && !to.service->here.empty()) {
+        if (taker.forwarding.backlog.is_reported &&
+            !backlogs_.count_quickly(taker.forwarding.backlog, to.service->name,
+                                     frame.head.size() + frame.rest.size())) {
+            return false;
+        }
         to.service->turn += HasExtras && to.has_policy ? 0 : 1;
         taker.forwarding.work.on_delivered(view, now);
         calls_.on_delivered(*to.service, view,

@@ -49,7 +49,21 @@ void Forwarder::on_table_changed(base::Instant now) {
     destinations_.forget();
     flow_.on_table_changed(now);
     calls_.pools().on_table_changed();
-    for (WaitingQueue::Entry& entry : waiting_.take_all()) {
+    std::deque<WaitingQueue::Entry> without_route = waiting_.take_all();
+    // Held envelopes are older than those, and their wait for a route begins only now.
+    for (WaitingQueue::Entry& entry : flow_.take_unreachable()) {
+        Transit& transit = entry.ready(now);
+        const std::uint64_t done = counters_.done();
+        const base::Instant arrived = std::exchange(transit.arrived, now);
+        transit.expires = base::never;
+        transit.has_had_room = true;
+        if (somebody_waits(transit, now)) {
+            follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+        }
+        passage_.count_waited(now - arrived, counters_.done() - done);
+    }
+    for (WaitingQueue::Entry& entry : without_route) {
+        entry.transit.has_had_room = true;
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
         if (parse(transit, now) && somebody_waits(transit, now)) {
@@ -67,6 +81,8 @@ void Forwarder::on_table_changed(base::Instant now) {
 }
 
 void Forwarder::on_deadline(base::Instant now) {
+    backlogs_.on_deadline(now);
+    discards_.on_deadline(now);
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();

@@ -19,7 +19,8 @@ std::string group_of(std::string_view name) {
 }  // namespace
 
 void RefusalLog::note(Refusal code, std::string_view destination, std::string_view source,
-                      std::string_view terminal, std::string_view why, base::Instant now) {
+                      std::string_view terminal, std::string_view why, base::Instant now,
+                      std::uint64_t count) {
     Key key{code,
             group_of(base::utf8_prefix(envelope::split_address(destination).service, longest)),
             group_of(terminal)};
@@ -41,7 +42,7 @@ void RefusalLog::note(Refusal code, std::string_view destination, std::string_vi
     row.terminal = terminal;
     row.why = why;
     row.last = now;
-    ++row.count;
+    row.count += count;
     if (report_at_ == base::never) {
         report_at_ = ever_reported_ ? std::max(now, reported_at_ + between_reports) : now;
     }

@@ -39,7 +39,8 @@ public:
 
     // Cuts `destination` and `source` to the greatest length of an address.
     void note(Refusal code, std::string_view destination, std::string_view source,
-              std::string_view terminal, std::string_view why, base::Instant now);
+              std::string_view terminal, std::string_view why, base::Instant now,
+              std::uint64_t count = 1);
 
     // All rows, the latest first.
     std::vector<const Row*> rows() const;

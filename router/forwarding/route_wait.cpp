@@ -30,7 +30,9 @@ RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
     if (transit.expires <= now) {
         return Added::too_late;
     }
-    return queue_.add(transit, options_.terminal.queue, now) ? Added::waits : Added::no_room;
+    const std::size_t bytes_max =
+        options_.terminal.queue + (transit.has_had_room ? options_.terminal.held : 0);
+    return queue_.add(transit, bytes_max, now) ? Added::waits : Added::no_room;
 }
 
 void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {

@@ -48,6 +48,7 @@ struct Transit {
     base::Instant arrived{};
     base::Instant expires = base::never;  // when it stops waiting for a route
     bool was_held = false;                // it waited for a held destination, and isn't held again
+    bool has_had_room = false;            // it only moves from one queue of this router to another
     bool redirected = false;              // a rule has sent it to another service
     bool floods_link = false;             // its flow has more than its share of a link's queue
     Trust trust = Trust::local;

@@ -49,7 +49,9 @@ FlowKey flow_of(Transit& transit, const RouteTable& table) {
 bool Transmitter::send(Neighbour& to, const envelope::Header& header, Transit& transit,
                        const RouteTable& table, base::Instant now) {
     const std::size_t size = envelope::header_size + header.pin.size() + transit.body.size();
-    if ((size >= FairQueue::large || to.fair_queue.has_flows()) && to.session.has_pieces()) {
+    if ((size >= FairQueue::large || to.fair_queue.has_flows() ||
+         !to.fair_queue.may_bypass(to.session)) &&
+        to.session.has_pieces()) {
         return send_in_turn(to, header, transit, table, size, now);
     }
     return send_whole(to, header, transit, size, now);
@@ -58,12 +60,13 @@ bool Transmitter::send(Neighbour& to, const envelope::Header& header, Transit& t
 bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
                                const RouteTable& table, std::size_t size, base::Instant now) {
     FairQueue& queue = to.fair_queue;
+    queue.bypass().begin_sample(to.session, now);
     if (queue.has_window_for(size) && send_whole(to, header, transit, size, now)) {
         queue.on_sent_whole(size, to.session);
         return true;
     }
     const FlowKey key = flow_of(transit, table);
-    if (size < FairQueue::large && !queue.has_earlier(key)) {
+    if (size < FairQueue::large && queue.may_bypass(to.session) && !queue.has_earlier(key)) {
         return send_whole(to, header, transit, size, now);
     }
     const std::size_t largest = std::max(queue.largest(), size);

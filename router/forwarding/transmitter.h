@@ -4,7 +4,7 @@
 //   to a neighbour ──► the output queue of the connection that carries the link, and the link's
 //                      session, which keeps the frame until the neighbour has acknowledged it;
 //                      only the session while the link is suspended;
-//                      first the link's FairQueue, if the frame is large or must follow one there
+//                      first the link's FairQueue, if the frame is large or the link is busy
 //
 // A queue is congested above its high mark, and short below its low mark (terminal/options.h).
 // FlowControl decides what to do about it.
@@ -40,6 +40,7 @@ public:
     Connection* carrier_with_room(const Neighbour& to, std::size_t size) {
         Connection* carrier = carrier_of(to);
         return carrier != nullptr && has_room(*carrier, size) && !to.fair_queue.has_flows() &&
+                       to.fair_queue.may_bypass(to.session) &&
                        kept(to) + size <= options_.unacknowledged / 2
                    ? carrier
                    : nullptr;

@@ -15,7 +15,7 @@ constexpr std::size_t whole_bytes_max = std::size_t{256} << 10U;
 constexpr std::size_t cut_bytes_max = std::size_t{32} << 10U;
 constexpr std::size_t cut_bytes_min = 512;  // the first piece has the header, with its pin
 constexpr std::size_t kernel_unsent_min = std::size_t{16} << 10U;
-constexpr std::size_t entry_overhead = 192;  // so that the limits hold for tiny envelopes, too
+constexpr std::size_t entry_overhead = 64;  // so that the limits hold for tiny envelopes, too
 
 }  // namespace
 
@@ -72,9 +72,14 @@ void FairQueue::forget(const OwnedEnvelope& envelope) {
     sizes_.erase(sizes_.find(envelope.size()));
 }
 
+// A fast link sends such a rest at once, or else a steady sender would never get back to the bypass.
+bool FairQueue::fits_bypass() const {
+    return largest() < large && in_flight_bytes_ + unsent_bytes_ <= bypass_.bytes();
+}
+
 bool FairQueue::can_send(const terminal::Terminal& carrier) const {
     return has_unsent() && carrier.up() && carrier.pieces_written() &&
-           budget_.allows_more(in_flight_bytes_);
+           (budget_.allows_more(in_flight_bytes_) || fits_bypass());
 }
 
 void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session,
@@ -86,15 +91,25 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
     if (!budget_.is_measured() && carrier.round_trip().samples() > 0) {
         budget_.on_answer(carrier.round_trip().least());
     }
-    const std::size_t batch = std::min(budget_.bytes() / 8, batch_max);
+    const bool sends_all = fits_bypass();
+    const std::size_t batch =
+        std::min(sends_all ? bypass_.bytes() : budget_.bytes() / 8, batch_max);
     carrier.set_unsent_limit(std::max(kernel_unsent_min, std::bit_floor(batch)));
     // This ends, because some flow can always go on: it has a lane, or finds all of them free.
     for (std::size_t sent = 0;
-         has_flows() && sent <= batch && budget_.allows_more(in_flight_bytes_);) {
+         has_flows() && sent <= batch && (sends_all || budget_.allows_more(in_flight_bytes_));) {
         auto next = flows_.upper_bound(last_turn_);
         next = next != flows_.end() ? next : flows_.begin();
         last_turn_ = next->first;
-        sent += send_next(next->first, next->second, carrier, session, max_frame, batch_max, now);
+        // A turn has as many small envelopes as a piece has room for.
+        const std::size_t turn_end = sent + std::min(budget_.piece_bytes(), cut_bytes_max);
+        Flow& flow = next->second;
+        std::size_t size = 0;
+        do {
+            size = send_next(next->first, flow, carrier, session, max_frame, batch_max, now);
+            sent += size;
+        } while (size > 0 && !flow.waiting.empty() &&
+                 sent + flow.waiting.front().size() <= turn_end);
         if (next->second.waiting.empty()) {
             flows_.erase(next);
         }
@@ -187,6 +202,7 @@ void FairQueue::on_ack(std::uint64_t count, base::Instant now) {
     }
     budget_.on_received(bytes, in_flight_bytes_, now);
     in_flight_bytes_ -= bytes;
+    acknowledged_bytes_ += bytes;
     if (round_end_ != 0 && count >= round_end_) {
         round_end_ = 0;
         budget_.end_round(in_flight_bytes_, now);

@@ -1,10 +1,11 @@
-// FairQueue: lets large envelopes take turns on a link, in pieces (docs/protocol.md, "PIECE").
+// FairQueue: lets envelopes take turns on a link, in pieces (docs/protocol.md, "PIECE").
 //
-//     small, or fits into the window ─────────────────────────────┐
+//     fits into its window ───────────────────────────────────────┐
 //     otherwise ──► its flow ──► a piece of each flow in turn ────┴──► session and connection
 //
 // The window is the Budget that streams use. It keeps the link busy and the queue before it short,
 // also where that queue lies in a proxy. So a small envelope waits for a few round trips at most.
+// Small envelopes have a wider window of their own, the BypassWindow.
 //
 // Promises: the envelopes of a flow leave in order. An envelope is kept until its last piece is
 // acknowledged. The peer's limit for unfinished frames is never exceeded.
@@ -22,6 +23,7 @@
 #include <string>
 #include <vector>
 
+#include "router/links/bypass_window.h"
 #include "router/streams/budget.h"
 #include "terminal/terminal.h"
 
@@ -55,12 +57,16 @@ struct OwnedEnvelope {
 
 class FairQueue {
 public:
-    // Shorter envelopes wait here only behind earlier ones of their flow.
+    // Shorter envelopes wait here only behind earlier ones of their flow, or if the bypass is full.
     static constexpr std::size_t large = terminal::OutputQueue::large;
 
     bool has_flows() const { return !flows_.empty(); }
     // True if an envelope of this flow has to wait behind another one.
     bool has_earlier(const FlowKey& key) const;
+    bool may_bypass(const terminal::LinkSession& session) const {
+        return session.kept_bytes() <= bypass_.bytes() + in_flight_bytes_ || !session.has_pieces();
+    }
+    BypassWindow& bypass() { return bypass_; }
     // True if a large envelope may go at once, and whole. Then call on_sent_whole().
     bool has_window_for(std::size_t size) const;
     void on_sent_whole(std::size_t size, const terminal::LinkSession& session);
@@ -93,6 +99,7 @@ public:
     std::size_t largest() const { return sizes_.empty() ? 0 : *sizes_.rbegin(); }
     std::size_t kept_bytes() const { return kept_bytes_; }
     std::size_t unsent_bytes() const { return unsent_bytes_; }
+    std::uint64_t acknowledged_bytes() const { return acknowledged_bytes_; }
     // The session counts these bytes as kept, too.
     std::size_t piece_bytes() const { return piece_bytes_; }
 
@@ -112,6 +119,7 @@ private:
         bool is_piece = false;
     };
 
+    bool fits_bypass() const;
     bool waits_for_other_flows(const FlowKey& key) const;
     std::size_t send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
                           terminal::LinkSession& session, std::uint32_t max_frame,
@@ -131,6 +139,8 @@ private:
     std::size_t unsent_bytes_ = 0;
 
     streams::Budget budget_;
+    BypassWindow bypass_;
+    std::uint64_t acknowledged_bytes_ = 0;
     std::deque<InFlight> in_flight_;
     std::size_t in_flight_bytes_ = 0;
     std::size_t piece_bytes_ = 0;

@@ -584,6 +584,8 @@ void Peering::on_ack(Connection& connection, base::ByteView body, base::Instant 
         return;
     }
     neighbour->fair_queue.on_ack(count, now);
+    neighbour->fair_queue.bypass().on_ack(neighbour->session,
+                                          connection.terminal.round_trip().least(), now);
 }
 
 void Peering::acknowledge(const Connection& connection, base::Instant now) {

@@ -188,7 +188,7 @@ void Client::call_what_is_due() {
         }
         is_duplicate_ = job.incoming.envelope.duplicate;
         attempt_ = job.incoming.attempt;
-        view ? handler_(*view, job.number) : answer(job.number, view.error());
+        view ? handler_(*view, job.number) : refuse(job.number, view.error());
     }
 }
 
@@ -300,6 +300,7 @@ void Client::send(const envelope::EnvelopeFields& fields) {
     Call call = call_of(Call::Kind::send, fields, options_.timeout);
     const std::size_t size = call.destination.size() + call.rest.size();
     unsent_ += size;
+    call.follows_progress = true;
     call.done = [this, size](const detail::Outcome& outcome) {
         unsent_ -= size;
         if (outcome.error) {
@@ -428,7 +429,8 @@ void Client::fail(std::uint64_t job, const base::Error& error, const FailureDeta
     Call call;
     add_field(call, "headers", headers);
     add_field(call, "error", pack_failure(error, detail));
-    core_->services.answer(job, std::move(call), core_->now());
+    const JetwayError failure = detail::from_handler(JetwayError(error.code, error.detail));
+    core_->services.answer(job, std::move(call), core_->now(), &failure);
     wake();
 }
 
@@ -438,13 +440,22 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
     add_field(call, "headers", headers);
     if (data) {
         add_field(call, "data", *data);
+        core_->services.answer(job, std::move(call), core_->now());
     } else {
         const JetwayError error = detail::from_handler(
             JetwayError(data.error().code, data.error().detail),
             data.error().cause.code == base::cause::given_up ? base::cause::given_up : "");
         detail::pack_fields(call, {}, &error, {});
+        core_->services.answer(job, std::move(call), core_->now(), &error);
     }
-    core_->services.answer(job, std::move(call), core_->now());
+    wake();
+}
+
+void Client::refuse(std::uint64_t job, const base::Error& why) {
+    Call call;
+    const JetwayError error(why.code, why.detail);
+    detail::pack_fields(call, {}, &error, {});
+    core_->services.answer(job, std::move(call), core_->now(), &error);
     wake();
 }
 
@@ -527,6 +538,18 @@ base::Result<void> Client::settle() {
         return base::Error{"link-lost", "the connection to the router broke"};
     }
     return is_open() || calls.is_suspended() ? base::Result<void>() : why_closed_;
+}
+
+void Client::await_room(const std::string& destination, std::size_t bytes) {
+    const auto room = [&] {
+        const detail::Holds::Hold* hold = core_->protocol.calls().holds().find(destination);
+        return hold != nullptr ? hold->allowance : INT64_MAX;
+    };
+    std::int64_t seen = room();
+    while (std::cmp_less(seen, bytes) &&
+           runtime_.wait_until([&] { return room() != seen; }, runtime_.now() + options_.timeout)) {
+        seen = room();
+    }
 }
 
 }  // namespace jetway::client

@@ -122,6 +122,8 @@ public:
               base::ByteView headers = {});
     // That of the latest error that a request has got.
     const FailureDetail& failure_detail() const { return failure_detail_; }
+    // Ends a job that was not begun.
+    void refuse(std::uint64_t job, const base::Error& why);
     // Ends a job without an answer.
     void skip(std::uint64_t job);
     // The first call finishes all jobs, within `timeout` unless that is zero, and then ends the
@@ -146,6 +148,9 @@ public:
     // Returns when the router has read everything that was sent. Refusals that it gave at once have
     // arrived by then. Fails if a connection broke meanwhile, because envelopes may be lost.
     base::Result<void> settle();
+    // If the destination is on HOLD, waits until it has made room for so many bytes, or no progress
+    // within the timeout.
+    void await_room(const std::string& destination, std::size_t bytes);
 
 private:
     struct Core;

@@ -30,9 +30,11 @@ InProcessClient::InProcessClient(Carriers& carriers, Handlers handlers)
     : carriers_(carriers),
       on_envelope_(std::move(handlers.on_envelope)),
       on_cancel_(std::move(handlers.on_cancel)),
+      on_hold_(std::move(handlers.on_hold)),
       reader_(std::numeric_limits<std::uint32_t>::max()) {
     envelope::Hello hello;
     hello.calls = true;
+    hello.backlog = on_hold_ != nullptr;
     greet({.peer_address = "in this process", .in_process = true}, std::move(hello));
 }
 
@@ -119,6 +121,9 @@ void InProcessClient::take(terminal::OutputQueue& output) {
                 static_cast<void>(
                     envelope::read_envelope(frame.body, view));  // it has no destination
                 on_cancel_(view);
+            } else if (on_hold_ && (frame.kind == envelope::Kind::hold ||
+                                    frame.kind == envelope::Kind::resume)) {
+                on_hold_(frame);
             } else if (frame.kind == envelope::Kind::envelope) {
                 envelope::EnvelopeView view;
                 if (envelope::read_envelope(frame.body, view) == nullptr) {

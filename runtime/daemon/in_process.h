@@ -34,6 +34,8 @@ public:
     struct Handlers {
         OnEnvelope on_envelope;
         OnEnvelope on_cancel;
+        // Gets each HOLD and RESUME, with allowances. Such a client must attach no service.
+        std::function<void(const envelope::Frame&)> on_hold{};
     };
     InProcessClient(Carriers& carriers, Handlers handlers);
     ~InProcessClient();
@@ -66,6 +68,7 @@ private:
     Carriers& carriers_;
     OnEnvelope on_envelope_;
     OnEnvelope on_cancel_;
+    std::function<void(const envelope::Frame&)> on_hold_;
     router::TerminalId id_ = 0;
     std::string address_;
     std::string why_closed_;

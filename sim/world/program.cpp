@@ -13,9 +13,6 @@ detail::Time time_of(base::Instant instant) {
     return detail::Time(instant.time_since_epoch());
 }
 
-// The simulator's checks must not depend on a caller that gives up.
-constexpr Duration call_timeout = std::chrono::hours(3);
-
 Headers padding_of(std::size_t bytes) {
     return bytes > 0 ? Headers{{"padding", std::string(bytes, 'x')}} : Headers{};
 }
@@ -24,7 +21,7 @@ detail::Call call_of(detail::Call::Kind kind, const Program::Request& request) {
     detail::Call call;
     call.kind = kind;
     call.destination = request.destination;
-    call.timeout = call_timeout;
+    call.timeout = std::chrono::ceil<Duration>(request.timeout);
     if (!request.reply_to.empty()) {
         detail::Packer(call.rest)
             .text("replyTo")
@@ -72,7 +69,12 @@ struct Program::Core {
                         [this, &program](detail::Incoming one) {
                             services.put(std::move(one), time_of(program.world_.now()));
                         },
-                    .refused = [](const JetwayError& /*why*/) {},  // see note_refusal()
+                    .refused =
+                        [&program](const JetwayError& why) {
+                            if (program.events_.on_error) {
+                                program.events_.on_error(error_of(why));
+                            }
+                        },
                     .log = [&program](int /*level*/,
                                       const std::string& text) { program.world_.story(text); },
                     .cancelled =
@@ -121,13 +123,28 @@ void Program::request(const Request& request, std::function<void(const base::Err
 }
 
 void Program::send(const Request& message) {
-    detail::Call call = call_of(detail::Call::Kind::send, message);
-    call.done = [this, message](const detail::Outcome& outcome) {
-        if (outcome.error) {
-            events_.on_refused(message.destination, message.number, error_of(outcome.error));
+    send(message, [this, message](const base::Error& error) {
+        if (!error.code.empty()) {
+            events_.on_refused(message.destination, message.number, error);
         }
+    });
+}
+
+void Program::send(const Request& message, std::function<void(const base::Error&)> on_done) {
+    detail::Call call = call_of(detail::Call::Kind::send, message);
+    call.done = [on_done = std::move(on_done)](const detail::Outcome& outcome) {
+        on_done(error_of(outcome.error));
     };
     core_->protocol.calls().start(std::move(call), time_of(world_.now()));
+    turn();
+}
+
+void Program::limit_buffers(std::size_t bytes) {
+    core_->services.limit_buffers(bytes);
+}
+
+void Program::close(base::Duration timeout) {
+    core_->services.close(time_of(world_.now()), std::chrono::ceil<Duration>(timeout));
     turn();
 }
 
@@ -160,7 +177,7 @@ std::size_t Program::jobs() const {
 // The library passes on only the error, and not which envelope it is about.
 void Program::note_refusal(const envelope::Frame& frame) const {
     envelope::EnvelopeView view;
-    if (frame.kind == envelope::Kind::envelope &&
+    if (frame.kind == envelope::Kind::envelope && events_.on_refused &&
         envelope::read_envelope(frame.body, view) == nullptr && !view.error.empty() &&
         view.destination.starts_with(envelope::client_prefix)) {
         const envelope::ErrorFields error = envelope::read_error(view.error);
@@ -232,27 +249,31 @@ void Program::begin_jobs() {
             .ticket = taken.incoming.ticket};
         running_[taken.number] = job.number;
         world_.at(world_.now() + events_.on_job(job), [this, id = taken.number, job] {
-            if (is_killed_) {
-                return;
-            }
-            running_.erase(id);
-            if (!job.is_answer) {
-                events_.on_finished(job.number);
-            }
-            detail::Call call;
-            const JetwayError cancelled("cancelled", "nobody has asked for that");
-            const JetwayError failed("failed", "the worker is broken");
-            const Reply reply =
-                events_.reply_to && !job.is_answer ? events_.reply_to(job.number) : Reply{};
-            detail::pack_fields(call, padding_of(reply.padding),
-                                cancelled_.erase(id) > 0 ? &cancelled
-                                : reply.fails            ? &failed
-                                                         : nullptr,
-                                job.number);
-            core_->services.answer(id, std::move(call), time_of(world_.now()));
-            turn();
+            const auto finish = [this, id, job] { finish_job(id, job); };
+            events_.go_on && !has_ended() ? events_.go_on(job, finish) : finish();
         });
     }
+}
+
+void Program::finish_job(std::uint64_t id, const Job& job) {
+    if (is_killed_) {
+        return;
+    }
+    running_.erase(id);
+    if (!job.is_answer && events_.on_finished) {
+        events_.on_finished(job.number);
+    }
+    detail::Call call;
+    const JetwayError cancelled("cancelled", "nobody has asked for that");
+    const JetwayError failed("failed", "the worker is broken");
+    const Reply reply = events_.reply_to && !job.is_answer ? events_.reply_to(job.number) : Reply{};
+    detail::pack_fields(call, padding_of(reply.padding),
+                        cancelled_.erase(id) > 0 ? &cancelled
+                        : reply.fails            ? &failed
+                                                 : nullptr,
+                        job.number);
+    core_->services.answer(id, std::move(call), time_of(world_.now()));
+    turn();
 }
 
 void Program::turn() {
@@ -279,6 +300,12 @@ void Program::turn() {
     if (has_ended()) {
         flush();
         return world_.hang_up(*this);
+    }
+    begin_jobs();  // their answers may have got room
+    if (!core_->services.reads()) {
+        reading = false;
+    } else if (!std::exchange(reading, true)) {
+        world_.resume_reading(*this);
     }
     next = std::min({next, protocol.next_tick(), connection == 0 ? protocol.dial_at() : next});
     if (next != detail::Time::max() && base::Instant(next.time_since_epoch()) < wakes_at_) {

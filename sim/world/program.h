@@ -30,7 +30,8 @@ public:
         std::uint64_t number = 0;
         std::string reply_to{};
         std::string ticket{};
-        std::size_t padding = 0;  // bytes
+        std::size_t padding = 0;                         // bytes
+        base::Duration timeout = std::chrono::hours(3);  // most checks need a caller that stays
     };
     struct Reply {
         bool fails = false;  // with the code `failed`
@@ -47,6 +48,9 @@ public:
         // The library hides a second outcome of a request to the pool.
         std::function<void()> on_second_outcome{};
         std::function<Reply(std::uint64_t number)> reply_to{};
+        // After the job's time, its handler may make calls of its own. It ends with `finish`.
+        std::function<void(const Job&, std::function<void()> finish)> go_on{};
+        std::function<void(const base::Error&)> on_error{};  // as in the library
     };
 
     // It connects at once. `world` must outlive it, and it must outlive the world's run.
@@ -57,6 +61,9 @@ public:
     // `on_done` gets the error, whose code is empty if the right answer has come.
     void request(const Request& request, std::function<void(const base::Error&)> on_done);
     void send(const Request& message);
+    void send(const Request& message, std::function<void(const base::Error&)> on_done);
+    void limit_buffers(std::size_t bytes);
+    void close(base::Duration timeout);
     void terminate();  // as SIGTERM does
     void kill();       // as a power loss does
 
@@ -74,6 +81,7 @@ private:
 
     void turn();
     void begin_jobs();
+    void finish_job(std::uint64_t id, const Job& job);
     void note_refusal(const envelope::Frame& frame) const;
     void note_outcome(const envelope::Frame& frame);
     void flush();

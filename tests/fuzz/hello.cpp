@@ -96,6 +96,9 @@ void hello(base::ByteView bytes) {
     Input input(bytes);
     const std::size_t kind = input.last() % 4;
     const base::ByteView body = input.bytes(bytes.size());
+    static_cast<void>(envelope::read_backlog(body));
+    static_cast<void>(envelope::read_discard(body));
+    static_cast<void>(envelope::read_allowance(body));
     if (const std::optional<envelope::WorkReport> work = envelope::read_work(body)) {
         ensure(work->jobs.size() <= envelope::WorkReport::entries_max, "a WORK has a bound");
     }

@@ -18,6 +18,7 @@ export class Client extends BaseClient {
 class Browser implements Platform {
   readonly where: string;
   readonly network = true;
+  readonly alwaysReads = true;
   readonly token: string | undefined;
   readonly session = globalThis.crypto?.getRandomValues(new Uint8Array(16));
   #due: (() => void)[] = [];

@@ -4,7 +4,7 @@ import { packBatch } from "./batch.js";
 import { CatchUp } from "./catch_up.js";
 import type { Channel } from "./channel.js";
 import { Dialer } from "./dialer.js";
-import { type Arrived, type Asked, type Envelope, type Id, Reply, type Served } from "./envelope.js";
+import { type Arrived, type Asked, type Envelope, type Id, isOneWay, Reply, type Served } from "./envelope.js";
 import { JetwayError, tailOf } from "./error.js";
 import type { Job, Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
@@ -124,11 +124,13 @@ export class BaseClient {
       },
       closed: () => {
         this.#dialers.forEach((dialer) => dialer.close(new JetwayError("closed", "the client was closed")));
+        this.#log.flush();
         this.#ended();
       },
       warn: (kind, text) => this.#log.warn(kind, text),
       warnAlways: (text) => this.#log.warnAlways(text),
-    }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random });
+    }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random,
+      backlog: platform.alwaysReads ? "deep" : "usual" });
   }
 
   /** The connection's own address. Empty while there is none. */
@@ -467,6 +469,9 @@ export class BaseClient {
     const error = work.reason !== undefined && thrown instanceof Error && thrown.name === "AbortError" ? work.reason : thrown;
     if (error instanceof JetwayError) {
       const { code, message, at } = error;
+      if (isOneWay(work.job.arrived) && !work.job.cancelled) {
+        this.#log.error("unreceived", `a handler of ${work.job.at.service.name} failed, and nobody gets its error`, error);
+      }
       return { code: String(code), message: String(message), ...(at && { at: String(at) }), ...marks };
     }
     this.#log.error("handler", `a handler of ${work.job.at.service.name} failed`, error);

@@ -65,6 +65,11 @@ export function wantsAnswer({ envelope: { error, inReplyTo, replyTo }, id }: Arr
   return inReplyTo === undefined && error === undefined && (id !== undefined || replyTo !== undefined);
 }
 
+/** Nobody gets its answer. `jetway send` directs answers to `echo`, which drops them. */
+export function isOneWay(arrived: Arrived): boolean {
+  return !wantsAnswer(arrived) || arrived.envelope.replyTo?.split("@", 1)[0] === "echo";
+}
+
 const NIL = new Uint8Array([0xc0]);
 
 // The latest envelope that had nothing but its two addresses before its data. The next one often begins the same.

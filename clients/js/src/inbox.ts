@@ -1,6 +1,6 @@
+import { Backlog, type MustWait, type Waiting } from "./backlog.js";
 import type { Arrived } from "./envelope.js";
 import type { JetwayError } from "./error.js";
-import { Queue } from "./queue.js";
 import { SmallSet } from "./small_set.js";
 
 /** A name that the program serves. */
@@ -47,14 +47,8 @@ export interface Attachment {
   live: boolean;
   /** Why the router refused it last. */
   refusal: JetwayError | undefined;
-  readonly waiting: Queue<Waiting>;
+  readonly waiting: Backlog;
   running: number;
-}
-
-interface Waiting {
-  readonly arrived: Arrived;
-  readonly size: number;
-  readonly since: number;
 }
 
 /** The services of a program, and the envelopes that wait for their handlers. */
@@ -68,7 +62,7 @@ export class Inbox {
 
   add(service: Service, deadline: number): Attachment {
     const attachment: Attachment = {
-      service, deadline, served: false, live: false, refusal: undefined, waiting: new Queue(), running: 0,
+      service, deadline, served: false, live: false, refusal: undefined, waiting: new Backlog(), running: 0,
     };
     this.attachments.set(service.name, attachment);
     return attachment;
@@ -77,6 +71,12 @@ export class Inbox {
   /** True if there is nothing to do. */
   get idle(): boolean {
     return this.jobs.size === 0 && this.bytes === 0;
+  }
+
+  /** `services` of BACKLOG. */
+  describe(): object[] {
+    return [...this.attachments].map(([name, { waiting, running }]) => ({ name, count: waiting.size + running, bytes: waiting.bytes }))
+      .filter(({ count }) => count > 0);
   }
 
   /** The service that an envelope is for. */
@@ -99,8 +99,8 @@ export class Inbox {
   }
 
   /** Takes the oldest envelope out, if there is one. */
-  shift(attachment: Attachment): Waiting | undefined {
-    const first = attachment.waiting.shift();
+  shift(attachment: Attachment, mustWait?: MustWait): Waiting | undefined {
+    const first = attachment.waiting.shift(mustWait);
     this.bytes -= first?.size ?? 0;
     return first;
   }

@@ -32,15 +32,27 @@ export function mostBytes(destination: string, fields: Fields): number {
   return 512 + (fields.stream?.length ?? 0) + 3 * texts + size(id) + size(inReplyTo) + size(headers) + size(data);
 }
 
+const CALLER_STALL_TIMEOUT = 3000;
+const SPARE_BYTES = 448; // mostBytes() is too high by about so many
+
+class Hold<T> extends Set<T> {
+  /** The bytes that may be sent in spite of it. */
+  allowance = 0;
+  progressAt = 0;
+}
+
 /**
- * What waits to be written, in order. What the router holds waits aside, until it says RESUME. So the
+ * What waits to be written, in order. What the router holds waits aside, until it allows some bytes or says RESUME. So the
  * order stays for each destination, and a slow one doesn't keep the others back.
  */
 export class Outbox<T extends Outgoing> {
   /** The bytes of everything that waits. */
   bytes = 0;
+  /** The part of them that is held. */
+  heldBytes = 0;
   #ready = new Set<T>();
-  #held = new Map<string, Set<T>>();
+  #held = new Map<string, Hold<T>>();
+  #progressAt = -Infinity;
 
   /** True while the router holds any destination. */
   get holds(): boolean {
@@ -56,9 +68,28 @@ export class Outbox<T extends Outgoing> {
     return [...this.#held].filter(([, items]) => items.size > 0).map(([name, items]) => ({ name, count: items.size }));
   }
 
+  /** Without a hold, it is the latest progress of any destination, since this one's may just have ended. */
+  progressAt(destination: string): number {
+    return this.#held.get(destination)?.progressAt ?? this.#progressAt;
+  }
+
+  hasWaitingFor(destination: string): boolean {
+    return (this.#held.get(destination)?.size ?? 0) > 0;
+  }
+
+  /** A library always reads its answers. So this caller is frozen, and must not stop the service. */
+  isStalledCaller(destination: string, now: number): boolean {
+    return this.held(destination) && destination.startsWith("client-") && now >= this.progressAt(destination) + CALLER_STALL_TIMEOUT;
+  }
+
   add(item: T): void {
-    (this.#held.get(item.destination) ?? this.#ready).add(item);
+    const hold = this.#held.get(item.destination);
+    (hold ?? this.#ready).add(item);
     this.bytes += item.size;
+    if (hold !== undefined) {
+      this.heldBytes += item.size;
+      this.#release(hold);
+    }
   }
 
   /** Puts items before all others. Nothing may be held. */
@@ -69,7 +100,9 @@ export class Outbox<T extends Outgoing> {
 
   /** Returns false if it doesn't wait here any more. */
   remove(item: T): boolean {
-    const removed = this.#ready.delete(item) || (this.#held.get(item.destination)?.delete(item) ?? false);
+    const wasReady = this.#ready.delete(item);
+    const removed = wasReady || (this.#held.get(item.destination)?.delete(item) ?? false);
+    this.heldBytes -= removed && !wasReady ? item.size : 0;
     this.bytes -= removed ? item.size : 0;
     return removed;
   }
@@ -79,20 +112,43 @@ export class Outbox<T extends Outgoing> {
     return this.#ready;
   }
 
-  hold(destination: string): void {
-    if (!this.#held.has(destination)) {
-      const held = [...this.#ready].filter((item) => item.destination === destination);
-      held.forEach((item) => this.#ready.delete(item));
-      this.#held.set(destination, new Set(held));
+  hold(destination: string, allowance: number, now: number): void {
+    let hold = this.#held.get(destination);
+    if (hold === undefined) {
+      hold = new Hold([...this.#ready].filter((item) => item.destination === destination));
+      for (const item of hold) {
+        this.#ready.delete(item);
+        this.heldBytes += item.size;
+      }
+      this.#held.set(destination, hold);
+    }
+    hold.allowance += allowance;
+    hold.progressAt = this.#progressAt = now;
+    this.#release(hold);
+  }
+
+  resume(destination: string, now: number): void {
+    if (this.held(destination)) {
+      this.hold(destination, Infinity, now);
+      this.#held.delete(destination);
     }
   }
 
-  resume(destination: string): void {
-    this.#held.get(destination)?.forEach((item) => this.#ready.add(item));
-    this.#held.delete(destination);
+  resumeAll(): void {
+    [...this.#held.keys()].forEach((destination) => this.resume(destination, this.#progressAt));
   }
 
-  resumeAll(): void {
-    [...this.#held.keys()].forEach((destination) => this.resume(destination));
+  // Half of a size is enough, so that the room of one envelope always lets the next one go.
+  #release(hold: Hold<T>): void {
+    for (const item of hold) {
+      const bytes = Math.max(1, item.size - SPARE_BYTES);
+      if (2 * hold.allowance < bytes) {
+        return;
+      }
+      hold.allowance -= bytes;
+      hold.delete(item);
+      this.heldBytes -= item.size;
+      this.#ready.add(item);
+    }
   }
 }

@@ -9,10 +9,11 @@
 //     a call     time is up    opened()     HELLO     the router has     all is done
 //                                                     the names again
 
-import { type Arrived, readEnvelope, wantsAnswer } from "./envelope.js";
+import { Discards } from "./discards.js";
+import { type Arrived, isOneWay, readEnvelope, wantsAnswer } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ACK, ATTACH, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
+  ACK, ATTACH, BACKLOG, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
   RESUME, RETURN, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
@@ -27,9 +28,8 @@ import type { Trace } from "./trace.js";
 
 const MiB = 1 << 20;
 const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refused
-const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then further ones are dropped
-const MOST_IN_RESTART = 128 * MiB; // the same while the router restarts: what it has handed back counts, too
-const INBOX_FULL = 8 * MiB; // then the client stops reading, if it can,
+const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then their handlers wait
+const INBOX_FULL = 8 * MiB; // then the client stops reading from an older router, if it can,
 const INBOX_REFUSES = 32 * MiB; // and otherwise refuses envelopes from here on
 const MOST_AT_ONCE = 64 << 10; // bytes of frames in one write, unless a single frame is longer
 const LONGEST_HELLO = MiB;
@@ -83,6 +83,8 @@ export interface Settings {
   session?: Uint8Array | undefined;
   /** True if packets can get lost without a word. */
   network: boolean;
+  /** Without it, the client reports no backlog. A `deep` one is longer from the start. */
+  backlog?: "usual" | "deep";
   random(): number;
 }
 
@@ -110,6 +112,8 @@ export class Protocol {
   #reader = new FrameReader();
   #longest = 0; // the highest length of a frame that the router accepts
   #hasCalls = false; // the router takes CANCEL and `concurrency`
+  #hasBacklog = false; // it takes DISCARD, and limits what waits for each name
+  #isDeep = false; // programs that make calls have always had room for a longer backlog
   #heard = 0; // when something came last, or a sign of life was sent instead
   #pings: { number: number; attachment?: Attachment }[] = []; // a PING with an attachment follows its ATTACH
   #lastPing = 0;
@@ -121,6 +125,7 @@ export class Protocol {
   #asked = new Map<number, Message>();
   readonly #firstNumber: number;
   #lastNumber: number;
+  readonly #discards = new Discards();
   #inbox = new Inbox();
   readonly #progress = new Progress(this.#inbox, this.#messages, () => this.#outbox.unsent());
 
@@ -132,15 +137,15 @@ export class Protocol {
     this.#firstNumber = this.#lastNumber = 2 ** 40 + Math.floor(settings.random() * 2 ** 50);
   }
 
-  /** False while the program has more than enough to do. Calls that wait for the router need to read on. */
+  /** Not reading is the only backpressure that an older router knows. Calls that wait for the router need to read on. */
   get reading(): boolean {
-    return this.#phase !== "up" || this.#inbox.bytes <= INBOX_FULL || this.#asked.size > 0 || this.#outbox.holds ||
+    return this.#hasBacklog || this.#phase !== "up" || this.#inbox.bytes <= INBOX_FULL || this.#asked.size > 0 || this.#outbox.holds ||
       this.#pings.length > 0 || this.#session.isStopping;
   }
 
   /** False if next() has nothing to return. */
   get hasOutput(): boolean {
-    return this.#urgent.length > 0 || this.#outbox.bytes > 0;
+    return this.#urgent.length > 0 || this.#outbox.bytes > 0 || !this.#discards.isEmpty;
   }
 
   // What the program does
@@ -157,6 +162,7 @@ export class Protocol {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
       number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
     };
+    this.#isDeep ||= this.#inbox.bytes > 0;
     this.#post(message);
     this.#begin(now);
     return message;
@@ -219,7 +225,15 @@ export class Protocol {
   finished(job: Job, answer: Answer, now: number): void {
     if (this.#inbox.jobs.delete(job)) { // else it was answered already, as the client ends
       --job.at.running;
-      this.#answer(job.arrived, answer, now, job.at, job.arrivedAt);
+      const unreceived = answer.error !== undefined && isOneWay(job.arrived) ? answer.error : undefined;
+      if (unreceived?.code === "bad-data") {
+        this.#refuse(job.arrived, { code: unreceived.code, message: unreceived.message }, now, job.at, job.arrivedAt);
+      } else {
+        this.#answer(job.arrived, answer, now, job.at, job.arrivedAt);
+        if (unreceived !== undefined) {
+          this.#discards.add({ service: job.at.service.name, code: "failed" });
+        }
+      }
       this.#handle(job.at, now);
       this.#settle(now);
     }
@@ -252,9 +266,9 @@ export class Protocol {
   // What the connection does
 
   opened(now: number): void {
-    const { token, session } = this.#settings;
+    const { token, session, backlog } = this.#settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, session }));
+    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, session }));
     this.#enter("greeting", now + TO_CONNECT);
   }
 
@@ -267,6 +281,9 @@ export class Protocol {
       size += bytes.length;
       pieces.push(bytes);
     };
+    if (!this.#discards.isEmpty && this.#phase === "up" && !this.#session.isStopping) {
+      this.#reportDiscards();
+    }
     while (this.#urgent[0] !== undefined && fits(this.#urgent[0].length)) {
       take(this.#urgent.shift()!);
     }
@@ -372,10 +389,12 @@ export class Protocol {
     }
     this.#due(this.#session.graceEnds);
     for (const message of this.#messages) {
-      if (now >= message.deadline) {
+      const renewed = message.call === undefined ? this.#outbox.progressAt(message.destination) + ANSWER_WAITS : -Infinity;
+      const deadline = Math.max(message.deadline, renewed);
+      if (now >= deadline) {
         this.#expire(message);
       } else {
-        this.#due(message.deadline);
+        this.#due(deadline);
       }
     }
     for (const attachment of this.#inbox.attachments.values()) {
@@ -478,6 +497,9 @@ export class Protocol {
       this.#arrive({ kind, flags, hops, body }, now);
     } else if (kind === WORK && this.#session.isActive) {
       this.#urgent.push(this.#progress.report(now, true));
+    } else if (kind === BACKLOG && this.#hasBacklog) {
+      this.#isDeep ||= this.#settings.backlog === "deep" || (this.#inbox.bytes > 0 && this.#asked.size > 0);
+      this.#urgent.push(frame(BACKLOG, { services: this.#inbox.describe(), deep: this.#isDeep }));
     } else if (kind === ACK && this.#session.isActive && !this.#session.isStopping) {
       this.#routerStops(Number(decode(body)), now);
     } else if (kind === RETURN && this.#session.isActive) {
@@ -490,9 +512,9 @@ export class Protocol {
         this.#session.unconfirmed.ponged(value);
         this.#ponged(value);
       } else if (kind === HOLD) {
-        this.#outbox.hold(String(value?.destination));
+        this.#outbox.hold(String(value?.destination), Number(value?.allow ?? 0), now);
       } else if (kind === RESUME) {
-        this.#outbox.resume(String(value?.destination));
+        this.#outbox.resume(String(value?.destination), now);
       } else if (kind === CANCEL) {
         this.#cancelled(value?.source, value?.id, now);
       } else if (kind === GOODBYE) {
@@ -504,6 +526,7 @@ export class Protocol {
   #greeted(hello: any, now: number): void {
     this.address = String(hello?.address);
     this.#hasCalls = hello?.calls === true;
+    this.#hasBacklog = hello?.backlog === true;
     this.#longest = Number(hello?.limits?.maxFrame ?? LONGEST_FRAME);
     this.#reader.longest = Math.max(this.#longest, LONGEST_FRAME) + ROOM_FOR_ROUTERS;
     if (this.#why !== "") {
@@ -724,12 +747,12 @@ export class Protocol {
     this.#shutdown.giveUp(this.#progress.unanswered(), now, now + TO_LEAVE).forEach((line) => this.#host.warnAlways(line));
     for (const attachment of this.#inbox.attachments.values()) {
       for (let next = this.#inbox.shift(attachment); next !== undefined; next = this.#inbox.shift(attachment)) {
-        this.#refuse(next.arrived, "no-instance", `${attachment.service.name} has ended`, now);
+        this.#refuse(next.arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment, next.since);
       }
     }
     for (const job of this.#inbox.jobs) {
       const message = `${job.at.service.name} ended before this was done`;
-      this.#answer(job.arrived, { error: { code: "failed", message, begun: true, causeCode: "given-up" } }, now);
+      this.#refuse(job.arrived, { code: "failed", message, begun: true, causeCode: "given-up" }, now, job.at, job.arrivedAt);
       cancelJob(job);
     }
     this.#inbox.jobs.clear();
@@ -742,6 +765,7 @@ export class Protocol {
       this.#host.drop();
       this.#end();
     } else {
+      this.#reportDiscards();
       this.#urgent.push(frame(GOODBYE, { code: "shutdown", message: "the client ends" }));
       this.#enter("leaving", now + TO_LEAVE);
     }
@@ -785,9 +809,19 @@ export class Protocol {
     this.#forget(message);
     if (isAnswer(message)) {
       this.#host.warn("answer", `an answer to ${message.destination} was dropped: ${why}`);
+      const service = message.from?.service.name ?? nameIn(this.address);
+      this.#discards.add({ service, source: message.job?.source, answerTo: message.destination, code: "link-lost",
+        notify: message.job?.source !== message.destination, // a caller has its timeout
+        message: `an answer of \`${service}\` to ${message.destination} was dropped: ${why}` });
     } else {
       this.#host.refused(new JetwayError("link-lost", `an ${nameOf(message)} was dropped: ${why}`));
     }
+  }
+
+  #reportDiscards(): void {
+    const frames = this.#hasBacklog ? this.#discards.takeFrames() : this.#discards.takeErrors();
+    this.#session.unconfirmed.countOthers(this.#hasBacklog ? 0 : frames.length);
+    this.#urgent = this.#urgent.concat(frames);
   }
 
   // Returns false if that was done already.
@@ -893,6 +927,7 @@ export class Protocol {
       arrived = readEnvelope(frame);
     } catch {
       this.#host.warn("malformed", "dropped an envelope that can't be read");
+      this.#discards.add({ service: nameIn(this.address), code: "bad-envelope", message: "it can't be read" });
       return;
     }
     const { envelope } = arrived;
@@ -905,13 +940,12 @@ export class Protocol {
         envelope.source.startsWith('router@')) {
         this.#host.refused(envelope.error);  // it is about an answer, so no handler can do anything
     } else if (attachment === undefined) {
-        this.#refuse(arrived, "no-instance", `${envelope.destination} is not served here`, now);
+        this.#refuse(arrived, { code: "no-instance", message: `${envelope.destination} is not served here` }, now);
     } else if (this.#shutdown.hasGivenUp) {
-        this.#refuse(arrived, "no-instance", `${attachment.service.name} has ended`, now);
-    } else if (this.#inbox.bytes > INBOX_REFUSES) {
-        this.#refuse(
-            arrived, "overloaded",
-            `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`, now);
+        this.#refuse(arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment);
+    } else if (this.#inbox.bytes > INBOX_REFUSES && !this.#hasBacklog) {
+        const message = `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`;
+        this.#refuse(arrived, { code: "overloaded", message }, now, attachment);
     } else {
         this.#inbox.push(attachment, {arrived, size: frame.body.length, since: now});
         this.#handle(attachment, now);
@@ -936,7 +970,7 @@ export class Protocol {
     } else if (error !== undefined) {
       this.#host.refused(error);
     } else if (inReplyTo === undefined) {
-      this.#refuse(arrived, "no-instance", `${this.address} is no service`, now);
+      this.#refuse(arrived, { code: "no-instance", message: `${this.address} is no service` }, now);
     } // else it answers something that was sent without waiting
   }
 
@@ -962,14 +996,15 @@ export class Protocol {
   #handle(attachment: Attachment, now: number): void {
     const { service } = attachment;
     const expectsRoom = this.#phase === "up" || this.#session.isRestarting;
-    while (attachment.running < service.concurrency && (!expectsRoom || this.#outbox.bytes <= MOST_ANSWERS)) {
-      const next = this.#inbox.shift(attachment);
+    while (attachment.running < service.concurrency && (!expectsRoom || this.#outbox.bytes - this.#outbox.heldBytes <= MOST_ANSWERS)) {
+      const next = this.#inbox.shift(attachment,
+        this.#outbox.bytes > MOST_ANSWERS ? ({ arrived }) => this.#lacksRoomFor(arrived, now) : undefined);
       if (next === undefined) {
         return;
       }
       const deadline = next.arrived.timeout === undefined ? undefined : next.since + next.arrived.timeout;
       if (deadline !== undefined && deadline <= now) {
-        this.#answer(next.arrived, { error: { code: "timeout", message: "it expired before it started" } }, now, attachment, next.since);
+        this.#refuse(next.arrived, { code: "timeout", message: "it expired before it started" }, now, attachment, next.since);
         continue;
       }
       if (now - next.since >= LONG_WAIT) {
@@ -983,19 +1018,35 @@ export class Protocol {
     }
   }
 
+  // True if its answer would join those that wait.
+  #lacksRoomFor(arrived: Arrived, now: number): boolean {
+    const asker = arrived.envelope.replyTo ?? arrived.envelope.source;
+    return wantsAnswer(arrived) && (this.#phase !== "up" || (this.#outbox.hasWaitingFor(asker) && !this.#outbox.isStalledCaller(asker, now)));
+  }
+
   #cancelled(source: unknown, id: unknown, now: number): void {
     const isIt = ({ arrived: { envelope } }: { arrived: Arrived }) => envelope.source === source && String(envelope.id) === String(id);
     [...this.#inbox.jobs].filter(isIt).forEach(cancelJob);
     for (const attachment of this.#inbox.attachments.values()) {
       for (const waiting of [...attachment.waiting].filter(isIt)) {
         this.#inbox.remove(attachment, waiting);
-        this.#answer(waiting.arrived, { error: { code: "cancelled", message: "it has not started" } }, now, attachment, waiting.since);
+        this.#refuse(waiting.arrived, { code: "cancelled", message: "it has not started" }, now, attachment, waiting.since);
       }
     }
   }
 
-  #refuse(arrived: Arrived, code: string, message: string, now: number): void {
-    this.#answer(arrived, { error: { code, message } }, now);
+  // Every envelope that no handler will finish ends here. Only one that has been in the inbox has `arrivedAt`.
+  #refuse(arrived: Arrived, error: NonNullable<Answer["error"]>, now: number, at?: Attachment, arrivedAt?: number): void {
+    const { envelope } = arrived;
+    const service = at?.service.name ?? nameIn(envelope.destination);
+    if (arrived.ticket === undefined) { // a stream tells its caller, and is counted
+      this.#discards.add({ service, source: envelope.source, code: error.begun ? "link-lost" : error.code, message: error.message,
+        notify: isOneWay(arrived) && envelope.error === undefined });
+    }
+    if (arrivedAt === undefined && isOneWay(arrived)) {
+      this.#host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);
+    }
+    this.#answer(arrived, { error }, now, at, arrivedAt);
   }
 
   // Answers an envelope if it wants an answer. One that has been in the inbox is a job of `from`.
@@ -1006,14 +1057,18 @@ export class Protocol {
     const { envelope: { replyTo, source }, id, trace } = arrived;
     const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error };
     const message = reply(replyTo ?? source, fields, now, from, from && recordOf(from.service.name, arrived, arrivedAt), trace);
-    const waits = this.#phase !== "up" || this.#outbox.held(message.destination);
-    const most = this.#session.isRestarting ? MOST_IN_RESTART : MOST_ANSWERS;
-    if (waits && this.#outbox.bytes > 0 && this.#outbox.bytes + message.size > most) {
+    // #handle() bounds the answers of handlers, except those to a stalled caller.
+    const most = this.#outbox.isStalledCaller(message.destination, now) ? MOST_ANSWERS : answer.error ? INBOX_REFUSES : Infinity;
+    if (this.#outbox.heldBytes > most && this.#outbox.held(message.destination)) {
       this.#discard(message, `${most / MiB} MiB wait already`);
     } else {
       this.#post(message);
     }
   }
+}
+
+function nameIn(address: string): string {
+  return address.split("@", 1)[0] ?? "";
 }
 
 function packTrace(trace: Trace | undefined): Packed | undefined {

@@ -25,6 +25,8 @@ export interface Platform {
   /** True if packets can get lost without a word. */
   readonly network: boolean;
   readonly token: string | undefined;
+  /** Its transport can't pause. */
+  readonly alwaysReads?: boolean;
   readonly host?: string;
   /** Secret random bytes that name the client's session. Undefined if the platform has no source for them. */
   readonly session: Uint8Array | undefined;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import inspect
 import logging
 import os
@@ -16,16 +17,16 @@ import traceback
 import weakref
 from collections import deque
 from types import AsyncGeneratorType, GeneratorType
-from typing import Any, Awaitable, Callable, Deque, Dict, NamedTuple, Optional, Sequence, Set, Tuple
+from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple
 
 from . import forks, trace
 from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
-from .messages import cancellation_of, explain, trace_of
+from .messages import cancellation_of, error_fields, explain, trace_of
 from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
-from .records import Service
+from .records import Service, is_one_way
 
 logger = logging.getLogger("jetway")
 
@@ -67,7 +68,7 @@ class Engine:
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
-        self._callbacks: Deque[Tuple[_Function, Any]] = deque()
+        self._callbacks: Deque[List[Any]] = deque()  # a function, its argument, and how often to call it
         self._calling_back: Optional[asyncio.Task[None]] = None
 
         self._stream: Optional[_Stream] = None
@@ -310,13 +311,14 @@ class Engine:
             self._timer.cancel()
         if self._beat is not None:
             self._beat.cancel()
-        if self._calling_back is not None and any(function is self._on_error for function, _ in self._callbacks):
+        if self._calling_back is not None and any(function is self._on_error for function, *_ in self._callbacks):
             self._timer = self.loop.call_later(LAST_CALLBACKS, self._calling_back.cancel)
             self._calling_back.add_done_callback(lambda _: self._end_threads())
         else:
             self._end_threads()
 
     def _end_threads(self) -> None:
+        self._log.flush()
         self.ended.set_result(None)
         if self._calling_back is not None:
             self._calling_back.cancel()
@@ -380,6 +382,10 @@ class Engine:
 
     def _error_of(self, job: Job, error: BaseException) -> JetwayError:
         if isinstance(error, JetwayError):
+            if is_one_way(job.envelope) and job in job.service.running:
+                self._log(logging.ERROR, f"unreceived {job.service.name}",
+                          f"the handler of {job.service.name} failed, and nobody gets its error: "
+                          "{code}: {message}".format_map(error_fields(error)))
             return error
         is_given_up = job not in job.service.running or self._inherited
         if isinstance(error, asyncio.CancelledError) and cancellation_of(job.envelope) and not is_given_up:
@@ -427,16 +433,22 @@ class Engine:
         """Calls on_connect or on_error. These calls wait for each other, and keep their order."""
         if function is None:
             return
+        last = self._callbacks[-1] if self._callbacks else [None, None]
+        if isinstance(argument, JetwayError) and isinstance(last[1], JetwayError) and vars(last[1]) == vars(argument):
+            last[2] += 1  # a whole backlog fails with the same error
+            return
         if len(self._callbacks) >= MOST_CALLBACKS:
             self._log(logging.WARNING, "callbacks", "on_error or on_connect is too slow: an event was dropped")
             return
-        self._callbacks.append((function, argument))
+        self._callbacks.append([function, argument, 1])
         if self._calling_back is None or self._calling_back.done():
             self._calling_back = self.loop.create_task(self._call_all_back())
 
     async def _call_all_back(self) -> None:
         while self._callbacks:
-            function, argument = self._callbacks.popleft()
+            function, argument, count = self._callbacks.popleft()
+            if count > 1:
+                self._callbacks.appendleft([function, copy.copy(argument), count - 1])
             try:
                 await self._run(function, argument)
             except Exception as error:
@@ -693,18 +705,23 @@ class _Log:
     """Logs each kind of message at most once a second, and then says how many there were."""
 
     def __init__(self) -> None:
-        self._kinds: Dict[str, Tuple[float, int]] = {}
+        self._logged_at: Dict[str, float] = {}
+        self._missed: Dict[str, Tuple[int, str, int]] = {}  # the level and the text of the latest one, and a count
 
     def __call__(self, level: int, kind: str, text: str, error: Optional[BaseException] = None) -> None:
-        now = asyncio.get_running_loop().time()
-        last, missed = self._kinds.get(kind, (now - 1, 0))
-        if now - last < 1:
-            self._kinds[kind] = (last, missed + 1)
+        loop = asyncio.get_running_loop()
+        if kind in self._missed or loop.time() < self._logged_at.get(kind, float("-inf")) + 1:
+            if not self._missed:
+                loop.call_later(1, self.flush)
+            self._missed[kind] = level, text, self._missed.get(kind, (0, "", 0))[2] + 1
             return
-        if len(self._kinds) > 1000:
-            self._kinds.clear()
-        self._kinds[kind] = (now, 0)
-        more = f" ({missed} more like this were not logged)" if missed else ""
-        logger.log(level, "%s%s", text, more, exc_info=error)
+        if len(self._logged_at) > 1000:
+            self._logged_at.clear()
+        self._logged_at[kind] = loop.time()
+        logger.log(level, "%s", text, exc_info=error)
 
-
+    def flush(self) -> None:
+        missed, self._missed = self._missed, {}
+        for kind, (level, text, count) in missed.items():
+            self._logged_at[kind] = asyncio.get_running_loop().time()
+            logger.log(level, "%s%s", text, f" ({count - 1} more like this were not logged)" if count > 1 else "")

@@ -23,11 +23,15 @@ from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Tu
 import msgpack
 
 from . import trace
-from .messages import (ACK, AFTER_LENGTH, ATTACH, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO, HOLD,
-                       MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope, Frame, FrameReader, JetwayError,
-                       Reply, UnreadableData, cancellation_of, error_fields, frame, read_envelope, trace_of, unpack)
-from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, origin_of,
-                      wants_answer)
+from .backlog import Backlog
+from .discards import Discards
+from .holds import Hold
+from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,
+                       HOLD, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope, Frame, FrameReader,
+                       JetwayError, Reply, UnreadableData, cancellation_of, error_fields, frame, read_envelope, trace_of,
+                       unpack)
+from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, is_one_way,
+                      origin_of, wants_answer)
 from .restart import REDIAL_PAUSE, RESTART_WAITS, Restart, envelope_in
 from .session import Session
 from .work import Progress
@@ -43,15 +47,17 @@ FIRST_PAUSE = 0.1           # between later attempts; doubled each time
 LONGEST_PAUSE = 1.0
 LONGEST_NETWORK_PAUSE = 5.0
 
-ANSWER_WAITS = 30.0         # seconds that an answer waits for a held asker, or for the router
-MOST_ANSWERS = 8 << 20      # bytes of answers that wait
-INBOX_FULL = 8 << 20        # bytes that wait for handlers: then the client stops reading
+ANSWER_WAITS = 30.0         # seconds that an answer waits for the progress of a held asker, or for the router
+MOST_ANSWERS = 8 << 20      # bytes of answers that wait: then their handlers do
+ANSWER_OVERHEAD = 256       # each one counts so many more, so that tiny ones have a bound, too
+INBOX_FULL = 8 << 20        # bytes that wait for handlers: then the client stops reading from an older router
 INBOX_MOST = 32 << 20       # then it refuses
 SIGN_OF_LIFE = 1.0          # while the client doesn't read, it sends an unasked PONG so often
 LONG_WAIT = 5.0             # an envelope that waited so long for its handler is logged
 NO_ROUTER_AGAIN = 60.0      # while there is no router, the log says so this often
 LONG_WORK = 60.0            # and so is a handler that works so long
 LAST_WORDS = 2.0            # seconds that the router has at least to read everything, and to close
+LAST_ARRIVALS = 0.5         # seconds that a client which has given up still refuses what was on its way
 ROUTER_WAITS = 30.0         # seconds that a shutdown without a limit waits for each step of the router
 STILL_STOPPING = 30.0       # a shutdown logs so often what it waits for
 BATCH = 256 << 10           # take() returns about so many bytes
@@ -123,9 +129,11 @@ class Core:
         self._first = random.randrange(1 << 24, 1 << 31)
         self._numbers = itertools.count(self._first)
         self._timers: List[Tuple[float, int, Callable[[Any, float], None], Any]] = []
+        self._timers_max = 1000         # then those of ended calls are removed
 
         self._machine = ""
         self._has_calls = False         # the router takes CANCEL and `concurrency`
+        self._has_backlog = False       # it takes DISCARD, and limits what waits for each name
         self._max_frame = MAX_FRAME
         self._reader = FrameReader()
         self._connection = 0            # counts connections
@@ -140,7 +148,9 @@ class Core:
 
         self._control: List[bytes] = []  # frames that go first
         self._ready: OrderedDict[int, Call] = OrderedDict()  # to be written next
-        self._held: Dict[str, OrderedDict[int, Call]] = {}   # by destination: the router has put it on HOLD
+        self._held: Dict[str, Hold] = {}  # by destination: the router has put it on HOLD
+        self._progress_at = -FOREVER    # of any destination that is or was held
+        self._discards = Discards()
         self._writing: List[Call] = []  # taken last, and not yet with the operating system
         self._asked: Dict[int, Call] = {}  # written requests that wait for their answer
         self._calls = 0                 # open calls of the program
@@ -153,6 +163,7 @@ class Core:
         self._handled = 0               # jobs whose handler has finished, or will never run
         self._finished = 0              # `finished` of the latest WORK
         self._reading = True
+        self._is_deep = False           # programs that make calls have always had room for a longer backlog
         self._watching = False          # a timer for _watch() is set
 
         self._draining = False
@@ -243,6 +254,8 @@ class Core:
             return  # it was given up
         del service.running[job]
         self._working -= 1
+        if error is not None and is_one_way(job.envelope):
+            self._discards.add(service.name, "", "failed", "", False)
         has_no_stream = error is not None and hasattr(job.envelope, "_ticket") and not hasattr(job.envelope, "_parts")
         self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN)
         self._start(service, now)
@@ -304,7 +317,7 @@ class Core:
         """It is connected, and nothing is under way in either direction."""
         busy = (self._calls or self._working or self._inbox or self._control or self._ready or self._held or
                 self._writing or self._attaching or self._draining or self._restart.is_under_way or
-                self.session.awaits_pong)
+                self.session.awaits_pong or self._discards)
         return bool(self.address) and self._streaming and not busy and self._reader.is_between_frames
 
     @property
@@ -359,6 +372,7 @@ class Core:
             hello["token"] = self._token
         if self.session.id:
             hello["session"] = self.session.id
+            hello["backlog"] = True
         self._control = [frame(HELLO, self._pack(hello))]
         self._at(now + GREETING, self._no_greeting, self._connection)
 
@@ -377,9 +391,11 @@ class Core:
                 elif kind == HELLO and not self.address:
                     self._greeted(unpack(body), now)
                 elif kind == HOLD:
-                    self._hold(unpack(body)["destination"])
+                    self._hold(unpack(body), now)
                 elif kind == RESUME:
-                    self._resume(unpack(body)["destination"])
+                    self._resume(unpack(body)["destination"], now)
+                elif kind == BACKLOG and self._has_backlog:
+                    self._send_backlog(now)
                 elif kind == CANCEL:
                     self._cancelled(unpack(body), now)
                 elif kind == GOODBYE:
@@ -414,7 +430,7 @@ class Core:
                 if call.open:
                     self._asked.pop(call.number, None)
                     waiting.append(call)
-                    self._answers += len(call.data) if call.kind is ANSWER else 0
+                    self._answers += len(call.data) + ANSWER_OVERHEAD if call.kind is ANSWER else 0
             self._writing = []
         restarts = self._restart.is_under_way
         if not restarts:
@@ -455,6 +471,8 @@ class Core:
 
     def take(self, now: float) -> bytes:
         """The next bytes to write. Don't ask for more before written()."""
+        if self._discards and self.address and not self._restart.is_under_way:
+            self._report_discards()
         if self._goodbye == "taken" or not (self._control or self._ready or self._goodbye or self.session.is_ping_due):
             return b""
         parts, self._control = self._control, []
@@ -469,6 +487,10 @@ class Core:
                 parts.append(self.session.ping())
             if self._goodbye == "due" and not self._ready:
                 self._goodbye = "taken"
+                for call in [call for held in self._held.values() for call in held.values() if call.kind is ANSWER]:
+                    self._give_up(call, "the client was closed")
+                self._report_discards()
+                parts += self._control
                 parts.append(frame(GOODBYE, self._pack({"code": "shutdown", "message": "the client ends"})))
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
@@ -498,6 +520,8 @@ class Core:
         while self._timers and self._timers[0][0] <= now:
             _, _, action, about = heapq.heappop(self._timers)
             action(about, now)
+        if self._inbox:
+            self._start_all(now)
         if self._draining:
             self._proceed(now)
 
@@ -520,10 +544,11 @@ class Core:
         return self._goodbye == "taken"
 
     def reads(self, now: float) -> bool:
-        """Whether to read from the stream. While too much waits for handlers, the router shall hold the senders."""
-        full = self._inbox > (INBOX_FULL if self._reading else INBOX_FULL // 2)
+        """Whether to read from the stream. Not reading is the only backpressure that an older router knows."""
+        full = not self._has_backlog and self._inbox > (INBOX_FULL if self._reading else INBOX_FULL // 2)
         # A handler that asks others would wait for an answer that nobody reads.
         reading = not full or self._calls > 0 or self._draining or not self.address or self._restart.is_under_way
+        reading = reading or any(service.waiting.aside for service in self._services.values())
         if self._reading and not reading:
             self._at(now + SIGN_OF_LIFE, self._sign_of_life, self._connection)
         self._reading = reading
@@ -531,9 +556,10 @@ class Core:
 
     def _at(self, when: float, action: Callable[[Any, float], None], about: Any) -> None:
         timers = self._timers
-        if len(timers) > 1000 and len(timers) > 4 * self._calls:
+        if len(timers) > self._timers_max:
             timers[:] = [timer for timer in timers if type(timer[3]) is not Call or timer[3].open]
             heapq.heapify(timers)
+            self._timers_max = max(1000, 2 * len(timers))
         heapq.heappush(timers, (when, next(self._numbers), action, about))
 
     # Calls.
@@ -543,6 +569,10 @@ class Core:
             queue = self._queue_for(call) if self._held else self._ready
             queue[call.number] = call
             call.queue = queue
+            if queue is not self._ready:
+                self._release(call.destination)
+            if self._inbox:
+                self._is_deep = True
         return call
 
     def _may_begin(self, call: Call) -> bool:
@@ -563,7 +593,7 @@ class Core:
             self._end(call)
             return 0
         if call.kind is ANSWER:
-            self._answers -= len(call.data)
+            self._answers -= len(call.data) + ANSWER_OVERHEAD
             service = call.waiter
             if service is not None and service.attached:
                 fields["source"] = self.address_of(service)
@@ -609,7 +639,11 @@ class Core:
             return
         waiting = call.queue is not None
         if call.kind is ANSWER:
-            if waiting:
+            held = self._held.get(call.destination)
+            renewed = (self._progress_at if held is None else held.progress_at) + ANSWER_WAITS
+            if waiting and renewed > now:
+                self._at(renewed, self._expired, call)
+            elif waiting:
                 self._give_up(call, "it takes nothing" if self.address else "no router was back in time")
         elif not self.address and (waiting or call.kind is SERVE):
             self._fail(call, "no-router", self._why)
@@ -641,6 +675,12 @@ class Core:
         self._forget(call)
         self._end(call)
         is_answer = "inReplyTo" in call.fields
+        if is_answer:
+            service = call.waiter.name if call.waiter else self.address.partition("@")[0]
+            source = call.origin[3] if call.origin else ""
+            self._discards.add(service, source, "link-lost",
+                               f"an answer of `{service}` to {call.destination} was dropped: {why}",
+                               source != call.destination, call.destination)  # a caller has its timeout
         if is_answer and (self.address or not self.session.is_active):
             self._note("warning", "answer", f"an answer to {call.destination} was dropped: {why}")
         else:
@@ -663,7 +703,7 @@ class Core:
             del call.queue[call.number]
             call.queue = None
             if call.kind is ANSWER:
-                self._answers -= len(call.data)
+                self._answers -= len(call.data) + ANSWER_OVERHEAD
         elif call.kind is SERVE:
             service = self._services.get(call.destination)
             if service is not None and service.call is call:
@@ -686,6 +726,7 @@ class Core:
     def _greeted(self, hello: Any, now: float) -> None:
         self._machine = hello.get("machineId", "")
         self._has_calls = hello.get("calls") is True
+        self._has_backlog = hello.get("backlog") is True
         self._max_frame = hello.get("limits", {}).get("maxFrame", MAX_FRAME)
         self._reader.max_frame = max(MAX_FRAME, self._max_frame)
         self.address = hello["address"]
@@ -737,17 +778,48 @@ class Core:
         usual = self._ready if call.kind is ANSWER else self._held.get("*", self._ready)
         return self._held.get(call.destination, usual)
 
-    def _hold(self, destination: str) -> None:
-        held = self._held.setdefault(destination, OrderedDict())
-        for queue in (self._ready, self._held.get("*", self._ready)):
-            for call in [call for call in queue.values() if self._queue_for(call) is held]:
-                held[call.number] = queue.pop(call.number)
-                call.queue = held
+    def _hold(self, hold: Any, now: float) -> None:
+        destination = hold["destination"]
+        held = self._held.get(destination)
+        if held is None:
+            held = self._held[destination] = Hold()
+            for queue in (self._ready, self._held.get("*", self._ready)):
+                for call in [call for call in queue.values() if self._queue_for(call) is held]:
+                    held[call.number] = queue.pop(call.number)
+                    call.queue = held
+        held.allowance += hold.get("allow", 0)
+        held.progress_at = self._progress_at = now
+        self._release(destination)
 
-    def _resume(self, destination: str) -> None:
-        for number, call in self._held.pop(destination, {}).items():
+    def _release(self, destination: str) -> None:
+        """Lets as many held calls go as the router has allowed."""
+        def size_of(call: Call) -> int:
+            return len(call.data) + len(self._pack(call.fields)) + len(self.address) + 16  # with `source`
+
+        if destination in self._held and "*" not in self._held:
+            for call in self._held[destination].take_allowed(size_of):
+                self._ready[call.number], call.queue = call, self._ready
+
+    def _resume(self, destination: str, now: float) -> None:
+        self._progress_at = now
+        for number, call in self._held.pop(destination, Hold()).items():
             call.queue = self._queue_for(call)
             call.queue[number] = call
+
+    def _send_backlog(self, now: float) -> None:
+        self._start_all(now)  # a caller may have stalled
+        self._is_deep = self._is_deep or bool(self._inbox and self._calls)
+        services = [{"name": one.name, "count": len(one.waiting) + len(one.running), "bytes": one.waiting.size}
+                    for one in self._services.values() if one.waiting or one.running]
+        self._control.append(frame(BACKLOG, self._pack({"services": services, "deep": self._is_deep})))
+
+    def _report_discards(self) -> None:
+        frames = list(self._discards.frames()) if self._has_backlog else self._discards.errors()
+        self._discards.clear()
+        self._control += frames
+        if not self._has_backlog and self.session.is_active:
+            for envelope in frames:  # they count, but aren't sent again
+                self.session.keep((0, b"", len(envelope)))
 
     def _ping(self) -> bytes:
         value = self._pack(next(self._numbers))
@@ -889,7 +961,7 @@ class Core:
             envelope = unreadable.envelope
             refusal = JetwayError("bad-data", "the data can't be unpacked")
             if envelope.destination != self.address:
-                self._answer(envelope, self._service_of(envelope.destination), now, None, refusal)
+                self._discard(envelope, self._service_of(envelope.destination), now, refusal)
                 return
             envelope.error = refusal
         if envelope.destination != self.address:
@@ -913,7 +985,7 @@ class Core:
             return  # a late answer to a request
         if error is None:
             if number is None:
-                self._answer(envelope, None, now, None, JetwayError("no-instance", "this address serves nothing"))
+                self._discard(envelope, None, now, JetwayError("no-instance", "this address serves nothing"))
             return
         if number is None and error.code == "forbidden" and self._attaching and not error.destination:
             next(iter(self._attaching.values())).refusal = error
@@ -931,10 +1003,10 @@ class Core:
             self.events.append(Problem(envelope.error))  # one of our answers came back: no handler knows of it
             return
         service = self._service_of(envelope.destination)
-        if service is None:
-            self._answer(envelope, None, now, None, JetwayError("no-instance", "the service has just ended"))
-        elif self._inbox + size > INBOX_MOST:
-            self._answer(envelope, service, now, None, JetwayError("overloaded", "too much waits for this service"))
+        if service is None or self._out_of_time:
+            self._discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"))
+        elif self._inbox + size > INBOX_MOST and not self._has_backlog:
+            self._discard(envelope, service, now, JetwayError("overloaded", "too much waits for this service"))
         else:
             self._start_watching(now)
             service.waiting.append(Job(service, envelope, size, now))
@@ -946,10 +1018,13 @@ class Core:
             self._start(service, now)
 
     def _start(self, service: Service, now: float) -> None:
-        while service.waiting and len(service.running) < service.concurrency:
+        while service.waiting.count and len(service.running) < service.concurrency:
             if self._answers > MOST_ANSWERS and (self._writing or self._restart.is_under_way):
                 return  # written() starts it, or the end of the restart
-            job = service.waiting.popleft()
+            job = service.waiting.pop(
+                (lambda one: self._lacks_room_for(one, now)) if self._answers > MOST_ANSWERS else None)
+            if job is None:
+                return
             self._inbox -= job.size
             deadline = cancellation_of(job.envelope).deadline
             if deadline is not None and deadline <= now:
@@ -959,6 +1034,13 @@ class Core:
             service.running[job] = None
             self._working += 1
             self.events.append(job)
+
+    def _lacks_room_for(self, job: Job, now: float) -> bool:
+        """Whether its answer would join those that wait."""
+        asker = job.envelope.reply_to or job.envelope.source
+        held = self._held.get(asker)
+        is_held = held is not None and len(held) > 0 and not held.is_stalled_caller(asker, now)
+        return wants_answer(job.envelope) and (is_held or not self.address)
 
     def _cancelled(self, cancel: Any, now: float) -> None:
         request = (cancel["source"], cancel["id"])
@@ -974,7 +1056,18 @@ class Core:
                     self._refuse(job, now, "cancelled", "it has not started")
 
     def _refuse(self, job: Job, now: float, code: str, message: str) -> None:
-        self._answer(job.envelope, job.service, now, None, JetwayError(code, message), job.arrived)
+        self._discard(job.envelope, job.service, now, JetwayError(code, message), job.arrived)
+
+    def _discard(self, envelope: Envelope, service: Optional[Service], now: float, why: JetwayError,
+                 arrived: Optional[float] = None, marks: Optional[Dict[str, Any]] = None) -> None:
+        """Every envelope that no handler will finish ends here. With `marks`, a handler has begun it."""
+        name = service.name if service else envelope.destination.partition("@")[0]
+        if not hasattr(envelope, "_ticket"):  # a stream tells its caller, and is counted
+            self._discards.add(name, envelope.source, "link-lost" if marks else why.code, why.message,
+                               is_one_way(envelope) and not envelope.error)
+        if arrived is None and is_one_way(envelope):
+            self._note("warning", "discarded", f"discarded a message from {envelope.source} to {name}: {why}")
+        self._answer(envelope, service, now, None, why, arrived, marks)
 
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,
                 error: Optional[JetwayError], arrived: Optional[float] = None,
@@ -998,7 +1091,7 @@ class Core:
                                               f"can't be packed: {type(problem).__name__}")
         if error is not None:
             fields["error"] = {**error_fields(error), **(marks or {})}
-        origin = None if service is None or arrived is None else origin_of(envelope, service, arrived)
+        origin = None if service is None else origin_of(envelope, service, now if arrived is None else arrived)
         self._queue_answer(fields, packed, service, now, trace_of(envelope), origin)
 
     def _queue_answer(self, fields: Dict[str, Any], data: bytes, service: Optional[Service], now: float,
@@ -1006,16 +1099,18 @@ class Core:
         call = Call(ANSWER, next(self._numbers), fields["destination"], fields, data, now + ANSWER_WAITS, service)
         call.trace, call.origin = context, origin
         queue = self._queue_for(call) if self._held else self._ready
-        # During a restart, _start() bounds the answers instead.
-        is_stuck = queue is not self._ready or not (self.address or self._restart.is_under_way)
-        if is_stuck and self._answers and self._answers + len(data) > MOST_ANSWERS:
-            self._note("warning", "answer", f"an answer to {call.destination} was dropped: "
-                                            "too many wait for somebody who takes nothing")
-            return
-        self._enqueue_answer(call, queue)
+        if queue is self._ready:
+            self._enqueue_answer(call, queue)
+        elif self._answers > MOST_ANSWERS and self._held[call.destination].is_stalled_caller(call.destination, now):
+            self._give_up(call, "too many wait for somebody who takes nothing")
+        elif self._answers > INBOX_MOST and "error" in fields:  # _start() bounds only those of handlers
+            self._give_up(call, "too many errors wait")
+        else:
+            self._enqueue_answer(call, queue)
+            self._release(call.destination)
 
     def _enqueue_answer(self, call: Call, queue: OrderedDict[int, Call]) -> None:
-        self._answers += len(call.data)
+        self._answers += len(call.data) + ANSWER_OVERHEAD
         self._at(call.deadline, self._expired, call)
         queue[call.number] = call
         call.queue = queue
@@ -1029,9 +1124,9 @@ class Core:
         """Notes what waits for a handler for long."""
         self._watching = False
         for service in self._services.values():
-            if service.waiting and now - service.waiting[0].since >= LONG_WAIT:
+            if service.waiting and (waited := now - next(iter(service.waiting)).since) >= LONG_WAIT:
                 self._note("warning", f"busy {service.name}",
-                           f"{service.name}: an envelope has waited {now - service.waiting[0].since:.0f} s for its "
+                           f"{service.name}: an envelope has waited {waited:.0f} s for its "
                            f"handler, and {len(service.waiting)} wait in all. More `concurrency` may help")
             for job in service.running:
                 if not job.noted and now - job.since >= LONG_WORK:
@@ -1060,7 +1155,10 @@ class Core:
         if not self._draining or self._out_of_time:
             return
         self._out_of_time = True
-        self._detached = b""
+        if self._has_backlog:
+            self._at(now + LAST_ARRIVALS, self._no_pong, None)
+        else:
+            self._detached = b""
         if self._goodbye:
             self._at(now + LAST_WORDS, self._cut_off, self._connection)
         for line, text in enumerate(self._progress(now).giving_up_warnings()):
@@ -1069,10 +1167,10 @@ class Core:
             for job in service.waiting:
                 self._inbox -= job.size
                 self._refuse(job, now, "no-instance", "the service is ending")
-            service.waiting.clear()
+            service.waiting = Backlog()
             for job in service.running:
                 ended = JetwayError("failed", "the service has ended")
-                self._answer(job.envelope, service, now, None, ended, job.arrived, GIVEN_UP)
+                self._discard(job.envelope, service, now, ended, job.arrived, GIVEN_UP)
                 self.events.append(GiveUp(job))
             self._working -= len(service.running)
             service.running.clear()

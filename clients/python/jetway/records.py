@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from typing import Any, Optional
 
 from . import trace
+from .backlog import Backlog
 from .messages import Envelope, JetwayError, cancellation_of, trace_of
 
 # No caller waits for an ANSWER. So a one-way envelope that is sent again has this kind, too.
@@ -55,7 +56,7 @@ class Service:
         self.entry = entry              # as in ATTACH
         self.concurrency = concurrency
         self.handler = handler
-        self.waiting: deque[Job] = deque()
+        self.waiting: Backlog[Job] = Backlog()
         self.running: dict[Job, None] = {}
         self.attached = False           # answers may have this name as their source
         self.was_attached = False       # the same on the connection before
@@ -79,6 +80,11 @@ class Job:
 
 def wants_answer(envelope: Envelope) -> bool:
     return (envelope.id is not None or bool(envelope.reply_to)) and envelope.in_reply_to is None and not envelope.error
+
+
+def is_one_way(envelope: Envelope) -> bool:
+    """Nobody gets its answer. `jetway send` directs answers to `echo`, which drops them."""
+    return not wants_answer(envelope) or envelope.reply_to.partition("@")[0] == "echo"
 
 
 def origin_of(envelope: Envelope, service: Service, arrived: float) -> Origin:

@@ -114,8 +114,10 @@ NinepServer::NinepServer(Carriers& carriers)
       asks_([this](const envelope::EnvelopeFields& fields) -> base::Result<void> {
           if (asker_ == nullptr || !asker_->is_open()) {
               asker_ = std::make_unique<InProcessClient>(
-                  carriers_, std::vector<envelope::ServiceEntry>{},
-                  [this](const envelope::EnvelopeView& view) { asks_.on_envelope(view); });
+                  carriers_,
+                  InProcessClient::Handlers{std::bind_front(&NinepServer::on_envelope, this),
+                                            {},
+                                            std::bind_front(&NinepServer::on_hold, this)});
           }
           return asker_->send(fields);
       }),
@@ -134,6 +136,27 @@ NinepServer::NinepServer(Carriers& carriers)
 
 NinepServer::~NinepServer() {
     carriers_.after_turn({});
+}
+
+// A file that was closed can't show an error. This router has logged its own refusals already.
+void NinepServer::on_envelope(const envelope::EnvelopeView& view) {
+    if (!asks_.on_envelope(view) && view.source.starts_with("router@") && !view.error.empty()) {
+        const envelope::ErrorFields error = envelope::read_error(view.error);
+        if (error.at != carriers_.router().options().machine && error.code != "cancelled") {
+            carriers_.router().log_unreceived(error, "svc", carriers_.loop().now());
+        }
+    }
+}
+
+void NinepServer::on_hold(const envelope::Frame& frame) {
+    const std::string destination(envelope::read_hold(frame.body).value_or(""));
+    if (frame.kind == envelope::Kind::hold) {
+        asks_.held_writes().on_hold(destination, envelope::read_allowance(frame.body),
+                                    carriers_.loop().now());
+    } else {
+        asks_.held_writes().on_resume(destination);
+    }
+    arm();
 }
 
 // The requests that a conversation has given up still run, except in a pool.

@@ -50,6 +50,8 @@ private:
     void arm();
     std::shared_ptr<svc::Owner> find_owner(const std::string& name);
     void cancel_abandoned();
+    void on_envelope(const envelope::EnvelopeView& view);
+    void on_hold(const envelope::Frame& frame);
     svc::RouterAccess outside();
     const std::vector<svc::ServiceView>& services();
 

@@ -72,7 +72,9 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
              .request = std::move(*request),
              .timeout = own.count() > 0 ? std::min<base::Duration>(own, patience) : patience,
              .traceparent =
-                 std::string(envelope::find_header(envelope.headers, tracing::header_name))});
+                 std::string(envelope::find_header(envelope.headers, tracing::header_name)),
+             .unanswered_source =
+                 std::string(!wants_answer || envelope.reply_to == "echo" ? envelope.source : "")});
     owners_.take(owner);
     new_.push_back(last_);
     timer_.set(carriers_.loop().now());
@@ -140,6 +142,16 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
     Call call = std::move(found->second);
     calls_.erase(found);
     owners_.give_back(call.owner);
+    if (!answer && !call.unanswered_source.empty()) {
+        carriers_.router().discard(
+            {.service = std::string(envelope::split_address(call.service).service),
+             .source = call.unanswered_source,
+             .answer_to = {},
+             .code = answer.error().code,
+             .message = answer.error().detail,
+             .notifies = true},
+            carriers_.loop().now());
+    }
     if (!call.answer_to.empty()) {
         const std::string machine =
             call.at.empty() ? carriers_.router().options().machine : call.at;

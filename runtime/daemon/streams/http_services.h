@@ -4,8 +4,9 @@
 //     program ──envelope──► router ──HTTP over a byte stream──► instance
 //     program ◄──answer──── router ◄─────────response────────── instance
 //
-// Promises: each request that wants an answer gets one, or an error. The number of requests at a
-// time is limited, and so are their sizes. No sender gets more than half of the free places.
+// Promises: each request that wants an answer gets one, or an error. Any other failure is reported
+// as a discard. The number of requests at a time is limited, and so are their sizes. No sender gets
+// more than half of the free places.
 #pragma once
 
 #include <map>
@@ -41,6 +42,7 @@ private:
         http::ClientRequest request;
         base::Duration timeout{};
         std::string traceparent{};  // the answer carries it on
+        std::string unanswered_source{};  // hears of a failure that no answer tells of
         std::string at{};  // the machine of the instance
         bool is_proxied = false;  // it goes through HAProxy
         std::unique_ptr<HttpCall> http{};

@@ -41,7 +41,8 @@ private:
         Request(const Request&) = delete;
         Request& operator=(const Request&) = delete;
         ~Request() {
-            const JetwayError nothing("failed", "the service has given no answer");
+            JetwayError nothing("failed", "the service has given no answer");
+            nothing.cause = "no-answer";
             answer({}, &nothing);
         }
 

@@ -41,6 +41,9 @@ struct Call {
     Bytes rest;  // the other `fields` of the envelope, packed
     Duration timeout{};
     std::uint8_t flags = 0;  // of its frame
+    bool is_refusal = false;
+    bool follows_progress =
+        false;  // its timeout begins anew while a held destination makes progress
 
     // These two must not call Calls. With `each`, a gather hands over every answer at once.
     std::function<void(Outcome)> done;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "jetway/detail/call.h"
+#include "jetway/detail/holds.h"
 #include "jetway/detail/unconfirmed.h"
 
 namespace jetway::detail {
@@ -36,7 +37,7 @@ public:
 
     // `dropped` hears of answers that can't be sent, and `lost` of one-way envelopes that the router
     // had not taken. `random` is any number.
-    explicit Calls(std::function<void(const std::string& why)> dropped,
+    explicit Calls(std::function<void(const Call& answer, const JetwayError& why)> dropped,
                    std::function<void(const JetwayError&)> lost = {},
                    std::uint32_t random = std::random_device()())
         : dropped_(std::move(dropped)), lost_(std::move(lost)) {
@@ -58,18 +59,38 @@ public:
         deadlines_.emplace(entry.deadline, id);
         ++count(entry);
         const bool ready = open_ && !is_held(entry);
-        const std::size_t others = entry.is_answer() ? bytes_[1][0] : bytes_[0][0] + bytes_[0][1];
-        const std::size_t most = entry.is_answer() ? most_answers_aside : most_waiting;
+        const std::size_t others = bytes_[0][0] + bytes_[0][1];
+        const bool is_full = entry.is_answer()
+                                 ? !ready && has_no_room_aside(entry, now)
+                                 : others > 0 && others + entry.size > most_waiting;
+        const std::size_t most = entry.is_answer() ? answers_aside_max_ : most_waiting;
+        started_ += entry.is_answer() ? 0U : 1U;
         bytes(entry) += entry.size;
         if (!open_ && refusal_ && !entry.is_answer()) {
             fail(id, *refusal_);
-        } else if (others > 0 && others + entry.size > most && !(entry.is_answer() && ready)) {
+        } else if (is_full) {
             fail(id, JetwayError("overloaded", "more than " + std::to_string(most >> 20U) +
                                                    " MiB wait to be sent to the router already"));
         } else if (ready) {
             queue(id, entry);
+        } else if (open_) {
+            queue_allowed(entry.call.destination);
         }
     }
+
+    // True if no handler should begin whose answer goes there, because too many answers wait.
+    bool lacks_room_for(const std::string& destination, Time now) {
+        if (bytes_[1][0] < answers_aside_max_) {
+            return false;
+        }
+        const Holds::Hold* hold = held_.find(destination);
+        return !open_ || is_suspended_ ||
+               (hold != nullptr && hold->has_waiting && !held_.is_stalled_caller(destination, now));
+    }
+    Holds& holds() { return held_; }
+    void limit_answers_aside(std::size_t bytes) { answers_aside_max_ = bytes; }
+    // How many calls the program has made.
+    std::uint64_t started() const { return started_; }
 
     // Ends a call without its `done`. If it isn't written yet, it never will be.
     void cancel(std::uint64_t id) {
@@ -188,6 +209,7 @@ public:
     Unconfirmed& unconfirmed() { return unconfirmed_; }
     const Unconfirmed& unconfirmed() const { return unconfirmed_; }
     std::uint64_t envelopes_written() const { return envelopes_written_; }
+    void count_other_envelopes(std::uint64_t count) { envelopes_written_ += count; }
 
     // Calls visit(call) for each answer that is not written yet.
     template <class Visit>
@@ -206,7 +228,7 @@ public:
         for (auto one = calls_.begin(); !held_.empty() && one != calls_.end(); ++one) {
             const Entry& entry = one->second;
             if (entry.call.kind != Call::Kind::answer && entry.step == Step::waiting &&
-                held_.count(entry.call.destination) != 0) {
+                held_.has(entry.call.destination)) {
                 ++counts[entry.call.destination];
             }
         }
@@ -225,10 +247,15 @@ public:
         }
     }
 
-    void hold(const std::string& destination) {
-        held_.insert(destination);
+    void hold(const std::string& destination, std::uint32_t allowance, Time now) {
+        const bool was_held = held_.has(destination);
+        held_.hold(destination, allowance, now);
+        if (was_held) {
+            return queue_allowed(destination);
+        }
         for (auto& [id, entry] : calls_) {
-            if (entry.step == Step::queued && is_held(entry)) {
+            if (entry.step == Step::queued && is_held(entry) &&
+                (destination == "*" || destination == entry.call.destination)) {
                 move(entry, Step::waiting);
             }
         }
@@ -237,10 +264,11 @@ public:
             return found == calls_.end() || found->second.step != Step::queued;
         };
         queue_.erase(std::remove_if(queue_.begin(), queue_.end(), has_left), queue_.end());
+        queue_allowed(destination);
     }
 
-    void resume(const std::string& destination) {
-        held_.erase(destination);
+    void resume(const std::string& destination, Time now) {
+        held_.resume(destination, now);
         queue_waiting();
     }
 
@@ -302,7 +330,11 @@ public:
         while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
             const std::uint64_t id = deadlines_.begin()->second;
             Entry& entry = calls_.at(id);
-            if (entry.step == Step::written && entry.call.kind == Call::Kind::gather) {
+            const Time renewed = held_.progress_at(entry.call.destination) + entry.call.timeout;
+            if ((entry.is_answer() || entry.call.follows_progress) && renewed > now) {
+                deadlines_.erase(deadlines_.begin());
+                deadlines_.emplace(entry.deadline = renewed, id);
+            } else if (entry.step == Step::written && entry.call.kind == Call::Kind::gather) {
                 Outcome outcome;
                 outcome.answers = std::move(entry.answers);
                 finish(id, std::move(outcome));
@@ -419,8 +451,35 @@ private:
     bool is_held(const Entry& entry) const {
         return is_suspended_ ||
                (!held_.empty() &&
-                (held_.count(entry.call.destination) != 0 ||
-                 (entry.call.kind != Call::Kind::answer && held_.count("*") != 0)));
+                (held_.has(entry.call.destination) ||
+                 (entry.call.kind != Call::Kind::answer && held_.has("*"))));
+    }
+
+    // lacks_room_for() bounds the other answers. Refusals need no handler, so they have a limit here.
+    bool has_no_room_aside(const Entry& answer, Time now) const {
+        return held_.is_stalled_caller(answer.call.destination, now)
+                   ? bytes_[1][0] >= answers_aside_max_
+                   : answer.call.is_refusal && bytes_[1][0] >= most_waiting;
+    }
+
+    void queue_allowed(const std::string& destination) {
+        constexpr std::size_t keys_size = 48;  // about, with the `source` that the router adds
+        Holds::Hold* hold = held_.find(destination);
+        if (hold == nullptr || is_suspended_) {
+            return;
+        }
+        hold->has_waiting = false;
+        for (auto one = calls_.begin(); one != calls_.end() && !hold->has_waiting; ++one) {
+            const Call& call = one->second.call;
+            if (one->second.step != Step::waiting || call.destination != destination) {
+                continue;
+            }
+            hold->has_waiting = held_.has("*");
+            if (!hold->has_waiting &&
+                hold->take(call.rest.size() + destination.size() + machine_.size() + keys_size)) {
+                queue(one->first, one->second);
+            }
+        }
     }
 
     void queue_waiting() {
@@ -486,11 +545,11 @@ private:
         if (!open_) {
             return JetwayError("no-router", why_closed_);
         }
-        if (held_.count("*") != 0) {
+        if (held_.has("*")) {
             return JetwayError("no-router", "the router stops, and wasn't back within " + time);
         }
         return JetwayError("overloaded",
-                           held_.count(entry.call.destination) != 0
+                           held_.has(entry.call.destination)
                                ? to + " is overloaded: its senders had to wait for " + time
                                : "the router has read nothing for " + time);
     }
@@ -501,8 +560,7 @@ private:
             lost_(JetwayError("link-lost", "an envelope to " + entry.call.destination +
                                                " is lost: " + error.message));
         } else if (entry.is_answer()) {
-            dropped_("an answer of `" + entry.call.service + "` to " + entry.call.destination +
-                     ": " + error.what());
+            dropped_(entry.call, error);
         }
         Outcome outcome;
         outcome.error = error;
@@ -529,7 +587,7 @@ private:
         return all;
     }
 
-    std::function<void(const std::string& why)> dropped_;
+    std::function<void(const Call& answer, const JetwayError& why)> dropped_;
     std::function<void(const JetwayError&)> lost_;
     std::map<std::uint64_t, Entry> calls_;  // by `id`, and so in the order in which they began
     std::set<std::pair<Time, std::uint64_t>> deadlines_;
@@ -538,7 +596,9 @@ private:
         writing_;                   // the operating system doesn't have all of their bytes yet
     std::size_t counts_[2] = {};    // of calls, and of answers
     std::size_t bytes_[2][3] = {};  // the same, in each step
-    std::set<std::string> held_;    // destinations on HOLD
+    Holds held_;
+    std::size_t answers_aside_max_ = most_answers_aside;
+    std::uint64_t started_ = 0;
     std::set<std::string> attached_;
     std::uint64_t first_id_ = 0;
     std::uint64_t next_id_ = 0;

@@ -146,7 +146,9 @@ public:
             due_.pop_front();
             lock.unlock();
             const TraceScope untraced(nullptr);
-            guard("a callback", task);
+            if (const std::optional<JetwayError> failure = guard("a callback", task)) {
+                log_unreceived("a callback", *failure);
+            }
             return true;
         }
         if (!has_job(runner)) {
@@ -240,12 +242,18 @@ public:
                 lock.lock();
             }
         }
+        write_log();
         const std::lock_guard<std::mutex> lock(join_);
         wire_.join();
     }
 
 private:
     static constexpr std::size_t most_notices = 1000;
+
+    struct Errors {
+        JetwayError error;
+        std::uint64_t count = 0;
+    };
 
     // The client whose handler or callback this thread runs.
     static const Engine*& current() {
@@ -350,6 +358,9 @@ private:
         while (!has_ended_ || has_job(Runner::threads)) {
             if (has_job(Runner::threads)) {
                 --idle_threads_;
+                if (inbox_.jobs(Runner::threads) > 1) {
+                    thread_changed_.notify_one();  // several can become ready at once
+                }
                 lock.unlock();
                 work(Runner::threads);
                 lock.lock();
@@ -378,9 +389,15 @@ private:
     }
 
     void run_handler(const Job& job, Stream* stream, Answer::GiveWithHeaders give) {
+        const bool is_one_way = stream == nullptr && is_nobody(asker_of(job.incoming.envelope));
         const Answer answer(
-            std::in_place, [give = std::move(give)](const Value& data, const JetwayError* error,
-                                                    const Headers& headers) {
+            std::in_place, [this, is_one_way, give = std::move(give)](
+                               const Value& data, const JetwayError* error, const Headers& headers) {
+                if (is_one_way && error != nullptr && error->cause == "no-answer") {
+                    error = nullptr;  // none was wanted
+                } else if (is_one_way && error != nullptr) {
+                    log_unreceived("a handler", *error);
+                }
                 const std::optional<JetwayError> own =
                     error != nullptr ? std::optional(from_handler(*error)) : std::nullopt;
                 give(data, own ? &*own : nullptr, headers);
@@ -460,9 +477,17 @@ private:
         if (!thrown.empty()) {
             const std::lock_guard<std::mutex> lock(mutex_);
             log(3, std::string(what) + " threw " + thrown);
+            failure->cause = "logged";
         }
         current() = before;
         return failure;
+    }
+
+    void log_unreceived(const char* what, const JetwayError& error) {
+        if (error.cause != "logged" && !is_foreign()) {
+            const std::lock_guard<std::mutex> lock(mutex_);
+            log(3, std::string(what) + " failed, and nobody gets its error: " + error.what());
+        }
     }
 
     void answer(std::uint64_t job, const Trace& trace, const Value& data, const JetwayError* error,
@@ -473,10 +498,10 @@ private:
         Call call;
         pack_fields(call, headers, trace, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);
-        services_.answer(job, std::move(call), Clock::now());
+        services_.answer(job, std::move(call), Clock::now(), error);
         wire_.flush();
         show_due();
-        if (!services_.is_open()) {
+        if (!services_.is_open() || inbox_.has_set_aside()) {
             wire_.wake();
         }
     }
@@ -493,9 +518,28 @@ private:
 
     void refused(const JetwayError& error) {
         log(4, std::string("refused: ") + error.what());
-        if (options_.on_error) {
-            notice([this, error] { options_.on_error(error); });
+        if (!options_.on_error) {
+            return;
         }
+        // A whole backlog fails with the same error, which then takes one place among the notices.
+        if (const auto last = last_error_.lock(); last != nullptr && last->count > 0 &&
+                                                  last->error.at == error.at &&
+                                                  std::string(last->error.what()) == error.what()) {
+            ++last->count;
+            return;
+        }
+        const auto errors = std::make_shared<Errors>(Errors{error, 1});
+        last_error_ = errors;
+        notice([this, errors] { tell(errors); });
+    }
+
+    void tell(const std::shared_ptr<Errors>& errors) {
+        std::unique_lock<std::mutex> lock(mutex_);
+        if (--errors->count > 0) {
+            due_.emplace_front([this, errors] { tell(errors); });
+        }
+        lock.unlock();
+        options_.on_error(errors->error);
     }
 
     // A program that never calls run() or process() hears nothing, and must not collect notices for ever.
@@ -511,7 +555,9 @@ private:
     }
 
     void log(int level, const std::string& text) {
-        log_.write(level, text);
+        if (log_.write(level, text)) {
+            wire_.wake();
+        }
         if (log_.has_lines()) {
             show_due();
         }
@@ -535,9 +581,11 @@ private:
         for (; runners_ > 0 && signals_seen_ != signals; ++signals_seen_) {
             services_.on_stop_signal(now, options_.shutdown_timeout);
         }
-        const Time next = services_.turn(now, [this] { wire_.flush(); });
+        const bool had_set_aside = inbox_.has_set_aside();
+        Time next = services_.turn(now, [this] { wire_.flush(); });
+        next = std::min(next, log_.flush(now));
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
-        if (was_full && !is_full_) {
+        if ((was_full && !is_full_) || had_set_aside || log_.has_lines()) {
             show_due();
         }
         is_paused_ = !services_.reads();
@@ -545,6 +593,7 @@ private:
     }
 
     void end() {
+        log_.flush(Time::max());
         has_ended_ = true;
         changed_.notify_all();
         thread_changed_.notify_all();
@@ -561,6 +610,7 @@ private:
 
     Log log_;
     std::deque<std::function<void()>> due_;  // callbacks of the program
+    std::weak_ptr<Errors> last_error_;
     Signal due_signal_;
     bool is_due_shown_ = false;
     bool has_loop_ = false;  // the program uses `due_signal_`

@@ -27,6 +27,8 @@ enum class FrameKind : std::uint8_t {
     value = 19,
     work = 20,
     returned = 21,
+    backlog = 23,
+    discard = 24,
 };
 
 constexpr std::size_t header_size = 8;

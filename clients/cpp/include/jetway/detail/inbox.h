@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "jetway/answer.h"
+#include "jetway/detail/backlog.h"
 #include "jetway/detail/calls.h"
 
 namespace jetway {
@@ -36,7 +37,21 @@ struct Asked {
     Cancellation cancellation;
     Trace trace;
     bool is_streamed = false;
+    bool is_error = false;
 };
+
+// Where the answer to an envelope goes. Empty: nobody wants one.
+inline const std::string& asker_of(const Envelope& envelope) {
+    static const std::string nobody;
+    const bool is_request = !envelope.error && envelope.in_reply_to.is_nil() &&
+                            !(envelope.id.is_nil() && envelope.reply_to.empty());
+    return !is_request ? nobody : envelope.reply_to.empty() ? envelope.source : envelope.reply_to;
+}
+
+// `jetway send` directs its answers to `echo`, which drops them.
+inline bool is_nobody(const std::string& asker) {
+    return asker.empty() || asker == "echo" || asker.rfind("echo@", 0) == 0;
+}
 
 struct Job {
     std::uint64_t number = 0;
@@ -59,7 +74,9 @@ struct Job {
 // a time: a handler is free again when it has answered. Services don't wait for each other here.
 class Inbox {
 public:
-    static constexpr std::size_t most_bytes = std::size_t{32} << 20U;
+    // `lacks_room` says whether a job must wait because its answer would go to that address.
+    explicit Inbox(std::function<bool(const std::string& asker)> lacks_room)
+        : lacks_room_(std::move(lacks_room)) {}
 
     void add(const std::string& name, Handler handler, int concurrency, Runner runner,
              std::vector<std::string> capabilities) {
@@ -73,9 +90,9 @@ public:
     void remove(const std::string& name) { services_.erase(name); }
 
     // Returns an error if the envelope must be refused.
-    std::optional<JetwayError> put(Incoming& incoming, Time now) {
+    std::optional<JetwayError> put(Incoming& incoming, std::size_t most_bytes, Time now) {
         const auto found = find(incoming.envelope.destination);
-        if (found == services_.end()) {
+        if (found == services_.end() || has_given_up_) {
             return JetwayError("no-instance",
                                "this program doesn't serve " + incoming.envelope.destination);
         }
@@ -89,10 +106,25 @@ public:
                 Cancellation(incoming.timeout ? now + *incoming.timeout : Time::max());
         }
         Service& service = found->second;
-        service.waiting.push_back({std::move(incoming), now});
+        service.waiting.push({std::move(incoming), now});
         offer(found->first, service);
         return {};
     }
+
+    std::string name_for(const std::string& destination) {
+        const auto found = find(destination);
+        return found != services_.end() ? found->first : destination.substr(0, destination.find('@'));
+    }
+
+    // Call it when answers may have room again.
+    void review() {
+        if (std::exchange(has_set_aside_, false)) {
+            for (auto& [name, service] : services_) {
+                offer(name, service);
+            }
+        }
+    }
+    bool has_set_aside() const { return has_set_aside_; }
 
     bool has_job(Runner runner) const {
         return (runner != Runner::threads && !ready_[0].empty()) ||
@@ -138,17 +170,11 @@ public:
             }
         }
         std::vector<Asked> removed;
-        for (auto& [name, service] : services_) {
-            for (auto one = service.waiting.begin(); one != service.waiting.end();) {
-                const Envelope& envelope = one->incoming.envelope;
-                if (envelope.source != source || envelope.id != id) {
-                    ++one;
-                    continue;
-                }
-                removed.push_back(asked(name, envelope, one->since));
-                bytes_ -= one->incoming.size();
-                one = service.waiting.erase(one);
-            }
+        for (auto& service : services_) {
+            service.second.waiting.remove(source, id, [&](const Waiting& one) {
+                removed.push_back(asked(service.first, one.incoming.envelope, one.since));
+                bytes_ -= one.incoming.size();
+            });
         }
         return removed;
     }
@@ -163,16 +189,16 @@ public:
             }
             ready.clear();
         }
-        for (const auto& [name, service] : services_) {
-            for (const Waiting& one : service.waiting) {
-                all.first.push_back(asked(name, one.incoming.envelope, one.since));
-            }
+        for (auto& service : services_) {
+            std::exchange(service.second, {}).waiting.for_each([&](const Waiting& one) {
+                all.first.push_back(asked(service.first, one.incoming.envelope, one.since));
+            });
         }
         for (auto& entry : asked_) {
             entry.second.cancellation.request();
             all.second.push_back(std::move(entry.second));
         }
-        services_.clear();
+        has_given_up_ = true;
         asked_.clear();
         bytes_ = 0;
         return all;
@@ -182,6 +208,7 @@ public:
     struct Load {
         std::size_t count = 0;
         Time oldest = Time::max();
+        std::size_t bytes = 0;  // of those that wait
     };
     std::map<std::string, Load> loads() const {
         std::map<std::string, Load> all;
@@ -190,10 +217,10 @@ public:
             load = {load.count + 1, std::min(load.oldest, one.since)};
         }
         for (const auto& [name, service] : services_) {
-            if (!service.waiting.empty()) {
+            if (service.waiting.size() > 0) {
                 Load& load = all[name];
                 load = {load.count + service.waiting.size(),
-                        std::min(load.oldest, service.waiting.front().since)};
+                        std::min(load.oldest, service.waiting.oldest()), service.waiting.bytes()};
             }
         }
         return all;
@@ -209,10 +236,9 @@ public:
         for (const auto& [number, one] : asked_) {
             add(one);
         }
-        for (const auto& [name, service] : services_) {
-            for (const Waiting& one : service.waiting) {
-                add(asked(name, one.incoming, one.since));
-            }
+        for (auto one = services_.begin(); one != services_.end() && all.size() < most; ++one) {
+            one->second.waiting.for_each(
+                [&](const Waiting& job) { add(asked(one->first, job.incoming, job.since)); });
         }
         return all;
     }
@@ -220,20 +246,19 @@ public:
 
     // The bytes that wait for handlers.
     std::size_t bytes() const { return bytes_; }
-    bool is_idle() const { return asked_.empty(); }
+    bool is_idle() const { return asked_.empty() && !has_set_aside_; }
 
     // The request in an envelope for a service.
     static Asked asked(const std::string& service, const Envelope& envelope, Time since) {
-        const bool is_request = !envelope.error && envelope.in_reply_to.is_nil() &&
-                                !(envelope.id.is_nil() && envelope.reply_to.empty());
-        const std::string& asker = envelope.reply_to.empty() ? envelope.source : envelope.reply_to;
         return {service,
-                is_request ? asker : std::string(),
+                asker_of(envelope),
                 envelope.id.is_nil() ? Value(0) : envelope.id,
                 since,
                 envelope.source,
                 envelope.cancellation,
-                trace_of(envelope.headers)};
+                trace_of(envelope.headers),
+                false,
+                envelope.error.has_value()};
     }
 
 private:
@@ -243,17 +268,14 @@ private:
         return one;
     }
 
-    struct Waiting {
-        Incoming incoming;
-        Time since;
-    };
+    using Waiting = Backlog::Waiting;
     struct Service {
         std::shared_ptr<const Handler> handler;
         int concurrency = 1;
         int busy = 0;  // handlers that haven't answered
         Runner runner = Runner::main;
         std::vector<std::string> capabilities;
-        std::deque<Waiting> waiting;
+        Backlog waiting;
     };
     using Services = std::map<std::string, Service>;
 
@@ -277,20 +299,29 @@ private:
         return services_.size() == 1 && !to_connection ? services_.begin() : services_.end();
     }
 
-    // Makes the next envelope a job, if a handler of the service is free.
+    // Makes the next envelopes jobs, while a handler of the service is free.
     void offer(const std::string& name, Service& service) {
-        if (service.busy >= service.concurrency || service.waiting.empty()) {
-            return;
+        const auto must_wait = [this](const Waiting& one) {
+            const std::string& asker = asker_of(one.incoming.envelope);
+            return !asker.empty() && lacks_room_(asker);
+        };
+        while (service.busy < service.concurrency && service.waiting.size() > 0) {
+            std::optional<Waiting> next = service.waiting.pop(must_wait);
+            if (!next) {
+                break;
+            }
+            ++service.busy;
+            const std::uint64_t number = next_number_++;
+            asked_.emplace(number, asked(name, next->incoming, next->since));
+            ready_[service.runner == Runner::threads ? 1 : 0].push_back(
+                {number, std::move(next->incoming), service.handler});
         }
-        ++service.busy;
-        Waiting next = std::move(service.waiting.front());
-        service.waiting.pop_front();
-        const std::uint64_t number = next_number_++;
-        asked_.emplace(number, asked(name, next.incoming, next.since));
-        ready_[service.runner == Runner::threads ? 1 : 0].push_back(
-            {number, std::move(next.incoming), service.handler});
+        has_set_aside_ = has_set_aside_ || service.waiting.has_set_aside();
     }
 
+    std::function<bool(const std::string&)> lacks_room_;
+    bool has_set_aside_ = false;
+    bool has_given_up_ = false;
     Services services_;
     std::deque<Job> ready_[2];              // for Runner::main and Runner::threads
     std::map<std::uint64_t, Asked> asked_;  // what has no answer yet, by the job's number

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "jetway/detail/calls.h"
+#include "jetway/detail/discards.h"
 
 namespace jetway::detail {
 
@@ -50,7 +51,7 @@ public:
         : options_(std::move(options)),
           events_(std::move(events)),
           random_(options_.seed ? *options_.seed : std::random_device()()),
-          calls_([this](const std::string& why) { events_.log(4, "dropped " + why); },
+          calls_([this](const Call& answer, const JetwayError& why) { drop(answer, why); },
                  [this](const JetwayError& why) { events_.refused(why); },
                  static_cast<std::uint32_t>(random_())) {
         std::random_device device;
@@ -63,6 +64,14 @@ public:
     void describe_work_by(std::function<Value::Map(bool has_jobs, Time now)> describe) {
         describe_work_ = std::move(describe);
     }
+    // The same for BACKLOG.
+    void describe_backlog_by(std::function<Value::Map()> describe) {
+        describe_backlog_ = std::move(describe);
+    }
+    // True if the router limits what waits for each service, so that the client can always read.
+    bool has_backlog_limit() const { return has_backlog_; }
+    // Everything that this client gives up is reported here.
+    void discard(Discard what) { discards_.add(std::move(what)); }
     void log(int level, const std::string& text) const { events_.log(level, text); }
     const Bytes& session() const { return session_; }
 
@@ -153,6 +162,7 @@ public:
         address_.clear();
         calls_.end();
         if (greeted) {
+            report_discards();
             write(FrameKind::goodbye,
                   Value::Map{{"code", "shutdown"}, {"message", "the client ends"}});
         }
@@ -170,6 +180,7 @@ public:
                          {"role", "service"},
                          {"services", Value::Array{}},
                          {"calls", true},
+                         {"backlog", true},
                          {"session", session_}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
@@ -224,6 +235,9 @@ public:
         if (written_ == output_.size()) {
             output_.clear();
             written_ = 0;
+            if (!discards_.empty() && state_ == State::up && !calls_.is_suspended()) {
+                report_discards();
+            }
             output_.swap(control_);
             if (state_ == State::up) {
                 calls_.write_to(output_, now);
@@ -329,6 +343,28 @@ private:
         }
     }
 
+    void drop(const Call& answer, const JetwayError& why) {
+        const std::string what = "an answer of `" + answer.service + "` to " + answer.destination;
+        events_.log(4, "dropped " + what + ": " + why.what());
+        discard({answer.service, answer.asked_by.empty() ? answer.destination : answer.asked_by,
+                 answer.destination, "link-lost", what + " was dropped: " + why.code,
+                 !answer.asked_by.empty()});  // a caller has its timeout
+    }
+
+    void report_discards() {
+        if (has_backlog_) {
+            discards_.write_frames(control_);
+        } else {
+            calls_.count_other_envelopes(discards_.write_errors(control_));
+        }
+    }
+
+    void hold(const Value& body, Time now) {
+        const auto allowance = body["allow"].is_nil() ? 0 : body["allow"].as<std::uint64_t>();
+        calls_.hold(body["destination"].as<std::string>(),
+                    static_cast<std::uint32_t>(std::min<std::uint64_t>(allowance, UINT32_MAX)), now);
+    }
+
     void take_back(const Value& returned, Time now) {
         Call call;
         call.destination = returned["destination"].as<std::string>();
@@ -374,10 +410,10 @@ private:
                 ponged();
                 break;
             case FrameKind::hold:
-                calls_.hold(Unpacker(frame.body).value()["destination"].as<std::string>());
+                hold(Unpacker(frame.body).value(), now);
                 break;
             case FrameKind::resume:
-                calls_.resume(Unpacker(frame.body).value()["destination"].as<std::string>());
+                calls_.resume(Unpacker(frame.body).value()["destination"].as<std::string>(), now);
                 break;
             case FrameKind::cancel: {
                 const Value request = Unpacker(frame.body).value();
@@ -388,6 +424,11 @@ private:
             }
             case FrameKind::work:
                 report_work(true, false, now);
+                break;
+            case FrameKind::backlog:
+                if (has_backlog_ && describe_backlog_) {
+                    write(FrameKind::backlog, describe_backlog_());
+                }
                 break;
             case FrameKind::ack:
                 if (has_jobs_) {
@@ -416,6 +457,7 @@ private:
         address_ = hello["address"].as<std::string>();
         has_calls_ = hello["calls"] == Value(true);
         has_jobs_ = hello["jobs"] == Value(true);
+        has_backlog_ = hello["backlog"] == Value(true);
         restart_ends_ = Time::max();
         const bool continues = has_jobs_ && hello["session"] == Value(session_);
         if (continues) {
@@ -449,6 +491,7 @@ private:
             incoming.emplace(std::move(frame));
         } catch (const JetwayError& error) {
             events_.log(4, "dropped a malformed envelope: " + error.message);
+            discard({address_.substr(0, address_.find('@')), {}, {}, "bad-envelope", error.message});
             return;
         }
         const Envelope& envelope = incoming->envelope;
@@ -540,6 +583,8 @@ private:
     Calls calls_;
     Bytes session_ = Bytes(session_size);
     std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
+    std::function<Value::Map()> describe_backlog_;
+    Discards discards_;
     std::vector<Value> cancels_;  // for the next router
     std::map<std::string, Service> services_;
 
@@ -547,6 +592,7 @@ private:
     std::string address_;
     bool has_calls_ = false;  // the router takes CANCEL
     bool has_jobs_ = false;   // it takes WORK, and may continue the session
+    bool has_backlog_ = false;  // it takes BACKLOG and DISCARD
     bool was_greeted_ = false;
     Time restart_ends_ = Time::max();
     FrameReader reader_;

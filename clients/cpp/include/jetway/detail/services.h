@@ -28,18 +28,34 @@ public:
         protocol_.describe_work_by([this](bool has_jobs, Time now) {
             return describe_work(inbox_, protocol_.calls(), has_jobs, now);
         });
+        protocol_.describe_backlog_by([this] { return describe_backlog(); });
     }
     Services(const Services&) = delete;
     Services& operator=(const Services&) = delete;
 
+    // For simulations: replaces the 8 MiB of the inbox, and those of the answers that wait.
+    void limit_buffers(std::size_t bytes) {
+        enough_bytes_ = bytes;
+        protocol_.calls().limit_answers_aside(bytes);
+    }
     Inbox& inbox() { return inbox_; }
     bool is_open() const { return step_ == Step::open; }
     bool has_given_up_jobs() const { return has_given_up_jobs_; }
 
     // Takes an envelope for one of the services, or refuses it.
     void put(Incoming incoming, Time now) {
-        if (const std::optional<JetwayError> refusal = inbox_.put(incoming, now)) {
-            refuse(Inbox::asked({}, incoming.envelope, now), *refusal, now);
+        if (inbox_.bytes() == 0) {
+            calls_before_backlog_ = protocol_.calls().started();
+        }
+        const std::size_t bytes_max = protocol_.has_backlog_limit() ? SIZE_MAX : 4 * enough_bytes_;
+        if (const auto refusal = inbox_.put(incoming, bytes_max, now)) {
+            const Envelope& envelope = incoming.envelope;
+            const Asked asked = Inbox::asked(inbox_.name_for(envelope.destination), envelope, now);
+            if (is_nobody(asked.asker)) {
+                protocol_.log(warning,
+                              "discarded a message from " + asked.source + ": " + refusal->what());
+            }
+            refuse(asked, *refusal, now);
         }
     }
 
@@ -57,17 +73,26 @@ public:
         return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();
     }
 
-    // Ends a job. `call` has the packed fields of its answer.
-    void answer(std::uint64_t job, Call call, Time now) {
-        if (const std::optional<Asked> asked = inbox_.finish(job)) {
-            answer(*asked, std::move(call), now);
+    // Ends a job. `call` has the packed fields of its answer, which include `error`.
+    void answer(std::uint64_t job, Call call, Time now, const JetwayError* error = nullptr) {
+        const std::optional<Asked> asked = inbox_.finish(job);
+        if (!asked) {
+            return;
         }
+        if (error != nullptr && (!error->begun || error->cause == "given-up")) {
+            discard(*asked, *error);
+        } else if (error != nullptr && is_nobody(asked->asker)) {
+            error->code == "bad-data" ? discard(*asked, JetwayError(error->code, error->message))
+                                      : protocol_.discard({asked->service, {}, {}, "failed", {}});
+        }
+        answer(*asked, std::move(call), now);
     }
 
-    // False if the owner should stop reading, so that the router holds the senders. While a call
-    // waits, everything is read. Otherwise a handler that asks another service would get no answer.
+    // False if the owner should stop reading, which is the only backpressure that an older router
+    // knows. While a call or an answer waits, everything is read, or else it would wait for ever.
     bool reads() const {
-        return inbox_.bytes() < enough_bytes || protocol_.calls().has_calls() || !is_open() ||
+        return protocol_.has_backlog_limit() || inbox_.bytes() < enough_bytes_ ||
+               protocol_.calls().has_calls() || inbox_.has_set_aside() || !is_open() ||
                !protocol_.is_up() || protocol_.calls().is_suspended();
     }
 
@@ -108,7 +133,9 @@ public:
     // change, and at the returned time at the latest.
     Time turn(Time now, const std::function<void()>& flush) {
         const Calls& calls = protocol_.calls();
+        now_ = now;
         flush();
+        inbox_.review();
         if (step_ == Step::draining) {
             if ((is_detached_ && inbox_.is_idle() && !calls.has_answers() &&
                  protocol_.confirm_one_way()) ||
@@ -124,7 +151,7 @@ public:
             flush();
         }
         if (step_ == Step::refusing && !protocol_.has_ended() &&
-            (!calls.has_answers() || now >= step_ends_)) {
+            ((!calls.has_answers() && is_detached_) || now >= step_ends_)) {
             protocol_.end();
         }
         if (reads() || !protocol_.is_up()) {
@@ -141,7 +168,6 @@ public:
 private:
     enum class Step { open, draining, refusing };
 
-    static constexpr std::size_t enough_bytes = std::size_t{8} << 20U;
     static constexpr Duration refusing_time = std::chrono::milliseconds(500);
     // The notice offers a second signal, so it waits until one would count.
     static constexpr Duration first_notice_delay = SignalCount::debounce_time;
@@ -165,8 +191,30 @@ private:
         protocol_.calls().start(std::move(call), now);
     }
 
+    // Programs that make calls have always had room for a longer backlog.
+    Value::Map describe_backlog() {
+        const Calls& calls = protocol_.calls();
+        is_deep_ = is_deep_ || (inbox_.bytes() > 0 &&
+                                (calls.has_calls() || calls.started() != calls_before_backlog_));
+        Value::Array services;
+        for (const auto& [name, load] : inbox_.loads()) {
+            services.emplace_back(
+                Value::Map{{"name", name}, {"count", load.count}, {"bytes", load.bytes}});
+        }
+        return {{"services", std::move(services)}, {"deep", is_deep_}};
+    }
+
+    void discard(const Asked& asked, const JetwayError& why) {
+        if (!asked.is_streamed) {  // its stream tells the caller, and is counted
+            protocol_.discard({asked.service, asked.source, {}, why.begun ? "link-lost" : why.code,
+                               why.message, is_nobody(asked.asker) && !asked.is_error});
+        }
+    }
+
     void refuse(const Asked& asked, const JetwayError& error, Time now) {
+        discard(asked, error);
         Call call;
+        call.is_refusal = true;
         pack_fields(call, {}, asked.trace, &error, {});
         answer(asked, std::move(call), now);
     }
@@ -200,7 +248,12 @@ private:
     }
 
     Protocol& protocol_;
-    Inbox inbox_;
+    std::size_t enough_bytes_ = std::size_t{8} << 20U;
+    Time now_{};  // of the last turn
+    Inbox inbox_{
+        [this](const std::string& asker) { return protocol_.calls().lacks_room_for(asker, now_); }};
+    std::uint64_t calls_before_backlog_ = 0;
+    bool is_deep_ = false;
     Step step_ = Step::open;
     Time step_ends_ = Time::max();
     bool was_closed_ = false;

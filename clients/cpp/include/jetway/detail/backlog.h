@@ -1,0 +1,112 @@
+// The envelopes that wait for the handler of one service.
+#pragma once
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "jetway/detail/call.h"
+
+namespace jetway::detail {
+
+// First in, first out. But an envelope whose answer would have no room is set aside, with all later
+// ones of its source. So each sender keeps its order, and a slow receiver of answers delays no others.
+class Backlog {
+public:
+    struct Waiting {
+        Incoming incoming;
+        Time since;
+    };
+
+    void push(Waiting one) {
+        ++size_;
+        bytes_ += one.incoming.size();
+        queue_.push_back(std::move(one));
+    }
+
+    template <class MustWait>
+    std::optional<Waiting> pop(const MustWait& must_wait) {
+        std::deque<Waiting>* next = nullptr;
+        for (auto& [source, all] : aside_) {
+            if ((next == nullptr || all.front().since < next->front().since) &&
+                !must_wait(all.front())) {
+                next = &all;
+            }
+        }
+        if (next != nullptr) {
+            Waiting first = take_front(*next);
+            if (next->empty()) {
+                aside_.erase(first.incoming.envelope.source);
+            }
+            return first;
+        }
+        for (; !queue_.empty(); queue_.pop_front()) {
+            const std::string& source = queue_.front().incoming.envelope.source;
+            if (aside_.count(source) == 0 && !must_wait(queue_.front())) {
+                return take_front(queue_);
+            }
+            aside_[source].push_back(std::move(queue_.front()));
+        }
+        return std::nullopt;
+    }
+
+    template <class Visit>
+    void for_each(const Visit& visit) const {
+        for (const auto& source : aside_) {
+            std::for_each(source.second.begin(), source.second.end(), visit);
+        }
+        std::for_each(queue_.begin(), queue_.end(), visit);
+    }
+
+    // Calls removed(waiting) for each copy of this request.
+    template <class Removed>
+    void remove(const std::string& source, const Value& id, const Removed& removed) {
+        const auto is_it = [&](const Waiting& one) {
+            if (one.incoming.envelope.source != source || one.incoming.envelope.id != id) {
+                return false;
+            }
+            forget(one);
+            removed(one);
+            return true;
+        };
+        for (std::deque<Waiting>* all : {&aside_[source], &queue_}) {
+            all->erase(std::remove_if(all->begin(), all->end(), is_it), all->end());
+        }
+        if (aside_[source].empty()) {
+            aside_.erase(source);
+        }
+    }
+
+    Time oldest() const {
+        Time since = queue_.empty() ? Time::max() : queue_.front().since;
+        for (const auto& source : aside_) {
+            since = std::min(since, source.second.front().since);
+        }
+        return since;
+    }
+    bool has_set_aside() const { return !aside_.empty(); }
+    std::size_t size() const { return size_; }
+    std::size_t bytes() const { return bytes_; }
+
+private:
+    void forget(const Waiting& one) {
+        --size_;
+        bytes_ -= one.incoming.size();
+    }
+    Waiting take_front(std::deque<Waiting>& from) {
+        Waiting first = std::move(from.front());
+        from.pop_front();
+        forget(first);
+        return first;
+    }
+
+    std::deque<Waiting> queue_;
+    std::map<std::string, std::deque<Waiting>> aside_;  // by source
+    std::size_t size_ = 0;
+    std::size_t bytes_ = 0;
+};
+
+}  // namespace jetway::detail

@@ -1,0 +1,37 @@
+"""What the client has given up, until the router is told (docs/protocol.md, "Discards")."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgpack
+
+from .messages import DISCARD, ENVELOPE, frame
+
+KINDS_MAX = 4096
+ERRORS_MAX = 65536  # at a time, beside an older router
+
+
+class Discards(dict[tuple[str, str, str, str, bool], tuple[str, int]]):
+    """Counts the discards that are alike."""
+
+    def add(self, service: str, source: str, code: str, message: str, notifies: bool, answer_to: str = "") -> None:
+        """`source` has sent the envelope to `service`. With `answer_to`, only its answer is lost."""
+        kind = (service, source, answer_to, code, notifies)
+        if len(self) >= KINDS_MAX and kind not in self:
+            kind, message = (service, "", "", "link-lost", False), "too many senders to tell"
+        self[kind] = message, self.get(kind, ("", 0))[1] + 1
+
+    def frames(self) -> Iterator[bytes]:
+        for (service, source, answer_to, code, notifies), (message, count) in self.items():
+            yield frame(DISCARD, msgpack.packb({"service": service, "source": source, "answerTo": answer_to,
+                                                "code": code, "message": message, "notify": notifies, "count": count}))
+
+    def errors(self) -> list[bytes]:
+        """For a router that knows no DISCARD. A service gets no error, since its handler would see it."""
+        frames: list[bytes] = []
+        for (service, source, answer_to, code, notifies), (message, count) in self.items():
+            if notifies and source.startswith("client-"):
+                error = {"code": code, "message": message, "destination": answer_to or service}
+                frames += [frame(ENVELOPE, msgpack.packb({"destination": source, "error": error}))] * count
+        return frames[:ERRORS_MAX]

@@ -1,0 +1,193 @@
+// Programs with the client library, behind slow handlers and thin or dead links.
+#include "sim/world/program.h"
+#include "tests/sim/scenario.h"
+
+namespace jetway::sim {
+
+namespace {
+
+struct SlowMesh : Scenario {
+    using Time = std::chrono::milliseconds;
+
+    static router::Options small_limits() {
+        router::Options options;
+        options.terminal.queue = 1U << 20U;
+        options.terminal.backlog = 64U << 10U;
+        return options;
+    }
+
+    // Machine 1 is the hub of the three others. `bandwidth` is that of its link to machine 2.
+    static Topology star(std::uint32_t bandwidth) {
+        Topology topology = linked(4, {{0, 1}, {2, 1}, {3, 1}});
+        topology.links[1].bandwidth = bandwidth;
+        return topology;
+    }
+
+    explicit SlowMesh(std::uint32_t bandwidth = 0, router::Options options = small_limits())
+        : Scenario(star(bandwidth), std::move(options)) {}
+
+    // Its handlers take `time`, except for the number 0.
+    Program& program(HostId host, const std::string& name, Time time = {},
+                     Program::Events events = {}) {
+        events.on_job = [this, host, time](const Program::Job& job) {
+            arrivals[host].push_back(world.now());
+            return job.number == 0 ? Time() : time;
+        };
+        events.on_error = [this](const base::Error& error) { ++errors[error.code]; };
+        Program& added = programs.emplace_back(
+            world, host, static_cast<std::uint32_t>(programs.size() + 1), std::move(events));
+        added.limit_buffers(64U << 10U);
+        added.serve(name, 1);
+        pass(Time(3'000));
+        return added;
+    }
+
+    // Sends one message after the other, each within the default timeout.
+    void flood(Program& sender, const std::string& to, std::size_t size, Time pause, int count) {
+        sender.send({.destination = to, .number = 1, .padding = size, .timeout = Time(5'000)},
+                    [=, this, &sender](const base::Error& error) {
+                        ++(error.code.empty() ? sends : errors["send " + error.code]);
+                        if (count > 1) {
+                            world.at(world.now() + pause, [=, this, &sender] {
+                                flood(sender, to, size, pause, count - 1);
+                            });
+                        }
+                    });
+    }
+
+    base::Duration time_of_call(Program& caller, const std::string& to) {
+        const base::Instant began = world.now();
+        std::optional<std::string> code;
+        caller.request({.destination = to, .timeout = Time(5'000)},
+                       [&code](const base::Error& error) { code = error.code; });
+        REQUIRE(reaches([&code] { return code.has_value(); }, Time(6'000)));
+        CHECK(code == "");
+        return world.now() - began;
+    }
+
+    base::Duration longest_gap_at(HostId host) {
+        std::vector<base::Instant> times = arrivals[host];
+        times.push_back(world.now());
+        base::Duration longest{};
+        for (std::size_t i = 1; i < times.size(); ++i) {
+            longest = std::max(longest, times[i] - times[i - 1]);
+        }
+        return longest;
+    }
+
+    std::list<Program> programs;
+    std::map<HostId, std::vector<base::Instant>> arrivals;
+    std::map<std::string, std::size_t> errors;
+    std::size_t sends = 0;
+};
+
+}  // namespace
+
+TEST_SUITE("sim.backpressure") {
+    using std::chrono::milliseconds;
+    using std::chrono::seconds;
+
+    TEST_CASE("senders go on at the pace of a slow name, which delays no other") {
+        SlowMesh mesh;
+        mesh.program(2, "video", milliseconds(500)).serve("stop", 1);
+        Program& camera = mesh.program(0, "camera");
+        mesh.flood(mesh.program(3, "other"), "video", 2'000, milliseconds(1), 1'000);
+        mesh.flood(camera, "video", 2'000, milliseconds(1), 1'000);
+        mesh.pass(seconds(5));
+        const std::size_t before = mesh.sends;
+        mesh.pass(seconds(100));
+        CHECK(mesh.sends - before >= 190);
+        CHECK(mesh.sends - before <= 210);
+        CHECK(mesh.errors.empty());
+        CHECK(mesh.time_of_call(camera, "stop") < milliseconds(100));
+    }
+
+    TEST_CASE("12 MB for a handler that does nothing hold no sender") {
+        SlowMesh mesh(0, {});
+        mesh.program(0, "video", seconds(1'000));
+        mesh.flood(mesh.program(0, "camera"), "video", 100'000, milliseconds(1), 120);
+        mesh.pass(seconds(1));
+        CHECK(mesh.sends == 120);
+        CHECK(mesh.at(0).forwarder().counters().holds_sent == 0);
+    }
+
+    TEST_CASE("small messages that fill a thin link take turns with a call") {
+        for (const std::size_t size : {200U, 7'000U}) {
+            SlowMesh mesh(20'000);
+            mesh.program(2, "samples").serve("stop", 1);
+            Program& caller = mesh.program(0, "caller");
+            mesh.flood(mesh.program(0, "sensor"), "samples", size, milliseconds(1), 100'000);
+            mesh.pass(seconds(20));
+            for (int call = 0; call < 5; ++call) {
+                CHECK(mesh.time_of_call(caller, "stop") < seconds(1));
+            }
+            CHECK(mesh.errors.empty());
+            CHECK(mesh.arrivals[2].size() * (size + 100) > 350'000);
+        }
+    }
+
+    TEST_CASE("a listener that vanishes, also during its HOLD, delays the others only briefly") {
+        for (const milliseconds handler_time : {milliseconds(0), milliseconds(200)}) {
+            SlowMesh mesh;
+            mesh.program(2, "video", handler_time);
+            mesh.program(3, "video");
+            mesh.flood(mesh.program(0, "camera"), "video@**", 20'000, milliseconds(50), 1'000);
+            mesh.pass(seconds(5));
+            REQUIRE(mesh.errors.empty());
+            mesh.world.stall(1, true, true);
+            mesh.pass(seconds(25));
+            CHECK(mesh.longest_gap_at(3) < milliseconds(4'100));
+            CHECK(mesh.errors["overloaded"] > 0);
+            CHECK(mesh.errors["send overloaded"] == 0);
+        }
+    }
+
+    TEST_CASE("events wait for a stalled link that leads to all listeners") {
+        SlowMesh mesh;
+        mesh.program(2, "video");
+        mesh.program(3, "video");
+        mesh.flood(mesh.program(0, "camera"), "video@**", 20'000, milliseconds(20), 100);
+        mesh.world.stall(0, true, true);
+        mesh.pass(seconds(4));
+        mesh.world.mend(0);
+        mesh.pass(seconds(10));
+        CHECK(mesh.errors.empty());
+        CHECK(mesh.arrivals[3].size() == 100);
+    }
+
+    TEST_CASE("a full cycle of senders ends in an error") {
+        SlowMesh mesh;
+        Program::Events events;
+        events.go_on = [&mesh](const Program::Job& /*job*/, const std::function<void()>& finish) {
+            // Each message makes a larger one than it has made room for.
+            mesh.programs.front().send(
+                {.destination = "loop", .padding = 50'000, .timeout = seconds(5)},
+                [&mesh, finish](const base::Error& error) {
+                    ++mesh.errors[error.code];
+                    mesh.world.at(mesh.world.now(), finish);
+                });
+        };
+        mesh.program(2, "loop", milliseconds(10), events);
+        mesh.flood(mesh.program(0, "first"), "loop", 100, milliseconds(0), 100);
+        mesh.pass(seconds(8));
+        CHECK(mesh.errors["overloaded"] == 1);
+    }
+
+    TEST_CASE("each message that close() gives up is reported, also beyond limits.errors") {
+        router::Options options;
+        options.errors = 100;
+        SlowMesh mesh(0, options);
+        Program& slow = mesh.program(2, "video", seconds(2));
+        mesh.flood(mesh.program(0, "camera"), "video", 0, milliseconds(1), 500);
+        mesh.pass(seconds(5));
+        slow.close({});
+        mesh.pass(seconds(6));
+        CHECK(mesh.errors == decltype(mesh.errors){{"link-lost", 1}, {"no-instance", 497}});
+        const router::Forwarder& last = mesh.at(2).forwarder();
+        CHECK(last.counters().discarded == 498);
+        CHECK(last.backlogs().results().at("video").handled() == 2);
+        CHECK(last.refusal_log().rows().size() == 2);
+    }
+}
+
+}  // namespace jetway::sim
