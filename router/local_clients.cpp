@@ -133,6 +133,9 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
 #ifndef JETWAY_WITHOUT_BACKLOGS  // a test build without them: the simulator must find the loss
     ours.backlog = connection.forwarding.backlog.is_reported = hello.backlog;
 #endif
+    if (hello.backlog) {
+        connection.terminal.widen_queue();
+    }
     if (before) {
         continue_session(connection, *before);
         ours.session = hello.session;

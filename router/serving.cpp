@@ -157,7 +157,7 @@ void Router::probe_services() {
         const bool excused = is_excused_by_work(connection, is_silent) || !knows_pings ||
                              terminal.output().size() > 0 ||
                              forwarder_.flow().paused(connection.terminal.id()) ||
-                             forwarder_.flow().congested(due->id);
+                             forwarder_.flow().has_congested_queue(due->id);
         services_.end_probe(due->id,
                             !is_silent ? ProbeOutcome::answered
                             : excused  ? ProbeOutcome::excused

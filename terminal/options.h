@@ -1,6 +1,7 @@
 // The settings of a terminal in deployment.yml: `limits:`, and the liveness times of `gossip:`.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -45,6 +46,11 @@ struct Options {
     // their way.
     std::size_t high_mark() const { return queue / 4; }
     std::size_t low_mark() const { return queue / 8; }
+    // Each sender has one or two frames in flight, however large they are. So a queue that relies on
+    // HOLD has this much more room for a large frame.
+    std::size_t large_frame_room(std::size_t size) const {
+        return size < (256U << 10U) ? 0 : std::min(8 * size, 6 * queue);
+    }
 };
 
 }  // namespace jetway::terminal

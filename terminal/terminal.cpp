@@ -219,11 +219,18 @@ void Terminal::accept(std::string name, const envelope::Hello&) {
     state_ = State::up;
 }
 
+// Large frames then count like one that is alone, so that they leave room for small ones.
+bool Terminal::take_beyond_limit(std::size_t size) {
+    const std::size_t room = options_->large_frame_room(size);
+    alone_ = std::max(alone_, room);
+    return take(size, options_->queue + (room > 0 ? room : alone_));
+}
+
 bool Terminal::send(const envelope::Header& header, base::ByteView body,
                     const std::shared_ptr<base::Bytes>* owner, base::Instant now,
                     LinkSession* session) {
     const std::size_t size = envelope::header_size + header.pin.size() + body.size();
-    if (!take(size, options_->queue)) {
+    if (!take(size, options_->queue) && !(is_widened_ && take_beyond_limit(size))) {
         return false;
     }
     const OutputQueue::Placed placed = output_.push(header, body, owner);

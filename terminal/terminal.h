@@ -94,6 +94,9 @@ public:
               const std::shared_ptr<base::Bytes>* owner, base::Instant now,
               LinkSession* session = nullptr);
 
+    // From now on, the queue has Options::large_frame_room().
+    void widen_queue() { is_widened_ = true; }
+
     // The same for a small body that is `head` and then `rest`. The terminal must be up, and have room.
     [[gnu::always_inline]] void send_small(const envelope::Header& header, base::ByteView head,
                                            base::ByteView rest, base::Instant now,
@@ -214,6 +217,7 @@ private:
         }
         return state_ == State::up && output_.size() + size <= most;
     }
+    bool take_beyond_limit(std::size_t size);
     [[gnu::always_inline]] void keep(const OutputQueue::Placed& placed, LinkSession& session,
                                      base::Instant now) {
         session.keep(placed);
@@ -236,6 +240,7 @@ private:
     envelope::FrameReader reader_;
     OutputQueue output_;
     Counters counters_;
+    bool is_widened_ = false;
     std::size_t alone_ = 0;              // the size of a frame that is longer than the whole queue
     std::uint64_t announced_until_ = 0;  // `bytes_out` after the latest ANNOUNCE
     std::uint64_t pieces_until_ = 0;     // the same for the latest PIECE

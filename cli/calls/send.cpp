@@ -87,7 +87,10 @@ int run_send(const SendOptions& options) {
     }
     exit_code = send_one_way(*client, what, *data);
     if (options.is_paced && exit_code == exit_yes) {
-        client->await_room(what.destination, data->size());
+        if (const base::Result<void> waited = client->await_room(what.destination, data->size());
+            !waited) {
+            return fail("send to " + what.destination, waited.error());
+        }
     }
     return exit_code;
 }

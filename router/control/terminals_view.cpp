@@ -12,6 +12,15 @@ using Json = nlohmann::ordered_json;
 
 namespace {
 
+// A backlog beyond its limit counts as a part of the queue.
+std::uint64_t queued_bytes(const Connection& connection, const terminal::Options& options) {
+    std::uint64_t excess = 0;
+    for (const auto& [name, backlog] : connection.forwarding.backlog.names) {
+        excess += connection.forwarding.backlog.excess(name, options);
+    }
+    return std::max<std::uint64_t>(excess, connection.terminal.output().size());
+}
+
 // A terminal that has no connection now.
 void add_idle(Rows& rows, std::string_view name, std::string_view type, std::string_view state,
               std::string_view peer, const Rows& services) {
@@ -52,7 +61,7 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& /*reque
                  terminal::state_name(terminal.state()), "peer",
                  terminal.is_router() ? terminal.peer_machine() : connection.client, "address",
                  terminal.peer_address(), "services", services, "queuedBytes",
-                 terminal.output().size(), "framesIn", counters.frames_in, "framesOut",
+                 queued_bytes(connection, router.options.terminal), "framesIn", counters.frames_in, "framesOut",
                  counters.frames_out, "bytesIn", counters.bytes_in, "bytesOut", counters.bytes_out,
                  "refused", counters.refused, "unhealthy", connection.unhealthy, "heldMs", held_ms,
                  "stalled", router.forwarder.flow().is_stalled(terminal.id()), "missedEvents",

@@ -18,8 +18,9 @@ constexpr std::uint64_t reported_amount_max = std::uint64_t{1} << 40U;
 
 }  // namespace
 
-bool Backlogs::has_room(const Connection& client, std::string_view name) const {
-    return client.forwarding.backlog.excess(name, options_) <= 3 * options_.queue;
+bool Backlogs::has_room(const Connection& client, std::string_view name, std::size_t bytes) const {
+    return client.forwarding.backlog.excess(name, options_) <=
+           std::max(3 * options_.queue, options_.large_frame_room(bytes));
 }
 
 void Backlogs::on_delivered(Connection& client, const std::string& name, std::size_t bytes,

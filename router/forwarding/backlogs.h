@@ -30,7 +30,7 @@ public:
         : options_(options), connections_(connections) {}
 
     // False if the senders have ignored their HOLD for so long that an envelope must be refused.
-    bool has_room(const Connection& client, std::string_view name) const;
+    bool has_room(const Connection& client, std::string_view name, std::size_t bytes) const;
     void on_delivered(Connection& client, const std::string& name, std::size_t bytes,
                       base::Instant now);
     // The same for the shortcut. Returns false, and does nothing, unless counting is all there is to do.

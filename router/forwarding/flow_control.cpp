@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "router/jobs/job_wire.h"
 
 namespace jetway::router {
 
@@ -120,6 +121,11 @@ void FlowControl::on_progress(Congestion& congestion, const QueueState& state, b
     congestion.drained = state.drained;
     congestion.room += drained - (state.must_shrink ? drained / 4 : 0);
     congestion.renewed = now;
+    congestion.passed_since += drained;
+    if (congestion.passed_since >= options_.low_mark()) {
+        congestion.passed_since = 0;
+        congestion.since = now;
+    }
     if (now >= congestion.repeated + options_.hold_timeout / 2) {
         congestion.repeated = now;
         senders_.repeat(congestion.reason, now);
@@ -295,11 +301,13 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
     const ServiceEntry* service =
         destinations_.table().service(envelope::split_address(transit.view.destination).service);
     const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
-    // A library is paused late or never, and a few large frames are always in flight.
     const Connection* from = connections_.find(transit.from);
+    const bool is_paused_late = from != nullptr && from->forwarding.backlog.is_reported;
     const std::size_t bytes_max =
-        std::max(options_.queue * (from != nullptr && from->forwarding.backlog.is_reported ? 2 : 1),
-                 transit.body.size() < slice ? 0 : options_.queue + 4 * transit.body.size());
+        transit.has_had_room
+            ? options_.held
+            : options_.queue + std::max(is_paused_late ? options_.queue : 0,
+                                        options_.large_frame_room(transit.body.size()));
     if ((most > 0 && held->waiting.size() >= most) ||
         waiting_bytes() + transit.body.size() > options_.held ||
         !held->waiting.add(transit, bytes_max, now)) {
@@ -310,6 +318,21 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
         held->stalls_at = now + stall_timeout;
     }
     return Keeping::waits;
+}
+
+// It waits as if the link had just ended a hold.
+bool FlowControl::keep_for_link(Transit& transit, const Neighbour& link, base::Instant now) {
+    if ((!transit.has_had_room && options_.large_frame_room(transit.body.size()) == 0) ||
+        transit.is_kept || !can_be_held(transit) || has_job_tag(transit.body, transit.view)) {
+        return false;
+    }
+    const std::string_view service = envelope::split_address(transit.view.destination).service;
+    if (find_held(transit.pin, service) == nullptr) {
+        const std::string destination = envelope::make_address(service, transit.pin);
+        on_hold(link, destination, now);
+        on_resume(link, destination, now);
+    }
+    return keep(transit, now) == Keeping::waits;
 }
 
 void FlowControl::on_hold(const Neighbour& by, std::string_view destination, base::Instant now,

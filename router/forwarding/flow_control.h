@@ -117,6 +117,9 @@ public:
     // envelope is kept here.
     enum class Keeping { not_held, waits, no_room, malformed };
     Keeping keep(Transit& transit, base::Instant now);
+    // Call it if the link's queue is full. Returns true if the envelope waits here for room. Only those
+    // do that no HOLD could have stopped: large ones, and those that have waited for a route.
+    bool keep_for_link(Transit& transit, const Neighbour& link, base::Instant now);
 
     // Handle a HOLD or a RESUME from a neighbour.
     void on_hold(const Neighbour& by, std::string_view destination, base::Instant now,
@@ -155,7 +158,12 @@ public:
         return !services_.empty() &&
                (services_.contains({client, {}}) || services_.contains({client, name}));
     }
-    // The congested queues, and since when they are congested.
+    bool has_congested_queue(TerminalId client) const {
+        const auto first = services_.lower_bound({client, {}});
+        return first != services_.end() && first->first.first == client;
+    }
+    // The congested queues, and since when they are congested. A queue keeps its level while its
+    // senders keep pace, so that time begins anew whenever it has passed on a low mark of bytes.
     std::vector<std::pair<TerminalId, base::Instant>> congested_services() const {
         return list(services_);
     }
@@ -192,6 +200,7 @@ private:
         std::uint64_t progress = 0;             // at the last review
         std::uint64_t drained = 0;              // the same
         std::size_t room = 0;                   // that the senders have not been allowed yet
+        std::uint64_t passed_since = 0;
         base::Instant allow_at{};
         bool is_stalled = false;
     };

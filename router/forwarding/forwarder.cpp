@@ -17,6 +17,11 @@ namespace flag = envelope::flag;
 namespace {
 // An original can wait on its suspect link for `dead_after`, and then in queues.
 constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
+
+// The libraries give such an error to `on_error`.
+bool is_for_no_handler(const envelope::EnvelopeView& view) {
+    return !view.error.empty() && view.in_reply_to.empty() && view.source.starts_with("router@");
+}
 }  // namespace
 
 Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
@@ -554,7 +559,10 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
     if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
-        refuser_.refuse(transit, Refusal::overloaded, "the queue to the next router is full", now);
+        if (next == nullptr || !flow_.keep_for_link(transit, *next, now)) {
+            refuser_.refuse(transit, Refusal::overloaded, "the queue to the next router is full",
+                            now);
+        }
         return;
     }
     if (is_to_confined && transit.trust == Trust::local) {
@@ -618,7 +626,8 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
         if (!flow_.empty() && service != nullptr && drop_for_stalled(transit, to, *service, now)) {
             return;
         }
-        const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported;
+        const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported &&
+                                 !is_for_no_handler(transit.view);
         const bool is_limited = has_backlog && transit.job_role == JobRole::none;  // else by slots
         duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
         const envelope::Header header{
@@ -626,7 +635,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
             .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
             .hops = transit.hops,
             .pin = {}};
-        if ((is_limited && !backlogs_.has_room(to, service->name)) ||
+        if ((is_limited && !backlogs_.has_room(to, service->name, transit.body.size())) ||
             !transmitter_.send(to, header, transit, now)) {
             refuser_.refuse(transit, Refusal::overloaded, "the queue to the service is full", now);
             return;

@@ -36,9 +36,17 @@ void HeldSenders::hold(const Connection& from, const std::string& address, HoldR
     // A service that obeys HOLD stops after the frames that it has already written. If more comes,
     // we stop reading from it. That would also stop the reports for which its own senders wait.
     held.bytes += static_cast<std::int64_t>(bytes);
-    const std::size_t in_flight_max =
-        backlog.is_reported ? options_.high_mark() + 2 * bytes : options_.low_mark();
-    if (std::cmp_greater(held.bytes, in_flight_max) && !backlog.is_long) {
+    // A library may finish the large frame that it has begun, unless too many others have.
+    const auto is_crowded = [this] {
+        std::int64_t sum = 0;
+        for (const auto& [other, its] : senders_) {
+            sum += std::max<std::int64_t>(0, its.bytes);
+        }
+        return std::cmp_greater(sum, 2 * options_.queue);
+    };
+    if (std::cmp_greater(held.bytes, options_.low_mark()) && !backlog.is_long &&
+        (!backlog.is_reported || std::cmp_greater(held.bytes, options_.high_mark() + 2 * bytes) ||
+         is_crowded())) {
         set_paused(sender, held, true);
     }
 }
@@ -88,7 +96,9 @@ void HeldSenders::pass_allowance(Sender sender, Held& held, const std::string& a
     if (bytes > 0 && held.takes_allowances) {
         send(sender, Kind::hold, address, now, bytes);
         held.bytes -= static_cast<std::int64_t>(bytes);
-        set_paused(sender, held, false);
+        if (2 * hold.unused >= hold.last_size) {
+            set_paused(sender, held, false);
+        }
     }
 }
 

@@ -31,7 +31,9 @@ RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
         return Added::too_late;
     }
     const std::size_t bytes_max =
-        options_.terminal.queue + (transit.has_had_room ? options_.terminal.held : 0);
+        options_.terminal.queue + (transit.has_had_room
+                                       ? options_.terminal.held
+                                       : options_.terminal.large_frame_room(transit.body.size()));
     return queue_.add(transit, bytes_max, now) ? Added::waits : Added::no_room;
 }
 

@@ -540,7 +540,7 @@ base::Result<void> Client::settle() {
     return is_open() || calls.is_suspended() ? base::Result<void>() : why_closed_;
 }
 
-void Client::await_room(const std::string& destination, std::size_t bytes) {
+base::Result<void> Client::await_room(const std::string& destination, std::size_t bytes) {
     const auto room = [&] {
         const detail::Holds::Hold* hold = core_->protocol.calls().holds().find(destination);
         return hold != nullptr ? hold->allowance : INT64_MAX;
@@ -550,6 +550,11 @@ void Client::await_room(const std::string& destination, std::size_t bytes) {
            runtime_.wait_until([&] { return room() != seen; }, runtime_.now() + options_.timeout)) {
         seen = room();
     }
+    // A router that stops may hand the envelope back, and the next command would find no router.
+    detail::Calls& calls = core_->protocol.calls();
+    runtime_.wait_until([&] { return is_open() && !calls.holds().has("*"); },
+                        runtime_.now() + options_.timeout);
+    return settle();
 }
 
 }  // namespace jetway::client

@@ -149,8 +149,8 @@ public:
     // arrived by then. Fails if a connection broke meanwhile, because envelopes may be lost.
     base::Result<void> settle();
     // If the destination is on HOLD, waits until it has made room for so many bytes, or no progress
-    // within the timeout.
-    void await_room(const std::string& destination, std::size_t bytes);
+    // within the timeout. Then it does what settle() does.
+    base::Result<void> await_room(const std::string& destination, std::size_t bytes);
 
 private:
     struct Core;

@@ -89,7 +89,9 @@ private:
         Program::Events events;
         events.on_job = [time](const Program::Job& /*job*/) { return time; };
         events.go_on = std::bind_front(&Pipeline::handle, this, stage);
-        events.on_error = [this](const base::Error& error) { note(error); };
+        if (roles_[stage] != Role::is_called) {  // its answers carry no message of the pipeline
+            events.on_error = [this](const base::Error& error) { note(error); };
+        }
         events.reply_to = [this, stage](std::uint64_t /*number*/) {
             return Program::Reply{.padding = roles_[stage] == Role::answers ? size_ : 0};
         };

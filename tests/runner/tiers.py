@@ -22,6 +22,7 @@ def files(folder: str, names: str) -> list[str]:
 
 # The first tier leaves out these long jobs of its parts. A shorter job tests each of their features.
 LEFT_TO_CI = [
+    *files("clients", "backlog"),
     *files("e2e/agents", "fleet_churn"),
     *files("e2e/configuration", "durability"),
     *files("e2e/jobs", "operations operations_faults"),

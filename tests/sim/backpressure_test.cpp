@@ -111,6 +111,33 @@ TEST_SUITE("sim.backpressure") {
         CHECK(mesh.at(0).forwarder().counters().holds_sent == 0);
     }
 
+    TEST_CASE("frames that nearly fill a queue survive several senders and a relay's restart") {
+        router::Options options = SlowMesh::small_limits();
+        options.terminal.unacknowledged = 2 * options.terminal.queue;
+        SlowMesh mesh(5'000'000, options);
+        mesh.program(2, "video", milliseconds(200));
+        for (Program* camera : {&mesh.program(0, "a"), &mesh.program(0, "b")}) {
+            mesh.flood(*camera, "video", 750'000, milliseconds(5), 15);
+        }
+        mesh.pass(seconds(2));
+        mesh.world.shut_down(1, seconds(1));
+        mesh.pass(milliseconds(1'100));
+        mesh.world.start(1, 1'001);
+        mesh.pass(seconds(30));
+        CHECK(mesh.errors.empty());
+        CHECK(mesh.arrivals[2].size() == 30);
+    }
+
+    TEST_CASE("a program that freezes with a full backlog keeps its senders waiting") {
+        SlowMesh mesh;
+        Program& slow = mesh.program(2, "video", seconds(1'000));
+        mesh.flood(mesh.program(0, "camera"), "video", 20'000, milliseconds(5), 1'000);
+        mesh.pass(seconds(1));
+        slow.reading = false;
+        mesh.pass(seconds(22));
+        CHECK(mesh.errors == decltype(mesh.errors){{"send overloaded", 4}});
+    }
+
     TEST_CASE("small messages that fill a thin link take turns with a call") {
         for (const std::size_t size : {200U, 7'000U}) {
             SlowMesh mesh(20'000);

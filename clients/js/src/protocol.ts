@@ -942,6 +942,7 @@ export class Protocol {
     } else if (attachment === undefined) {
         this.#refuse(arrived, { code: "no-instance", message: `${envelope.destination} is not served here` }, now);
     } else if (this.#shutdown.hasGivenUp) {
+        this.#shutdown.deadline = this.#pings.length > 0 ? now + TO_LEAVE : this.#shutdown.deadline; // the router's queue still arrives
         this.#refuse(arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment);
     } else if (this.#inbox.bytes > INBOX_REFUSES && !this.#hasBacklog) {
         const message = `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`;

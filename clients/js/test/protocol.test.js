@@ -168,16 +168,19 @@ test("an answer that can't be sent is dropped after 30 s", () => {
   assert.match(world.warnings.at(-1), /an answer to asker was dropped/);
 });
 
-test("answers that wait take 8 MiB at most", () => {
+test("handlers pause while 8 MiB of their answers wait", () => {
   const world = connected().serve("adder");
   world.envelopes();
   world.hears(HOLD, { destination: "asker" });
   for (let id = 0; id < 5; ++id) {
     world.hears(ENVELOPE, { source: "asker", destination: "adder", id });
-    world.finish(new Uint8Array(3 * MiB));
   }
-  world.hears(RESUME, { destination: "asker" });
-  assert.deepEqual(world.envelopes().map(({ inReplyTo }) => inReplyTo), [0, 1]);
+  for (const ids of [[0, 1, 2], [3, 4]]) {
+    ids.forEach(() => world.finish(new Uint8Array(3 * MiB)));
+    assert.equal(world.jobs.length, 0);
+    world.hears(RESUME, { destination: "asker" });
+    assert.deepEqual(world.envelopes().map(({ inReplyTo }) => inReplyTo), ids);
+  }
 });
 
 test("reading pauses while 8 MiB wait for handlers, and the router gets signs of life", () => {

@@ -57,7 +57,7 @@ LONG_WAIT = 5.0             # an envelope that waited so long for its handler is
 NO_ROUTER_AGAIN = 60.0      # while there is no router, the log says so this often
 LONG_WORK = 60.0            # and so is a handler that works so long
 LAST_WORDS = 2.0            # seconds that the router has at least to read everything, and to close
-LAST_ARRIVALS = 0.5         # seconds that a client which has given up still refuses what was on its way
+LAST_ARRIVALS = 0.5         # seconds of silence until which a client that has given up refuses what still arrives
 ROUTER_WAITS = 30.0         # seconds that a shutdown without a limit waits for each step of the router
 STILL_STOPPING = 30.0       # a shutdown logs so often what it waits for
 BATCH = 256 << 10           # take() returns about so many bytes
@@ -1151,12 +1151,18 @@ class Core:
     def _no_pong(self, _: None, now: float) -> None:
         self._detached = b""
 
+    def _last_arrivals(self, limit: float, now: float) -> None:
+        if self._detached and now < min(limit, self._heard + LAST_ARRIVALS):
+            self._at(self._heard + LAST_ARRIVALS, self._last_arrivals, limit)
+        else:
+            self._detached = b""
+
     def _end_of_drain(self, _: None, now: float) -> None:
         if not self._draining or self._out_of_time:
             return
         self._out_of_time = True
-        if self._has_backlog:
-            self._at(now + LAST_ARRIVALS, self._no_pong, None)
+        if self._has_backlog or self._inbox > INBOX_FULL // 2:
+            self._at(now + LAST_ARRIVALS, self._last_arrivals, now + ROUTER_WAITS)
         else:
             self._detached = b""
         if self._goodbye:

@@ -44,6 +44,9 @@ public:
 
     // Takes an envelope for one of the services, or refuses it.
     void put(Incoming incoming, Time now) {
+        if (step_ == Step::refusing && !is_detached_) {  // the router's queue still arrives
+            step_ends_ = now + refusing_time;
+        }
         if (inbox_.bytes() == 0) {
             calls_before_backlog_ = protocol_.calls().started();
         }
