@@ -6,7 +6,6 @@ JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/reliability.md.
 import collections
 import datetime
 import os
-import platform
 import re
 import time
 import unittest
@@ -154,11 +153,12 @@ class Reliability(TestCase):
         around, rest = fault.recovery()
         row = {"fault": fault.name, "requests": len(fault.requests), "answered": outcomes["answered"],
                "codes": codes, "excuses": excuses, "repeated": repeated, "slowest": slowest,
-               "around": around, "rest": rest, "links": fault.links, "note": fault.note}
+               "around": around, "rest": rest, "links": fault.links}
         self.rows.append(row)
         fault.slowest = slowest
         said = ", ".join(f"{name} {value}" for name, value in zip(COLUMNS, columns(row)))
-        print(f"\n  {fault.name}: {said}", flush=True)
+        note = f" ({fault.note})" if fault.note else ""
+        print(f"\n  {fault.name}{note}: {said}", flush=True)
         self.assertEqual(unexplained, [], "requests that were neither answered, refused, nor lost in a killed process")
         self.assertEqual(unmarked, 0, "answers that came twice, and bore no mark")
         self.assertGreater(outcomes["answered"], len(fault.requests) / 2)
@@ -282,21 +282,24 @@ def page(rows):
     """The page with a new date and new rows in its measured table."""
     with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
         model = next((line.partition(":")[2].strip() for line in cpuinfo if line.startswith("model name")), "CPU unknown")
-    host = f"{model}, {os.cpu_count()} cores, Linux {platform.release()}"
+    host = f"{model}, {os.cpu_count()} cores"
+    build = f"a development build of {(ROOT / 'VERSION').read_text().strip()}"
     table = ""
     for row in rows:
-        note = f" ({row['note']})" if row["note"] else ""
-        table += "| " + " | ".join([row["fault"] + note, *columns(row)]) + " |\n"
+        failed = f"{listed(row['codes'] + row['excuses'])} of {row['requests']}"
+        table += f"| {row['fault']} | {failed} | {row['repeated']} | {row['slowest']:.2f} |\n"
     text, count = re.subn(r"Measured on .*\n(\n\|.*\n\|.*\n)(?:\|.*\n)+",
-                          lambda old: f"Measured on {datetime.date.today()}: {host}.\n{old[1]}{table}",
+                          lambda old: f"Measured on {datetime.date.today()} with {build}: {host}.\n{old[1]}{table}",
                           PAGE.read_text())
     assert count == 1, f"{PAGE} has {count} measured tables"
     return text
 
 
+def listed(counts):
+    return ", ".join(f"{count} ({what})" for what, count in sorted(counts.items(), key=str)) or "0"
+
+
 def columns(row):
-    def listed(counts):
-        return ", ".join(f"{count} ({what})" for what, count in sorted(counts.items(), key=str)) or "0"
     return [str(row["requests"]), str(row["answered"]), listed(row["codes"]),
             listed(row["excuses"]), str(row["repeated"]), f"{row['slowest']:.2f}", f"{row['around']:.2f}", f"{row['rest']:.2f}", f"{row['links']:.1f}"]
 

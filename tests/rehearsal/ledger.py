@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from tests.rehearsal.layout import CALLERS, SERVERS, SLOTS
 from tests.rehearsal.predictions import TRANSIT_SECONDS, Failure, Fault, predicts
 
-# What docs/reliability.md calls each kind. A request to a server with slots is a connection of its own.
+# What docs/testing.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "hairpin": "message", "event": "message", "http": "HTTP", "sql": "TCP", "training": "job with reruns",
          "batch": "job with reruns", "map": "map", "completion": "TCP"}
