@@ -15,7 +15,7 @@ from jobs import HERE, HOUR, ROOT, Job, in_background
 from tiers import Tier
 
 # The time limit of each test in these folders, in seconds. They compile, install or start containers.
-LIMITS = {"tests/clients": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR}
+LIMITS = {"tests/clients": 600, "tests/go": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR}
 # Each of these fills two cores.
 ALONE = {
     "tests/attacks/test_all_at_once.py",
@@ -238,6 +238,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "sim": Part(lambda: first_seeds(tier), optimized, setup="--quick"),
         "compat": Part(folder("compat"), program + builds.released_programs(preset), Tier.CI, setup="--test"),
         "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
+        "go": Part(folder("go"), program, Tier.CI),
         "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
         "sanitizers": Part(sanitizers, builds.CLIENTS + optimized + builds.SANITIZED, Tier.CI),
         "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),

@@ -8,7 +8,7 @@ from jobs import ROOT, Job
 from parts import Part
 
 # Their tests need the builds of the part that has the folder's name.
-FOLDERS_OF_PARTS = ("faults", "attacks", "compat", "clients", "runner", "cluster", "kubernetes", "packages")
+FOLDERS_OF_PARTS = ("faults", "attacks", "compat", "clients", "go", "runner", "cluster", "kubernetes", "packages")
 
 
 def unit_tests(path: Path, preset: str) -> Part | None:
