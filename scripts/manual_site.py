@@ -26,10 +26,23 @@ from pygments.util import ClassNotFound
 
 ROOT = Path(__file__).resolve().parents[1]
 MAP = "docs/README.md"
+COMMAND = re.compile(r"^([\w-]*\$ )((?:.*\\\n)*.*\n)", re.M)  # a prompt, and a command with its continuation lines
 log = logging.getLogger("mkdocs.jetway")  # in strict mode, a warning fails the build
 
 
+def shell_session(code: str) -> str:
+    """Marks prompts, commands and output. Pygments' own lexer doesn't know a prompt such as `hub$`."""
+    before, *parts = COMMAND.split(code)
+    spans = f'<span class="go">{html.escape(before)}</span>'
+    for index in range(0, len(parts), 3):
+        prompt, command, output = (html.escape(part) for part in parts[index:index + 3])
+        spans += f'<span class="gp">{prompt}</span><b>{command}</b><span class="go">{output}</span>'
+    return f'<pre class="highlight session"><code>{spans}</code></pre>'
+
+
 def highlighted(code: str, language: str, _attributes: str) -> str:
+    if language in ("", "console") and COMMAND.search(code):
+        return shell_session(code)
     try:
         spans = highlight(code, get_lexer_by_name(language), HtmlFormatter(nowrap=True))
     except ClassNotFound:

@@ -3,7 +3,8 @@
 import unittest
 
 from tests.cluster.cluster import Cluster, TestCase
-from tests.fixtures.systems.engine import until
+from tests.fixtures import pages
+from tests.fixtures.systems.engine import PREFIX, ROOT, run, until
 
 DOCUMENT = {  # machine-a's routes, as the document prints them
     "pty-server": ("machine-a", "local", 0),
@@ -36,6 +37,20 @@ class Compose(TestCase):
             left = self.engine.docker(*kind.split(), "--quiet", "--filter",
                                       f"label=com.docker.compose.project={cluster.project}").stdout
             self.assertEqual(left, "", kind)
+
+    def test_the_cluster_of_the_main_readme(self):
+        export, start = pages.block_with("README.md", "COMPOSE_FILE").splitlines()
+        (_, request, shown), = pages.session(pages.block_with("README.md", "docker-compose exec"))
+        environment = {**self.engine.environment, "JETWAY_IMAGE": self.engine.image(),
+                       "COMPOSE_PROJECT_NAME": f"{PREFIX}readme"}
+
+        def paste(command, **how):
+            command = command.replace("docker-compose", " ".join(self.engine.compose))
+            return run(["env", "--chdir", ROOT, "bash", "-c", f"{export}\n{command}"], env=environment, **how).stdout
+
+        self.addCleanup(paste, "docker-compose down --volumes")
+        paste(start)
+        until(lambda: paste(request, check=False) == shown, 30, "the README's output", every=0.2)
 
     def test_in_the_line_the_ends_reach_each_other_through_the_middle(self):
         cluster = self.cluster("line.yml")

@@ -10,6 +10,7 @@ import tempfile
 import threading
 import unittest
 
+from tests.fixtures import pages
 from tests.fixtures.harness import ROOT, until
 from tests.fixtures.programs import browser
 
@@ -61,6 +62,21 @@ class Site(unittest.TestCase):
         until(lambda: any(map(wanted.match, tab.all(".md-search-result__link", "href")[:5])), 60, "a hit", every=0.2)
         self.assertEqual([url for _, url in tab.requests if not url.startswith((base, "data:"))], [])
         self.assertEqual(tab.errors, [])
+
+    @unittest.skipIf(browser.WHY_NOT, browser.WHY_NOT)
+    def test_the_front_pages_examples_fit_and_only_their_commands_are_copied(self):
+        tab = browser.Browser(width=1400, height=5000)  # the theme adds a button when its block becomes visible
+        self.addCleanup(tab.close)
+        tab.open((self.site / "index.html").as_uri())
+        sessions = [pages.session(text) for language, text in pages.blocks("README.md") if language == "console"]
+        until(lambda: len(tab.all(".session button")) == len(sessions), 60, "the copy buttons", every=0.2)
+        self.assertEqual(tab.evaluate("""[...document.querySelectorAll("pre code")]
+            .filter((code) => code.scrollWidth > code.clientWidth).map((code) => code.innerText)"""), [])
+        copied = tab.evaluate("""const texts = [];
+            document.execCommand = () => texts.push([...document.querySelectorAll("textarea")].pop().value.trim());
+            document.querySelectorAll(".session button").forEach((button) => button.click());
+            texts""")
+        self.assertEqual(copied, ["\n".join(command for _, command, _ in steps) for steps in sessions])
 
 
 class SmallManual(unittest.TestCase):

@@ -9,6 +9,7 @@ import tempfile
 import time
 import unittest
 
+from tests.fixtures.pages import block_with
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.system import (
     PREFIX, ROOT, System, jetway_packages, libraries_of, router_package, run, until,
@@ -30,9 +31,7 @@ ROUTING = '{version: "1", default: all, placements: {all: {endpoints: ["http://1
 
 def from_readme(words):
     """The README's block of commands that has these words."""
-    blocks = re.findall(r"^```\w*\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
-    block, = (block for block in blocks if words in block)
-    return block
+    return block_with("README.md", words)
 
 
 class Packages(unittest.TestCase):
@@ -135,7 +134,8 @@ class Packages(unittest.TestCase):
         self.assertEqual(hub.run("jetway", "doctor").stdout, "nothing is wrong, 4 machines asked\n")
         self.assertEqual(hub.run("stat", "-c", "%U %a", "/var/lib/jetway/certs/ca.key").stdout, "jetway 600\n")
 
-        self.paste(hub, "root", from_readme("jetway revoke").replace("laptop", "office"))
+        revoke = re.search(r"`(sudo jetway revoke .*?)`", (ROOT / "README.md").read_text())[1]
+        self.paste(hub, "root", revoke.replace("laptop", "office"))
         until(lambda: members(home)["office"] == "revoked", 10, "the revocation", every=0.1)
         for system in systems.values():
             system.run("systemctl", "restart", "jetway")
@@ -149,7 +149,7 @@ class Packages(unittest.TestCase):
         return system.run("sh", "-c", f"cat ~{user}/out").stdout
 
     def first_service(self, system, user):
-        said = self.paste(system, user, from_readme("adder.py"))
+        said = self.paste(system, user, block_with("docs/tutorial-mesh.md", "adder.py"))
         self.assertIn("42", said.splitlines(), said)
 
     def upgrade(self, system):

@@ -4,22 +4,23 @@ import re
 import subprocess
 import unittest
 
+from tests.fixtures.pages import steps
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.release import PORT, offer_release, release_folder
 from tests.fixtures.systems.system import ROOT, System, run, until
 
 OWN = ["systemd", "sudo"]
 POSTGRES = [*OWN, "postgresql", "postgresql-client"]
-INSTALL = re.search(r"^curl .*install.sh.*", (ROOT / "README.md").read_text(), re.M)[0]
 ONCE = ("sudo", "curl", "mkdir", "jetway map", "jetway send")  # these must succeed at the first try
 FARM = "docs/tutorial-farm.md"
+INSTALL = steps(FARM)[0][1]
 IS_SHRUNK = ("hub", "cmp <(cat logs/*) <(zcat done/*) && echo equal", "equal")
 PYTHON_WORKER = """import gzip
 from jetway.blocking import Client
 with Client() as client:
     client.serve("shrink", lambda job: gzip.compress(job.data, 1))
     client.run()"""
-# The README's first examples take this mesh for granted.
+# The README's database and farm take this mesh for granted.
 JOINED = [
     *((name, INSTALL, "...") for name in ("hub", "store", "app", "rented")),
     ("hub", "sudo jetway init --address 198.51.100.1:9001", "..."),
@@ -28,12 +29,6 @@ JOINED = [
     ("hub", "sudo jetway invite app", "..."),
     ("app", "sudo jetway join TOKEN --names", "..."),
 ]
-
-
-def steps(page):
-    """Yields the machine, the command and the output of each step."""
-    for block in re.findall(r"^```console\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S):
-        yield from re.findall(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", block, re.M)
 
 
 def pattern_of(output):
@@ -115,13 +110,19 @@ class Tutorial(unittest.TestCase):
         self.assertEqual(len(commands), 8)
         self.follow([*commands, IS_SHRUNK], 9)
 
-    def test_the_first_screen_of_the_readme(self):
+    def test_the_database_and_the_farm_of_the_readme(self):
         self.start_systems(hub=OWN, store=POSTGRES, app=POSTGRES, rented=["sudo", "ffmpeg"])
         hub, store = (self.systems[name].root / "home/user" for name in ("hub", "store"))
         (hub / "videos").mkdir()
         run(["ffmpeg", "-f", "lavfi", "-i", "testsrc=duration=2", "-c:v", "rawvideo", "-pix_fmt", "uyvy422",
              hub / "videos/intro.mov"])
-        self.follow([*JOINED, *steps("README.md")], len(JOINED) + 8)
+        register = re.search(r"`(sudo jetway register .*?)`", (ROOT / "README.md").read_text())[1]
+        # The README omits the farm's output. This test adds a hairpin, for which the worker must call `archive`.
+        examples = [(machine, command.replace("--offer", "--call archive --offer"), shown or "...")
+                    for machine, command, shown in steps("README.md") if machine]
+        self.follow([*JOINED, ("store", register, "db at tcp://127.0.0.1:5432 is registered at store ..."), *examples,
+                     ("store", "jetway serve archive --raw --exec 'cat >intro.mp4' >log 2>&1 &", ""),
+                     ("hub", "jetway send encode --raw --reply-to archive <videos/intro.mov", "")], len(JOINED) + 8)
         self.assertIn("h264", run(["ffprobe", hub / "done/intro.mp4"]).stderr)
         until(lambda: (store / "intro.mp4").read_bytes() == (hub / "done/intro.mp4").read_bytes(), 60, "the hairpin")
 
