@@ -118,7 +118,9 @@ class Tutorial(unittest.TestCase):
              hub / "videos/intro.mov"])
         register = re.search(r"`(sudo jetway register .*?)`", (ROOT / "README.md").read_text())[1]
         # The README omits the farm's output. This test adds a hairpin, for which the worker must call `archive`.
-        examples = [(machine, command.replace("--offer", "--call archive --offer"), shown or "...")
+        omitted = {"policy": "...", "invite": "... jetway join TOKEN", "map": "...done/intro.mp4..."}
+        examples = [(machine, command.replace("--offer", "--call archive --offer"),
+                     next((text for verb, text in omitted.items() if f"jetway {verb} " in command), shown))
                     for machine, command, shown in steps("README.md") if machine]
         self.follow([*JOINED, ("store", register, "db at tcp://127.0.0.1:5432 is registered at store ..."), *examples,
                      ("store", "jetway serve archive --raw --exec 'cat >intro.mp4' >log 2>&1 &", ""),
