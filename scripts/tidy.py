@@ -77,7 +77,11 @@ class Tidy:
     def _command(self, file: str) -> str:
         """A header, or a file that the build leaves out, is compiled like its nearest neighbour."""
         path = str(self.root / file)
-        return self.commands[max(self.commands, key=lambda other: len(os.path.commonprefix([other, path])))]
+
+        def nearness(other: str) -> tuple[int, bool]:  # a client program doesn't see the project's headers
+            return len(os.path.commonprefix([other, path])), f"-I{self.root} " in self.commands[other]
+
+        return self.commands[max(self.commands, key=nearness)]
 
     def _compiler(self, file: str) -> list[str]:
         return [*shlex.split(self._command(file).partition(" -o ")[0]), "-w", "-x", "c++"]
