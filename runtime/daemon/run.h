@@ -15,6 +15,10 @@ namespace jetway::io {
 class Loop;
 }  // namespace jetway::io
 
+namespace jetway::router {
+class Router;
+}  // namespace jetway::router
+
 namespace jetway::daemon {
 
 struct WantedListener;
@@ -45,6 +49,11 @@ struct RunOptions {
     std::function<base::Report::Level(const base::Report&)> level_of{};
     std::map<std::string, std::string> agent{};  // see Server::Options
     const WantedListener* monitor = nullptr;  // borrowed: see Server::Options
+    // It is called when the router has started, and again after each delay that it returns.
+    std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
+    // With this function, SIGUSR1 stops the router as soon as the function returns false.
+    std::function<bool(const router::Router&, base::Instant now)> is_needed{};
+    bool drains_on_signal = false;  // SIGUSR2 calls Server::drain()
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the

@@ -77,6 +77,11 @@ class Programs(TestCase):
             self.output(BUILD / "tests/compat/compat-embedded", file, "inside"), r"^\S+@inside says: hello, world\n$"
         )
 
+    def test_run_options_of_faf240de(self):
+        file = self.world.write("alone.yml", "machines: {alone: {}}\n")
+        output = self.output(BUILD / "tests/compat/compat-run-options", file, "alone", self.world.folder / "alone.sock")
+        self.assertEqual(output, "watched\nnot needed\n")
+
     def test_cpp_of_178577a(self):
         self.assertEqual(self.output(BUILD / "tests/compat/compat-client"), "42\nno-stock\nno-route\n")
 
