@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <filesystem>
 #include <cstdlib>
 #include <vector>
 
@@ -58,7 +59,8 @@ base::Result<std::string> find_svc() {
         return base::Error{"no-router", "where the router at " + router->text() +
                                             " serves 9P isn't known from that: name it with --at"};
     }
-    return config::ninep_socket(router->endpoint.path);
+    std::error_code ignored;  // only an absolute path counts as an address
+    return config::ninep_socket(std::filesystem::absolute(router->endpoint.path, ignored).string());
 }
 
 NinepClient::NinepClient(const NinepOptions& options)
