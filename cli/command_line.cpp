@@ -22,17 +22,23 @@ namespace jetway::cli {
 namespace {
 
 const char* const main_footer =
-    "Exit codes: 0 yes, 1 no (no route, refused), 2 wrong usage, 3 invalid deployment file,\n"
-    "4 no router or link lost, 5 timeout, 6 not permitted, 7 only some answered.\n"
-    "Environment: JETWAY_SOCKET names the router. JETWAY_TOKEN, JETWAY_CA, JETWAY_CERT,\n"
-    "JETWAY_KEY and JETWAY_TLS_NAME are for connecting to it. NO_COLOR turns colours off.\n"
-    "JETWAY_JOIN_TOKEN holds the token from `invite`, for `join` and `agent`.\n\n"
+    "Exit codes: 0 yes, 1 no (no route, refused), 2 wrong usage,\n"
+    "3 invalid deployment file, 4 no router or link lost, 5 timeout,\n"
+    "6 not permitted, 7 only some answered.\n"
+    "Environment: JETWAY_SOCKET names the router. JETWAY_TOKEN, JETWAY_CA,\n"
+    "JETWAY_CERT, JETWAY_KEY and JETWAY_TLS_NAME are for connecting to it.\n"
+    "JETWAY_JOIN_TOKEN holds the token from `invite`, for `join` and `agent`.\n"
+    "NO_COLOR turns colours off.\n\n"
     "Examples:\n"
+    "  jetway up deployment.yml\n"
+    "  jetway serve gpu-server --exec 'tr a-z A-Z'\n"
+    "  jetway request gpu-server 'hello'\n"
+    "  jetway send gpu-server 'frame 1' --reply-to display-server\n"
     "  sudo jetway init --address hub.example:9001\n"
     "  sudo jetway invite laptop\n"
     "  sudo jetway join TOKEN\n"
-    "  jetway up deployment.yml\n"
-    "  jetway request gpu-server 'hello'\n"
+    "  JETWAY_JOIN_TOKEN=TOKEN jetway agent -- python3 worker.py\n"
+    "  jetway map encode videos --out done\n"
     "  jetway help request";
 
 // If a standard descriptor were closed, a socket would get its number.
@@ -87,7 +93,7 @@ int run_command_line(int argc, char** argv, const char* commit) {
     open_standard_descriptors();
     Context context = make_context();
     context.commit = commit;
-    CLI::App app("Jetway carries messages and TCP connections to services on any machine, by name.",
+    CLI::App app("Jetway is a mesh router: it carries messages and TCP to services, by name.",
                  "jetway");
     app.formatter(help_formatter());
     app.set_version_flag("--version", "jetway " JETWAY_VERSION " (" + std::string(commit) + ")");

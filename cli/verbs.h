@@ -13,15 +13,15 @@
 
 // A row: function, name, group in the help, one line of help.
 #define JETWAY_VERBS(ROW)                                                                  \
-    ROW(init, "init", deploy, "Start an encrypted mesh on this machine")                   \
-    ROW(invite, "invite", deploy, "Print a token with which a machine can join")           \
-    ROW(join, "join", deploy, "Join this machine to a mesh")                               \
-    ROW(agent, "agent", deploy, "Join a mesh, and run a router and a command")             \
-    ROW(revoke, "revoke", deploy, "Lock a machine out of the mesh")                        \
-    ROW(dismiss, "dismiss", deploy, "Ask agents to finish their work and leave")           \
-    ROW(standby, "standby", deploy, "Let a second machine stand in for the issuer")        \
-    ROW(tokens, "tokens", deploy, "List and cancel the tokens for joining")                \
-    ROW(roles, "roles", deploy, "Show and change the roles of a member")                   \
+    ROW(init, "init", members, "Start an encrypted mesh on this machine")                  \
+    ROW(invite, "invite", members, "Print a token with which a machine can join")          \
+    ROW(join, "join", members, "Join this machine to a mesh")                              \
+    ROW(agent, "agent", members, "Join a mesh, and run a router and a command")            \
+    ROW(revoke, "revoke", members, "Lock a machine out of the mesh")                       \
+    ROW(dismiss, "dismiss", members, "Ask agents to finish their work and leave")          \
+    ROW(standby, "standby", members, "Let a second machine stand in for the issuer")       \
+    ROW(tokens, "tokens", members, "List and cancel the tokens for joining")               \
+    ROW(roles, "roles", members, "Show and change the roles of a member")                  \
     ROW(apply, "apply", deploy, "Give all machines one configuration")                     \
     ROW(run, "run", deploy, "Run the router of this machine")                              \
     ROW(ingress, "ingress", deploy, "Run the HTTP ingress")                                \
@@ -54,12 +54,13 @@ namespace jetway::cli {
 // The headings of `jetway --help` and of the manual page. `all` has them in their order.
 namespace help_group {
 inline constexpr std::string_view deploy = "Deploy";
+inline constexpr std::string_view members = "Membership";
 inline constexpr std::string_view use = "Call and serve";
 inline constexpr std::string_view manage = "Manage services and traffic";
 inline constexpr std::string_view inspect = "Inspect";
 inline constexpr std::string_view troubleshoot = "Troubleshoot";
 inline constexpr std::string_view simulate = "Simulate and benchmark";
-inline constexpr std::array all = {deploy, use, manage, inspect, troubleshoot, simulate};
+inline constexpr std::array all = {deploy, members, use, manage, inspect, troubleshoot, simulate};
 }  // namespace help_group
 
 #define JETWAY_DECLARE(function, name, group, summary) \

@@ -1,6 +1,8 @@
 #include "cli/help/help_formatter.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
+#include <array>
 #include <set>
 #include <sstream>
 
@@ -12,7 +14,13 @@ namespace jetway::cli {
 namespace {
 
 constexpr std::size_t description_column = 30;
-constexpr std::size_t line_width_max = 100;
+constexpr std::size_t summary_column = 17;
+constexpr std::size_t line_width_max = 80;
+
+// `jetway --help` begins with these, in the order in which a newcomer needs them.
+constexpr std::array<const char*, 12> first_subcommands = {"up",      "run",  "serve",  "listen",
+                                                           "request", "send", "routes", "debug",
+                                                           "doctor",  "init", "invite", "join"};
 
 template <typename Texts>
 std::string joined(const Texts& texts, const std::string& separator) {
@@ -68,16 +76,16 @@ std::string description_of(const CLI::Option& option) {
 }
 
 // A name, and its description in a column to the right.
-std::string entry(const std::string& name, const std::string& description) {
+std::string entry(const std::string& name, const std::string& description, std::size_t column) {
     std::string text;
     std::string line = "  " + name;
     std::istringstream words(description);
     bool is_first = true;
     for (std::string word; words >> word; is_first = false) {
-        if (line.size() >= (is_first ? description_column - 1 : line_width_max - word.size())) {
+        if (line.size() >= (is_first ? column - 1 : line_width_max - word.size())) {
             text += std::exchange(line, {}) + "\n";
         }
-        line.resize(std::max(line.size() + 1, description_column), ' ');
+        line.resize(std::max(line.size() + 1, column), ' ');
         line += word;
     }
     return text + line + "\n";
@@ -103,15 +111,43 @@ public:
         if (is_positional ? !choices_of(*option).empty() : takes_value(*option)) {
             name += " " + value_name_of(*option);
         }
-        return entry(name, description_of(*option));
+        return entry(name, description_of(*option), description_column);
     }
 
-    // Only for groups of options, of which a verb needs exactly one.
-    std::string make_expanded(const CLI::App* group) const override {
-        return make_group(group->get_group() + " (give one of these)", false,
-                          group->get_options([group](const CLI::Option* option) {
-                              return option != group->get_help_ptr();
-                          }));
+    // A verb needs exactly one option of each group, so these come before its other options.
+    std::string make_positionals(const CLI::App* app) const override {
+        std::string text = CLI::Formatter::make_positionals(app);
+        for (const CLI::App* group : app->get_subcommands([](const CLI::App* one) {
+                 return one->get_name().empty() && !one->get_group().empty();
+             })) {
+            text += make_group(group->get_group() + " (give one of these)", false,
+                               group->get_options([group](const CLI::Option* option) {
+                                   return option != group->get_help_ptr();
+                               }));
+        }
+        return text;
+    }
+
+    std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode /*mode*/) const override {
+        std::vector<const CLI::App*> rest = app->get_subcommands([](const CLI::App* one) {
+            return !one->get_name().empty() && !one->get_group().empty();
+        });
+        std::string text;
+        std::string last_heading;
+        const auto add = [&](const std::string& heading, const CLI::App* verb) {
+            text += std::exchange(last_heading, heading) != heading ? "\n" + heading + ":\n" : "";
+            text += entry(verb->get_name(), verb->get_description(), summary_column);
+        };
+        if (app->get_parent() == nullptr) {
+            for (const char* name : first_subcommands) {
+                add("Start here", app->get_subcommand(name));
+                std::erase(rest, app->get_subcommand(name));
+            }
+        }
+        for (const CLI::App* verb : rest) {
+            add(verb->get_group(), verb);
+        }
+        return text;
     }
 };
 

@@ -51,7 +51,8 @@ std::string usage_of(const CLI::App& app) {
     } else {
         for (const CLI::Option* option :
              app.get_options([](const CLI::Option* one) { return one->get_positional(); })) {
-            const std::string word = option->get_name(true);
+            const std::string word =
+                option->get_name(true) + (option->get_expected_max() > 1 ? "..." : "");
             usage += option->get_required() ? " " + word : " [" + word + "]";
         }
     }

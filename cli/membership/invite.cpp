@@ -237,15 +237,15 @@ int invite_machine(const InviteOptions& options) {
     }
     warn_if_unusable(*token, machine, options.file);
     warn_of_rights(*token, machine, options.file);
+    if (options.is_ephemeral) {
+        complain(
+            "start a worker with the token below: JETWAY_JOIN_TOKEN=TOKEN jetway agent -- COMMAND");
+    }
     complain(
-        "run this on " +
+        (options.is_ephemeral ? "or run this on " : "run this on ") +
         (options.uses == 1 ? options.name : "up to " + std::to_string(options.uses) + " machines") +
         " within " + base::format_duration(options.expires) + ", and keep it secret:");
     print("sudo jetway join " + enrollment::token_text(*token) + "\n");
-    if (options.is_ephemeral) {
-        complain(
-            "or run a worker with that token: JETWAY_JOIN_TOKEN=TOKEN jetway agent -- COMMAND");
-    }
     return exit_yes;
 }
 

@@ -290,6 +290,15 @@ class Verbs(OneMachine):
         self.assertIn("--jobs N how many commands run at once; 1 keeps the order (1 to 1000; default: 1)", words)
         self.assertIn("Answer (give one of these): --echo", words)
 
+    def test_help_leads_with_what_a_newcomer_needs_and_fits_80_columns(self):
+        text = self.jetway("--help").stdout
+        self.assertLessEqual(max(map(len, text.splitlines())), 80)
+        first_screen = "\n".join(text.splitlines()[:20])
+        self.assertEqual(re.findall(r"^  (\w+)  ", first_screen, re.MULTILINE),
+                         "up run serve listen request send routes debug doctor init invite join".split())
+        self.assertRegex(self.jetway("serve", "--help").stdout, r"(?s)--exec CMD.*\nOptions:")
+        self.assertIn("map SERVICE [FILE...]", self.jetway("map", "--help").stdout)
+
     def test_no_router(self):
         nowhere = self.world.folder / "nowhere.sock"
         for arguments in (["status"], ["routes"], ["services"], ["terminals"], ["neighbours"], ["send", "a", "b"],
