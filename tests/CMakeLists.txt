@@ -141,5 +141,7 @@ jetway_broken_test(router/forwarding/forwarder_shortcut.cpp direct_shortcut JETW
 jetway_broken_test(router/links/role_directory.cpp role_proofs JETWAY_WITHOUT_ROLE_PROOFS)
 jetway_broken_test(router/forwarding/confinement.cpp confinement JETWAY_WITHOUT_CONFINEMENT_CHECK)
 jetway_broken_test(router/local_clients.cpp backlogs JETWAY_WITHOUT_BACKLOGS)
+# The library has that file in a unity batch, and the first definition wins.
+target_link_options(test_sim_without_backlogs PRIVATE LINKER:--allow-multiple-definition)
 add_subdirectory(scenarios)
 add_dependencies(units test_layers test_scenarios jetway-client-tests)
