@@ -228,7 +228,11 @@ private:
     }
 
     static json failure(const JetwayError& error) {
-        return {{"error", error.code}, {"message", error.message}, {"at", error.at}};
+        return {{"error", error.code},
+                {"message", error.message},
+                {"at", error.at},
+                {"begun", error.begun},
+                {"may_have_run", error.may_have_run}};
     }
 
     // Says what comes of a call that may throw.
@@ -401,6 +405,7 @@ private:
                  {"data", to_json(asked.data)},
                  {"source", asked.source},
                  {"duplicate", asked.duplicate},
+                 {"call_id", asked.call_id()},
                  {"attempt", asked.attempt()}});
         };
         if (kind == "wait") {

@@ -101,8 +101,8 @@ const orders = {
           break;
         }
       }
-    } catch ({ code, message }) {
-      return { error: code, message, data: got };
+    } catch ({ code, message, begun, mayHaveRun }) {
+      return { error: code, message, data: got, begun, may_have_run: mayHaveRun };
     }
     return { data: got };
   },
@@ -112,7 +112,7 @@ const orders = {
     waiting.set(name, []);
     const handle = (envelope) => {
       const { source, duplicate, attempt } = envelope;
-      say({ event: "handling", name, data: toJson(envelope.data), source, duplicate, attempt });
+      say({ event: "handling", name, data: toJson(envelope.data), source, duplicate, attempt, call_id: envelope.callId });
       return handlers[handler](envelope, name);
     };
     return client.serve(name, handle, { concurrency, timeout: ms(timeout), signal });
@@ -188,7 +188,8 @@ async function perform(order) {
       say({ call, ...(result ?? { done: true }) });
     }
   } catch (error) {
-    say({ call, error: error.name === "AbortError" ? "cancelled" : error.code ?? error.name, message: error.message, at: error.at });
+    say({ call, error: error.name === "AbortError" ? "cancelled" : error.code ?? error.name, message: error.message, at: error.at,
+      may_have_run: error.mayHaveRun });
   }
 }
 

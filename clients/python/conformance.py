@@ -97,7 +97,7 @@ class Driver:
         except asyncio.CancelledError:
             say(call=call, error="cancelled")
         except jetway.JetwayError as error:
-            say(call=call, error=error.code, message=error.message, at=error.at)
+            say(call=call, error=error.code, message=error.message, at=error.at, may_have_run=error.may_have_run)
         except Exception as error:  # whatever it is, the tests must hear of it
             say(call=call, error=type(error).__name__, message=str(error))
 
@@ -137,7 +137,8 @@ class Driver:
                         break
                 await call.aclose()
         except jetway.JetwayError as error:
-            return {"error": error.code, "message": error.message, "data": got}
+            return {"error": error.code, "message": error.message, "data": got, "begun": error.begun,
+                    "may_have_run": error.may_have_run}
         return {"data": got}
 
     async def do_send(self, order):
@@ -182,7 +183,7 @@ class Driver:
         """The handler of this kind, which also says that it begins."""
         def begins(envelope):
             say(event="handling", name=name, data=envelope.data, source=envelope.source, duplicate=envelope.duplicate,
-                attempt=envelope.attempt)
+                attempt=envelope.attempt, call_id=envelope.call_id)
 
         def handle(envelope):
             begins(envelope)

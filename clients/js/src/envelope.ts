@@ -1,4 +1,4 @@
-import { explained, fromHandler, JetwayError } from "./error.js";
+import { explained, fromHandler, JetwayError, notRun } from "./error.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
 import { copy, decode, Packed, Reader } from "./msgpack.js";
 import { type Trace, traceOf } from "./trace.js";
@@ -34,6 +34,8 @@ export interface Asked<T = any> extends Envelope<T> {
   readonly parts: AsyncIterable<any>;
   /** 1, or more if a pool runs this job again. It is missing only in an `Asked` that a program has made. */
   attempt?: number;
+  /** The same text for all runs of one call. It is empty for a one-way message, and missing only where `attempt` is. */
+  callId?: string;
 }
 
 /** An `Asked` that comes from serve(). */
@@ -58,6 +60,21 @@ export interface Arrived {
   readonly ticket: string | undefined;
   readonly trace: Trace | undefined;
   readonly attempt: number;
+  /** Stands for `id` in the call's id. */
+  readonly callKey?: unknown;
+}
+
+/** The text if it is safe in a header and as a file's name. Otherwise it is empty. */
+export function plainId(text: string): string {
+  return /^[A-Za-z0-9][\w.@-]{0,254}$/.test(text) ? text : "";
+}
+
+export function callIdOf({ envelope: { source, id }, callKey: key = id }: Arrived): string {
+  const hex = (bytes: Uint8Array) => Array.from(bytes.subarray(0, 128), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  if (typeof key === "string" || key instanceof Uint8Array) {
+    return plainId(typeof key === "string" ? `${source}-t${hex(new TextEncoder().encode(key))}` : `${source}-b${hex(key)}`);
+  }
+  return (typeof key === "bigint" || Number.isInteger(key)) && Number(key) > 0 ? plainId(`${source}-${key}`) : "";
 }
 
 /** Answers and errors never get an answer. */
@@ -88,7 +105,7 @@ export function readEnvelope(frame: Frame): Arrived {
     return readFields(frame);
   }
   const envelope = { source, destination, data: undefined, duplicate: (frame.flags & POSSIBLE_DUPLICATE) !== 0 };
-  return { envelope, id: undefined, data, refused: "", timeout: undefined, ticket: undefined, trace: undefined, attempt: 1 };
+  return { envelope, id: undefined, data, refused: "", timeout: undefined, ticket: undefined, trace: undefined, attempt: 1, callKey: undefined };
 }
 
 function startsWith(bytes: Uint8Array, head: Uint8Array): boolean {
@@ -106,7 +123,7 @@ function startsWith(bytes: Uint8Array, head: Uint8Array): boolean {
 function readFields(frame: Frame): Arrived {
   const fields: Record<string, unknown> = {
     source: "", destination: undefined, replyTo: undefined, inReplyTo: undefined, headers: undefined, error: undefined,
-    timeoutMs: undefined, stream: undefined, attempt: undefined,
+    timeoutMs: undefined, stream: undefined, attempt: undefined, "jetway:call": undefined,
   };
   let id: Packed | undefined;
   let data = NIL as Uint8Array;
@@ -166,6 +183,8 @@ function readFields(frame: Frame): Arrived {
     }
     if (told.begun === true) {
       fromHandler(envelope.error);
+    } else if (told.notRun === true && source.startsWith("router@")) {
+      notRun(envelope.error);
     }
     refused = String(told.destination ?? "");
   }
@@ -173,5 +192,5 @@ function readFields(frame: Frame): Arrived {
   const timeout = typeof timeoutMs === "number" && inReplyTo == null ? timeoutMs : undefined;
   const ticket = typeof stream === "string" && stream.startsWith("client-call-") ? stream : undefined;
   const attempt = Number.isInteger(fields.attempt) ? Math.max(1, fields.attempt as number) : 1;
-  return { envelope, id, data, refused, timeout, ticket, trace: traceOf(headers), attempt };
+  return { envelope, id, data, refused, timeout, ticket, trace: traceOf(headers), attempt, callKey: fields["jetway:call"] };
 }

@@ -7,8 +7,10 @@ export class JetwayError extends Error {
   readonly code: string;
   /** Who refused: a machine, or the address of a service. Empty if it was this client. */
   readonly at: string;
-  /** True if the handler had begun. A retry may then repeat its work, whatever the code. */
+  /** True if a handler has or may have begun, whatever the code. */
   declare readonly begun?: boolean;
+  /** False only if no handler has got the call, or ever will. Then a retry is safe. */
+  declare readonly mayHaveRun?: boolean;
 
   constructor(code: string, message = "", at = "") {
     super(message || code);
@@ -19,9 +21,29 @@ export class JetwayError extends Error {
 
 Object.defineProperty(JetwayError.prototype, "name", { value: "JetwayError", configurable: true, writable: true });
 Object.defineProperty(JetwayError.prototype, "begun", { value: false, configurable: true, writable: true });
+Object.defineProperty(JetwayError.prototype, "mayHaveRun", { value: true, configurable: true, writable: true });
+
+function mark<T>(error: T, name: string, value: boolean): T {
+  if (error instanceof JetwayError) {
+    Reflect.defineProperty(error, name, { value, configurable: true, writable: true });
+  }
+  return error;
+}
+
+export function notRun<T>(error: T): T {
+  return mark(error, "mayHaveRun", false);
+}
+
+export function asBegun<T>(error: T): T {
+  return mark(mark(error, "begun", true), "mayHaveRun", true);
+}
+
+/** The errors that the other end has sent. A stream that breaks has `begun`, too. */
+export const handlerErrors = new WeakSet<JetwayError>();
 
 export function fromHandler(error: JetwayError): JetwayError {
-  return Object.defineProperty(error, "begun", { value: true, configurable: true, writable: true });
+  handlerErrors.add(error);
+  return asBegun(error);
 }
 
 /** The code and the message, for logs. */

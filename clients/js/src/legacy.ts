@@ -1,6 +1,6 @@
 // Deprecated: the first client for web pages, on the frames and values of today's.
 
-import { JetwayError } from "./error.js";
+import { asBegun, JetwayError } from "./error.js";
 import * as wire from "./frames.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import { currentTrace, traceOf, within, withTrace } from "./trace.js";
@@ -39,7 +39,8 @@ interface ConnectOptions {
 }
 
 function failure(code: string, message = ""): JetwayError {
-  return new JetwayError(code, message && `${code}: ${message}`);
+  const error = new JetwayError(code, message && `${code}: ${message}`);
+  return code === "closed" ? asBegun(error) : error;
 }
 
 /** @deprecated The bytes of one frame. */

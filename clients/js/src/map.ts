@@ -1,7 +1,7 @@
 // The caller's side of a map (docs/map.md). A few streamed calls wait in the pool. Each one that gets a slot
 // carries items to its worker for a short time.
 
-import { explained, fromHandler, JetwayError } from "./error.js";
+import { asBegun, explained, fromHandler, handlerErrors, JetwayError } from "./error.js";
 import { ERROR, type Item, itemOf, MAP_HEADER, messagesOf, PIECE_SIZE, partsOf, readItem, sizeOf } from "./items.js";
 
 const WINDOW = 4096;
@@ -39,6 +39,7 @@ interface Task {
   sentAt: number;
   failures: string[]; // their machines
   failedAt: number;
+  hasStarted?: boolean; // a command that is given up returns its item without a loss
 }
 
 const attemptOf = (task: Task): number => 1 + task.losses + task.failures.length;
@@ -63,6 +64,8 @@ export class MapRun {
   readonly #queue: Task[] = [];
   readonly #slots = new Set<Slot>();
   readonly #ready = new Map<number, Item | JetwayError>();
+  readonly #id = [0, 1].map(() => Math.floor(Math.random() * 2 ** 52).toString(16).padStart(13, "0")).join("");
+  #hasSent = false;
   #waiters: (() => void)[] = [];
   #total = 0;
   #pulled = 0;
@@ -105,6 +108,8 @@ export class MapRun {
         yield ordered ? result : [index, result];
       }
       await reading;
+    } catch (error) {
+      throw this.#hasSent ? asBegun(error) : error;
     } finally {
       signal?.removeEventListener("abort", abort);
       abort();
@@ -191,15 +196,18 @@ export class MapRun {
     try {
       const parts = this.#stream({ parts: this.#send(slot), timeout: Math.min(timeout, QUEUE_TIMEOUT),
         signal: slot.controller.signal, headers: { ...headers, [MAP_HEADER]: String(backlog) } });
-      for await (const { items, worker, host, many, seconds } of messagesOf(parts)) {
+      for await (const { items, worker, host, many, seconds, started } of messagesOf(parts)) {
         if (slot.worker === "" && typeof worker === "string") {
           Object.assign(slot, { worker, host: String(host), takesMany: many === true, began: performance.now() });
+        }
+        if (started === true && slot.sent[0] !== undefined) {
+          slot.sent[0].hasStarted = true;
         }
         this.#take(slot, items, Number(seconds) * 1000);
         this.#proceed();
       }
     } catch (error) {
-      isLost = !(error instanceof JetwayError && error.begun);
+      isLost = !(error instanceof JetwayError && handlerErrors.has(error));
       loss = error instanceof JetwayError && isLost ? error : loss;
     }
     slot.hasEnded = true;
@@ -289,9 +297,10 @@ export class MapRun {
       }
       const tasks = slot.worker === "" ? [] : this.#choose(slot);
       if (tasks[0] !== undefined) {
-        hasSent = true;
+        hasSent = this.#hasSent = true;
         this.#notify();
-        yield* partsOf({ items: tasks.map((task) => task.item), attempt: attemptOf(tasks[0]) });
+        yield* partsOf({ items: tasks.map((task) => task.item), attempt: attemptOf(tasks[0]),
+          map: this.#id, indexes: tasks.map((task) => task.index), again: tasks.some((task) => task.hasStarted) });
       } else if (slot.worker === "" || slot.sent.length > 0) {
         await this.#change();
       } else {

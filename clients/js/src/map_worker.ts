@@ -1,6 +1,6 @@
 // The worker's side of a map: runs an ordinary handler for each item of one streamed call.
 
-import { Reply, type Served } from "./envelope.js";
+import { plainId, Reply, type Served } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import { ERROR, type Item, itemOf, MAP_HEADER, messagesOf, partsOf, readItem } from "./items.js";
 import { encode } from "./msgpack.js";
@@ -25,15 +25,17 @@ export async function* answerItems(asked: Served, worker: Worker): AsyncGenerato
   let failure: { code: string; message: string } | undefined = { code: "cancelled", message: "no item has come" };
   const isOver = () => worker.stopping.aborted || asked.signal.aborted || performance.now() >= endsAt;
   yield { worker: worker.address, host: worker.host, idle: true, many: true };
-  for await (const { items, attempt = 1 } of messagesOf(asked.parts)) {
-    for (const item of items) {
+  for await (const { items, attempt = 1, again, map, indexes } of messagesOf(asked.parts)) {
+    for (const [at, item] of items.entries()) {
       if (isOver()) {
         break;
       }
       const began = performance.now();
       let result: Item;
       try {
-        const context = { attempt: Number(attempt), signal: asked.signal, parts: noParts() };
+        const callId = map && Array.isArray(indexes) && at in indexes ? plainId(`map-${map}-${indexes[at]}`) : "";
+        const duplicate = Number(attempt) > 1 || again === true;
+        const context = { attempt: Number(attempt), callId, duplicate, signal: asked.signal, parts: noParts() };
         const returned = await worker.handler({ ...asked, ...context, headers: { ...headers }, data: readItem(item) });
         result = itemOf(returned instanceof Reply ? returned.data : returned);
         failure = undefined;

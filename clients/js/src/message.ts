@@ -36,6 +36,7 @@ export interface Message {
   readonly job?: JobRecord | undefined; // that it answers
   readonly returned?: Returned;
   readonly number: number; // the id, if it is a request
+  readonly callKey?: number | undefined; // of a send(), since the program's own `id` needn't be unique
   readonly answers: Arrived[];
   written: boolean; // that has begun
   ordinal: number; // its place among the envelopes of its connection, in a session. A batch has that of its last one
@@ -77,6 +78,7 @@ export function pack(message: Message, address: string, now: number): Uint8Array
   return frame(ENVELOPE, {
     source, destination, replyTo, stream, inReplyTo, headers, error,
     id: number !== 0 ? number : id,
+    "jetway:call": message.callKey,
     timeoutMs: number !== 0 ? Math.max(1, Math.ceil(deadline - now)) : undefined,
     data, // the last one: routers stop reading there
   });

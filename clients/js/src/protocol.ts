@@ -11,12 +11,13 @@
 
 import { Discards } from "./discards.js";
 import { type Arrived, isOneWay, readEnvelope, wantsAnswer } from "./envelope.js";
-import { describe, JetwayError } from "./error.js";
+import { describe, JetwayError, notRun } from "./error.js";
 import {
   ACK, ATTACH, BACKLOG, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
   RESUME, RETURN, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
+import { MAP_HEADER } from "./items.js";
 import { again, ANSWER_WAITS, type Call, isAnswer, type Message, nameOf, pack, reply } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import { type Fields, mostBytes, Outbox } from "./outbox.js";
@@ -154,13 +155,14 @@ export class Protocol {
   call(call: Call, now: number): Message | undefined {
     const refusal = this.#refuses();
     if (refusal !== undefined) {
-      call.failed(refusal);
+      call.failed(unsent(refusal));
       return undefined;
     }
     const { destination, fields, kind, timeout } = call;
     const message: Message = {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
       number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
+      callKey: fields.id !== undefined || fields.replyTo !== undefined ? ++this.#lastNumber : undefined,
     };
     this.#isDeep ||= this.#inbox.bytes > 0;
     this.#post(message);
@@ -833,7 +835,8 @@ export class Protocol {
 
   #fail(message: Message, code: string, text: string): void {
     this.#forget(message);
-    message.call?.failed(new JetwayError(code, text));
+    const error = new JetwayError(code, text);
+    message.call?.failed(message.written ? error : notRun(error));
   }
 
   #failCalls(error: JetwayError): void {
@@ -842,7 +845,7 @@ export class Protocol {
         this.#fail(message, "link-lost", `the client was closed before the answer came. ${message.destination} may have got it`);
       } else if (message.call !== undefined) {
         this.#forget(message);
-        message.call.failed(error);
+        message.call.failed(unsent(error));
       }
     }
     for (const attachment of this.#inbox.attachments.values()) {
@@ -910,7 +913,7 @@ export class Protocol {
       this.#fail(message, "overloaded", `${destination} is too slow: the router has held everything to it for ${call.timeout} ms`);
     } else {
       this.#forget(message);
-      call.failed(this.#noRouter(call.timeout));
+      call.failed(unsent(this.#noRouter(call.timeout)));
     }
   }
 
@@ -1047,7 +1050,7 @@ export class Protocol {
     if (arrivedAt === undefined && isOneWay(arrived)) {
       this.#host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);
     }
-    this.#answer(arrived, { error }, now, at, arrivedAt);
+    this.#answer(arrived, { error: { ...error, ...marksOf(arrived, error.code) } }, now, at, arrivedAt);
   }
 
   // Answers an envelope if it wants an answer. One that has been in the inbox is a job of `from`.
@@ -1079,6 +1082,20 @@ function packTrace(trace: Trace | undefined): Packed | undefined {
 function cancelJob(job: Job): void {
   job.cancelled = true;
   job.onCancel?.();
+}
+
+// Each call gets an error of its own, since a map or a stream may mark it as begun.
+function unsent({ code, message, at }: JetwayError): JetwayError {
+  return notRun(new JetwayError(code, message, at));
+}
+
+// Another copy of a refused envelope may have run, unless it is a map's call, which has no item yet. With the cause,
+// a pool still runs the job again.
+function marksOf({ envelope: { duplicate, headers } }: Arrived, code: string): object {
+  if (!duplicate || headers?.[MAP_HEADER] !== undefined) {
+    return {};
+  }
+  return code === "no-instance" ? { begun: true, causeCode: "given-up" } : code === "overloaded" ? { begun: true } : {};
 }
 
 function ended(): JetwayError {

@@ -1,6 +1,6 @@
-// Besides the envelope, a handler gets its signal, its deadline, its attempt, and the caller's parts.
+// Besides the envelope, a handler gets its signal, its deadline, its attempt, its call's id, and the caller's parts.
 
-import type { Envelope, Served } from "./envelope.js";
+import { callIdOf, type Envelope, type Served } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job } from "./inbox.js";
 import { within } from "./trace.js";
@@ -37,6 +37,7 @@ export class Work {
     Object.defineProperty(envelope, "signal", FIELDS.signal);
     Object.defineProperty(envelope, "deadline", FIELDS.deadline);
     Object.defineProperty(envelope, "attempt", FIELDS.attempt);
+    Object.defineProperty(envelope, "callId", FIELDS.callId);
     return Object.defineProperty(envelope, "parts", FIELDS.parts) as Served;
   }
 
@@ -109,5 +110,6 @@ const FIELDS = {
   signal: field("signal", (work) => work.signal),
   deadline: field("deadline", (work) => work.job.deadline),
   attempt: field("attempt", (work) => work.job.arrived.attempt),
+  callId: field("callId", (work) => callIdOf(work.job.arrived)),
   parts: field("parts", (work) => work.parts ?? noParts()),
 };

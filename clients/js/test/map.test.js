@@ -27,6 +27,17 @@ test("values of any size return in order", async (context) => {
   assert.ok(large.equals((await all(client.map("work", [large])))[0]));
 });
 
+test("a repeated item has the mark and its first id", async (context) => {
+  const runs = [];
+  const client = await callerOf(context, ({ callId, duplicate }) => {
+    if (runs.push([callId, duplicate]) === 1) {
+      throw new Error("once");
+    }
+  });
+  await all(client.map("work", [0, 0], { retries: 1, window: 1 }));
+  assert.deepEqual(runs.map(([id, duplicate]) => [id === runs[0][0], duplicate]), [[true, false], [true, true], [false, false]]);
+});
+
 test("an endless source is read lazily", async (context) => {
   const client = await callerOf(context, ({ data }) => data);
   let read = 0;

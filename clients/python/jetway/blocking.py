@@ -18,6 +18,7 @@ from . import client as _asyncio
 from . import forks, greenlets, maps, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
+from .messages import not_run
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
 from .records import REQUEST, SEND
 from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
@@ -91,7 +92,7 @@ class Client:
             self._start()
         loop = self._loop
         if loop is None:
-            raise JetwayError("closed", "this client was closed")
+            raise not_run(JetwayError("closed", "this client was closed"))
         headers = trace.outgoing(headers)
         return streams.call_from_thread(
             loop, lambda: self._client.stream(destination, data, parts=parts, headers=headers, timeout=timeout))
@@ -109,7 +110,7 @@ class Client:
         self._start()
         loop = self._loop
         if loop is None:
-            raise JetwayError("closed", "this client was closed")
+            raise not_run(JetwayError("closed", "this client was closed"))
         return maps.run_from_thread(loop, self._client.engine, maps.Window(items, ordered, return_errors, window),
                                     destination, trace.outgoing(headers), timeout, retries)
 
@@ -241,7 +242,7 @@ class Client:
 
     def _refuse_calls(self) -> None:
         for _, waiter in self._take_work():
-            waiter.set_exception(JetwayError("closed", "this client was closed"))
+            waiter.set_exception(not_run(JetwayError("closed", "this client was closed")))
 
     def _take_work(self) -> Iterator[Tuple[Callable[[Engine, Any], Call], "_Waiter"]]:
         for _ in range(len(self._work)):
@@ -277,7 +278,7 @@ class Client:
         with self._lock:
             if self._thread is None:
                 if self._client.closed:
-                    raise JetwayError("closed", "this client was closed")
+                    raise not_run(JetwayError("closed", "this client was closed"))
                 self._loop = asyncio.new_event_loop()
                 self._thread = forks.DaemonThread(target=self._run, args=(self._loop,), name="jetway", daemon=True)
                 self._thread.start()

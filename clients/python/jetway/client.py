@@ -14,6 +14,7 @@ from . import map_worker, maps, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
 from .find_router import named_router
+from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
 
@@ -185,7 +186,7 @@ class Client:
         engine = self._engine
         if engine is None:
             if self.closed:
-                raise JetwayError("closed", "this client was closed")
+                raise not_run(JetwayError("closed", "this client was closed"))
             engine = self._engine = Engine(*self._options, answer_stream=map_worker.answer)
         if asyncio.get_running_loop() is not engine.loop:
             raise RuntimeError("this client belongs to another event loop: make one Client for each loop")

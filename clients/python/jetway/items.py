@@ -18,7 +18,6 @@ import msgpack
 from .channel import BUFFER_SIZE, PART_SIZE_MAX, PIECE_SIZE, Channel
 from .messages import AFTER_LENGTH, DATA, HEADER, HELLO, VALUE, JetwayError, unpack
 
-MAP_HEADER = "jetway:map"
 BYTES, PACKED, ERROR = range(3)  # the forms of an item
 ARRAY_TYPE = 78  # of msgpack's extensions
 ITEM_SIZE_MAX = 2 << 30

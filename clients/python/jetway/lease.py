@@ -21,8 +21,8 @@ from typing import Any
 import msgpack
 
 from . import forks, trace
-from .messages import (AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, Envelope, Reply, UnreadableData, read_envelope,
-                       trace_of)
+from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, Envelope, Reply, UnreadableData,
+                       read_envelope, trace_of)
 from .protocol import Core
 from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, origin_of, wants_answer
 from .session import Written
@@ -85,6 +85,8 @@ class Lease:
         number = self._core.next_number()
         if kind is REQUEST:
             fields.update(id=number, timeoutMs=max(1, int(timeout * 1000)))
+        elif "id" in fields or "replyTo" in fields:
+            fields[CALL_KEY] = number
         packed = self._pack(data)
         frame = self._frame(fields, packed)
         if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE

@@ -7,7 +7,7 @@ import contextlib
 import inspect
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import msgpack
@@ -15,8 +15,8 @@ import msgpack
 from . import streams
 from .channel import PIECE_SIZE
 from .engine import Engine
-from .items import ERROR, MAP_HEADER, Encoder, Item, ItemChannel, decode, size_of
-from .messages import Envelope, JetwayError, Reply, cancellation_of, error_fields
+from .items import ERROR, Encoder, Item, ItemChannel, decode, size_of
+from .messages import MAP_HEADER, Envelope, ItemKey, JetwayError, Reply, cancellation_of, error_fields
 from .protocol import Job
 
 FLUSH_INTERVAL = 0.02  # results don't wait longer for those after them
@@ -59,6 +59,8 @@ class _Items:
         self._encode = Encoder(copies=False).encode
         self._waiting: deque[Item] = deque()
         self._attempt = 1
+        self._map, self._is_duplicate = "", False
+        self._indexes: Iterator[int] = iter(())
         # The router judges its worker by this: one success is enough.
         self._failure: JetwayError | None = JetwayError("cancelled", "no item has come")
 
@@ -71,6 +73,8 @@ class _Items:
                     break
                 self._waiting.extend(message["items"])
                 self._attempt = message.get("attempt", 1)
+                self._is_duplicate = self._attempt > 1 or message.get("again") is True
+                self._map, self._indexes = message.get("map", ""), iter(message.get("indexes", ()))
             began = time.monotonic()
             if self._engine.core.is_draining or self._cancelled:
                 break
@@ -89,10 +93,11 @@ class _Items:
         outcomes: list[Any] = []
         until, size = time.monotonic() + FLUSH_INTERVAL, 0
         while self._waiting:
+            key = ItemKey(self._map, next(self._indexes, None))
             try:
                 envelope: Any = Envelope(asked.source, asked.destination, "", asked.id, None, dict(self._headers),
-                                         decode(self._waiting.popleft()), None, self._attempt > 1)
-                envelope._cancelled, envelope._attempt = self._cancelled, self._attempt
+                                         decode(self._waiting.popleft()), None, self._is_duplicate)
+                envelope._cancelled, envelope._attempt, envelope._call = self._cancelled, self._attempt, key
                 result = handle(envelope)
                 if hasattr(type(result), "__await__"):
                     return [*outcomes, result]

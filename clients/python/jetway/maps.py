@@ -10,6 +10,7 @@ import contextlib
 import heapq
 import logging
 import operator
+import os
 import time
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Generator, Sequence
@@ -19,8 +20,8 @@ from typing import Any
 from . import streams
 from .channel import PIECE_SIZE
 from .engine import Engine
-from .items import ERROR, MAP_HEADER, Encoder, Item, ItemChannel, decode, size_of
-from .messages import JetwayError, _error
+from .items import ERROR, Encoder, Item, ItemChannel, decode, size_of
+from .messages import MAP_HEADER, JetwayError, _error, as_begun
 
 WINDOW = 4096
 WINDOW_BYTES = 512 << 20
@@ -37,12 +38,13 @@ BARE_HINT = "to see why, start the worker with `tracebacks=True`, or with `jetwa
 
 
 class _Task:
-    __slots__ = ("failed_at", "failures", "index", "item", "losses", "sent_at", "size")
+    __slots__ = ("failed_at", "failures", "has_started", "index", "item", "losses", "sent_at", "size")
 
     def __init__(self, index: int, item: Item) -> None:
         self.index, self.item, self.size, self.losses, self.sent_at = index, item, size_of(item), 0, 0.0
         self.failures: tuple[str, ...] = ()  # their machines
         self.failed_at = 0.0
+        self.has_started = False  # a command that is given up returns its item without a loss
 
     @property
     def attempt(self) -> int:
@@ -65,6 +67,7 @@ class _Dispatcher:
     def __init__(self, engine: Engine, destination: str, headers: dict[str, str] | None, timeout: float | None,
                  retries: int = 0) -> None:
         self.retries = retries
+        self.id, self.has_sent = os.urandom(16).hex(), False
         self.engine, self._destination, self._headers, self._timeout = engine, destination, headers or {}, timeout
         self.queue: list[tuple[int, _Task]] = []  # a heap
         self.outcomes: list[Outcome] = []
@@ -194,6 +197,8 @@ class _Call:
             self._host, self._takes_many = str(greeting.get("host", "")), greeting.get("many") is True
             sending = owner.engine.loop.create_task(self._send())
             while (message := await self._channel.receive()) is not None:
+                if message.get("started") and self.sent:
+                    self.sent[0].has_started = True
                 if message.get("items"):
                     self._take(message["items"], message.get("seconds"))
         except JetwayError as error:
@@ -299,7 +304,10 @@ class _Call:
                 self.wake.clear()
                 if tasks := self._choose(pace):
                     self._owner.changed.set()
-                    await self._channel.send([task.item for task in tasks], attempt=tasks[0].attempt)
+                    self._owner.has_sent = True
+                    await self._channel.send([task.item for task in tasks], attempt=tasks[0].attempt,
+                                             map=self._owner.id, indexes=[task.index for task in tasks],
+                                             again=any(task.has_started for task in tasks))
                     has_sent, active_at = True, self._now()
                 elif self.sent:
                     await self.wake.wait()
@@ -416,6 +424,10 @@ async def run(engine: Engine, window: Window, *options: Any) -> AsyncGenerator[A
             outcomes, wanted = await dispatcher.exchange(tasks, left, has_room and (reading is None or reading.done()))
             for result in window.results(outcomes):
                 yield result
+    except JetwayError as error:
+        if dispatcher.has_sent:
+            as_begun(error)
+        raise
     finally:
         dispatcher.close()
         if reading is not None:
@@ -436,6 +448,10 @@ def run_from_thread(loop: asyncio.AbstractEventLoop, engine: Callable[[], Engine
                 return
             outcomes, wanted = streams.wait_in_thread(loop, dispatcher.exchange(*window.take_tasks()))
             yield from window.results(outcomes)
+    except JetwayError as error:
+        if dispatcher.has_sent:
+            as_begun(error)
+        raise
     finally:
         with contextlib.suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(dispatcher.close)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import struct
 from dataclasses import dataclass, field
 from typing import Any, Dict, Iterator, NamedTuple, Optional
@@ -21,6 +22,8 @@ MAX_FRAME = 16 << 20              # until the router has said what it takes
 DETAIL_SIZE_MAX = 4096
 NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
+CALL_KEY = "jetway:call"          # stands for `id` in the call's id
+MAP_HEADER = "jetway:map"
 
 
 class JetwayError(Exception):
@@ -28,11 +31,13 @@ class JetwayError(Exception):
 
     Raise it in a handler, and whoever asked gets it with the same code and message.
     `at` says who refused: a machine or a service. `destination` is the address that was refused, if it is known.
-    `begun` is true if the handler had begun. A retry may then repeat its work, whatever the code.
+    `may_have_run` is false only if no handler has got the call, or ever will. Then a retry is safe.
+    `begun` is true if a handler has or may have begun, whatever the code.
     A worker with `tracebacks` adds its `host`, and the traceback as `detail`. In a map, `index` is that of the item.
     """
 
     begun = False
+    may_have_run = True
     host: Any = ""  # a subclass may have attributes of its own with these names
     detail: Any = ""
     index: Any = None
@@ -46,6 +51,17 @@ class JetwayError(Exception):
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}" if self.message else str(self.code)
+
+
+def not_run(error: JetwayError) -> JetwayError:
+    error.may_have_run = False
+    return error
+
+
+def as_begun(error: JetwayError) -> JetwayError:
+    vars(error)["begun"] = True
+    vars(error).pop("may_have_run", None)
+    return error
 
 
 def explain(error: JetwayError, host: str, detail: str) -> None:
@@ -78,7 +94,7 @@ class Envelope:
     """One message. Texts are empty, and other fields are None, where the sender gave nothing."""
 
     # vars() has only the fields.
-    __slots__ = ("_attempt", "_cancelled", "_parts", "_ticket", "_trace", "__dict__", "__weakref__")
+    __slots__ = ("_attempt", "_call", "_cancelled", "_parts", "_ticket", "_trace", "__dict__", "__weakref__")
 
     source: str = ""
     destination: str = ""
@@ -96,7 +112,7 @@ class Envelope:
         cancellation: Cancellation = vars(self).get("cancelled", cancellation_of(self))
         return cancellation
 
-    @cancelled.setter  # a program may have an attribute of its own with this name, or with the next three
+    @cancelled.setter  # a program may have an attribute of its own with this name, or with the next four
     def cancelled(self, value: Any) -> None:
         vars(self)["cancelled"] = value
 
@@ -129,9 +145,37 @@ class Envelope:
     def attempt(self, value: Any) -> None:
         vars(self)["attempt"] = value
 
+    @property
+    def call_id(self) -> str:
+        """In a handler: the same text for all runs of one call. It is empty for a one-way message."""
+        call_id: str = vars(self).get("call_id", _call_id(self))
+        return call_id
+
+    @call_id.setter
+    def call_id(self, value: Any) -> None:
+        vars(self)["call_id"] = value
+
     def __reduce_ex__(self, protocol: Any) -> Any:
         """The first two protocols of pickle would refuse a class with slots."""
         return super().__reduce_ex__(max(protocol, 2))
+
+
+class ItemKey(NamedTuple):
+    map: Any
+    position: Any
+
+
+def _call_id(envelope: Envelope) -> str:
+    key, text = getattr(envelope, "_call", envelope.id), ""
+    if type(key) is ItemKey:
+        text = f"map-{key.map}-{key.position}" if key.map and key.position is not None else ""
+    elif type(key) is int and key > 0:
+        text = f"{envelope.source}-{key}"
+    elif type(key) is str:
+        text = f"{envelope.source}-t{key.encode().hex()}"
+    elif type(key) is bytes:
+        text = f"{envelope.source}-b{key.hex()}"
+    return text if re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,254}", text) else ""
 
 
 def cancellation_of(envelope: Envelope) -> Cancellation:
@@ -254,6 +298,8 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
     error.destination = _text(fields.get("destination"))
     if fields.get("begun") is True:
         error.begun = True
+    elif fields.get("notRun") is True and source.startswith("router@"):
+        not_run(error)
     if "host" in fields:
         explain(error, _text(fields["host"]), _text(fields.get("detail")))
     return error
@@ -277,6 +323,8 @@ def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
             context._ticket = ticket
         if type(attempt := get("attempt", 1)) is int and attempt > 1:
             context._attempt = attempt
+        if CALL_KEY in fields:
+            context._call = fields[CALL_KEY]
     return envelope
 
 

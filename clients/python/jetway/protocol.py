@@ -26,10 +26,10 @@ from . import trace
 from .backlog import Backlog
 from .discards import Discards
 from .holds import Hold
-from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,
-                       HOLD, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope, Frame, FrameReader,
-                       JetwayError, Reply, UnreadableData, cancellation_of, error_fields, frame, read_envelope, trace_of,
-                       unpack)
+from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE,
+                       HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope,
+                       Frame, FrameReader, JetwayError, Reply, UnreadableData, as_begun, cancellation_of, error_fields,
+                       frame, not_run, read_envelope, trace_of, unpack)
 from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, is_one_way,
                       origin_of, wants_answer)
 from .restart import REDIAL_PAUSE, RESTART_WAITS, Restart, envelope_in
@@ -64,6 +64,8 @@ BATCH = 256 << 10           # take() returns about so many bytes
 FOREVER = float("inf")
 BEGUN: Dict[str, Any] = {"begun": True}  # further fields of an error
 GIVEN_UP = {**BEGUN, "causeCode": "given-up"}
+# Another copy of the refused envelope may have run. With the cause, a pool still runs the job again.
+MARKS_OF_DUPLICATE = {"no-instance": GIVEN_UP, "overloaded": BEGUN}
 
 # The router is there, or soon will be: calls go on waiting. Any other GOODBYE in place of a HELLO is a refusal.
 PASSING = ("shutdown", "overloaded", "silent", "hello-timeout")
@@ -126,7 +128,7 @@ class Core:
         self._token, self._network = token, network
         self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
         # Not from 1: an id of an earlier program with the same address must not look like one of ours.
-        self._first = random.randrange(1 << 24, 1 << 31)
+        self._first = random.SystemRandom().randrange(1 << 24, 1 << 50)
         self._numbers = itertools.count(self._first)
         self._timers: List[Tuple[float, int, Callable[[Any, float], None], Any]] = []
         self._timers_max = 1000         # then those of ended calls are removed
@@ -202,6 +204,8 @@ class Core:
             fields["replyTo"] = reply_to
         if id is not None:
             fields["id"] = id
+        if reply_to or id is not None:
+            fields[CALL_KEY] = next(self._numbers)
         if headers:
             fields["headers"] = checked_headers(headers)
         self._pack(fields)  # raises an error now and not when it is written
@@ -659,8 +663,11 @@ class Core:
 
     def _fail(self, call: Call, code: str, message: str) -> None:
         if call.open:
-            self._forget(call)
             call.error = JetwayError(code, message)
+            if code not in ("link-lost", "timeout"):
+                is_written = call.queue is None and (call.number in self._asked or call in self._writing)
+                (as_begun if is_written else not_run)(call.error)
+            self._forget(call)
             self._end(call)
 
     def _fail_written(self, why: str) -> None:
@@ -975,6 +982,8 @@ class Core:
             call.result.append(envelope)
         else:
             del self._asked[call.number]
+            if envelope.error and call.result:  # other machines have answered
+                as_begun(envelope.error)
             call.result, call.error = envelope, envelope.error
             self._end(call)
 
@@ -1067,6 +1076,8 @@ class Core:
                                is_one_way(envelope) and not envelope.error)
         if arrived is None and is_one_way(envelope):
             self._note("warning", "discarded", f"discarded a message from {envelope.source} to {name}: {why}")
+        if envelope.duplicate and MAP_HEADER not in envelope.headers:  # a map's call has no item yet
+            marks = marks or MARKS_OF_DUPLICATE.get(why.code)
         self._answer(envelope, service, now, None, why, arrived, marks)
 
     def _answer(self, envelope: Envelope, service: Optional[Service], now: float, data: Any,

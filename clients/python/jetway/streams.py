@@ -11,7 +11,7 @@ from typing import Any
 
 from .channel import Channel
 from .engine import Engine
-from .messages import Envelope, JetwayError, Reply, cancellation_of
+from .messages import Envelope, JetwayError, Reply, as_begun, cancellation_of, not_run
 from .records import Call
 from .restart import REDIAL_PAUSE
 
@@ -42,6 +42,12 @@ def wait_in_thread(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, An
     if not result.done() or result.cancelled():
         raise JetwayError("closed", "the client was closed")
     return result.result()
+
+
+def mark_if_closed(error: BaseException) -> None:
+    """For a call that may have left: without `begun`, this code would say that it has not."""
+    if isinstance(error, JetwayError) and error.code == "closed" and error.may_have_run:
+        as_begun(error)
 
 
 class Parts:
@@ -100,20 +106,22 @@ async def open_channel(
 
     while True:
         if engine.core.closed:
-            raise JetwayError("closed", "the client was closed")
+            raise not_run(JetwayError("closed", "the client was closed"))
         channel = engine.channel(hello, broken_code, kind)
         try:
             await asyncio.wait_for(dial(channel), max(0.0, deadline - engine.loop.time()))
             return channel
         except BaseException as error:
             channel.close()
+            if isinstance(error, JetwayError):
+                not_run(error)
             is_turned_away = isinstance(error, JetwayError) and (channel.was_cut or channel.goodbye in STOPPING)
             if not (is_turned_away or isinstance(error, (OSError, ValueError, asyncio.TimeoutError))):
                 raise
             may_return = is_turned_away or isinstance(error, (ConnectionError, FileNotFoundError))
             if not may_return or engine.loop.time() + REDIAL_PAUSE >= deadline:
                 why = str(error) or "timeout"
-                raise JetwayError("no-router", f"no connection for the streamed call: {why}") from None
+                raise not_run(JetwayError("no-router", f"no connection for the streamed call: {why}")) from None
         await asyncio.sleep(REDIAL_PAUSE)
 
 
@@ -130,9 +138,9 @@ async def _join(
             channel.close(error)
 
     if channel.error is not None:
-        raise channel.error
+        raise not_run(channel.error)
     if channel.router is None or channel.router.get("calls") is not True:
-        raise JetwayError("unsupported", "this machine's router is too old for streamed calls")
+        raise not_run(JetwayError("unsupported", "this machine's router is too old for streamed calls"))
     answer = loop.create_future()
     answer.add_done_callback(on_answer)
     engine.take_back()
@@ -142,8 +150,9 @@ async def _join(
     timer = loop.call_at(deadline + 1, channel.close, late)  # in case that the answer is no error
     try:
         await channel.until(lambda: channel.is_joined)
-    except BaseException:
+    except BaseException as error:
         core.cancel(request)
+        mark_if_closed(error)
         raise
     else:
         core.forget(request)
@@ -195,6 +204,9 @@ async def call(
                 channel.end()
                 return
             yield part
+    except JetwayError as error:
+        as_begun(error)
+        raise
     finally:
         sending.cancel()
         if not channel.heard_end:
@@ -221,6 +233,9 @@ def call_from_thread(loop: asyncio.AbstractEventLoop, begin: Callable[[], Any]) 
 
     try:
         yield from Parts(loop, read)
+    except JetwayError as error:
+        (not_run if parts is None else mark_if_closed)(error)
+        raise
     finally:
         with contextlib.suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(close)

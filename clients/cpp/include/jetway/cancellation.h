@@ -8,6 +8,8 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <string>
 #include <utility>
 
 namespace jetway {
@@ -107,6 +109,7 @@ private:
     std::shared_ptr<State> state_;
     // A further field of Envelope would break the structured bindings of programs.
     std::uint64_t attempt_ = 1;
+    std::optional<std::string> call_suffix_;
 };
 
 }  // namespace jetway

@@ -146,6 +146,7 @@ public:
               const std::string& reply_to = {}, const Value& id = {}, const Headers& headers = {}) {
         detail::Call sent;
         sent.kind = detail::Call::Kind::send;
+        sent.has_call_key = !reply_to.empty() || !id.is_nil();
         detail::Packer packer(sent.rest);
         if (!reply_to.empty()) {
             packer.text("replyTo").text(reply_to);
@@ -207,8 +208,9 @@ private:
             engine_ = std::make_shared<detail::Engine>(router_, is_network_, options_);
         }
         if (engine_->is_foreign()) {
-            throw JetwayError(
-                "closed", "this client belongs to the parent process. Make a new one after fork()");
+            throw detail::not_run(JetwayError(
+                "closed",
+                "this client belongs to the parent process. Make a new one after fork()"));
         }
         return *engine_;
     }

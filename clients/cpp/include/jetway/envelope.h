@@ -15,6 +15,40 @@ namespace jetway {
 using Headers = std::map<std::string, std::string>;
 using Duration = std::chrono::milliseconds;
 
+namespace detail {
+
+inline std::string call_suffix(const Value& id) {
+    const auto with_hex = [](std::string text, const auto& bytes) {
+        for (const auto byte : bytes) {
+            text += "0123456789abcdef"[static_cast<std::uint8_t>(byte) >> 4U];
+            text += "0123456789abcdef"[static_cast<std::uint8_t>(byte) & 15U];
+        }
+        return text;
+    };
+    if (const auto* text = id.get_if<std::string>()) {
+        return with_hex("t", *text);
+    }
+    if (const auto* bytes = id.get_if<Bytes>()) {
+        return with_hex("b", *bytes);
+    }
+    if (const auto* large = id.get_if<std::uint64_t>()) {
+        return std::to_string(*large);
+    }
+    const auto* number = id.get_if<std::int64_t>();
+    return number != nullptr && *number > 0 ? std::to_string(*number) : std::string();
+}
+
+inline std::string call_id(const std::string& source, const std::string& suffix) {
+    constexpr const char* allowed =
+        "abcdefghijklmnopqrstuvwxyz0123456789._@-ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    const std::string id = source + "-" + suffix;
+    const bool is_plain = id.size() <= 255 && id.find_first_of("._@-") != 0 &&
+                          id.find_first_not_of(allowed) == std::string::npos;
+    return is_plain && !suffix.empty() ? id : std::string();
+}
+
+}  // namespace detail
+
 // A request, or the answer to one.
 struct Envelope {
     std::string source;       // who sent it: `service@machine`, or the address of a connection
@@ -30,6 +64,10 @@ struct Envelope {
 
     // In a handler: 1, or more if a pool runs this job again.
     std::uint64_t attempt() const { return cancellation.attempt_; }
+    // In a handler: the same text for all runs of one call. It is empty for a one-way message.
+    std::string call_id() const {
+        return detail::call_id(source, cancellation.call_suffix_.value_or(detail::call_suffix(id)));
+    }
 };
 
 // Return this from a handler, or give it to its Answer, to give the answer headers.

@@ -19,17 +19,34 @@ public:
     std::string code;
     std::string message;
     std::string at;  // who refused: a machine, or empty for this client and for services
-    bool begun = false;  // the handler had begun, so a retry may repeat its work, whatever the code
+    bool begun = false;  // a handler has or may have begun, whatever the code
     std::string cause;   // more exact than the code, or empty
+    bool may_have_run = true;  // false only if no handler has got the call, or ever will
 };
 
 namespace detail {
 
+inline JetwayError not_run(JetwayError error) {
+    error.may_have_run = false;
+    return error;
+}
+
+inline JetwayError as_begun(JetwayError error) {
+    error.begun = error.may_have_run = true;
+    return error;
+}
+
 // A handler may pass on the error of its own call, whose cause says nothing about the handler.
 inline JetwayError from_handler(JetwayError error, std::string cause = {}) {
-    error.begun = true;
     error.cause = std::move(cause);
-    return error;
+    return as_begun(std::move(error));
+}
+
+// Another copy may have run. With the cause, a pool still runs the job again.
+inline JetwayError refusal_of_duplicate(const JetwayError& error) {
+    return error.code == "no-instance"  ? from_handler(error, "given-up")
+           : error.code == "overloaded" ? as_begun(error)
+                                        : error;
 }
 
 }  // namespace detail

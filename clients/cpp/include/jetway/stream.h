@@ -34,15 +34,19 @@ public:
     }
 
     // The next part, or nothing after the last one.
-    std::optional<Value> read() { return channel_->read(); }
+    std::optional<Value> read() {
+        return after_begin([&] { return channel_->read(); });
+    }
 
     // Sends a part. Bytes that are longer than 8 MiB arrive in several parts.
-    void write(const Value& part) { channel_->write(part); }
+    void write(const Value& part) {
+        after_begin([&] { channel_->write(part); });
+    }
 
     // The caller has no more parts. A handler's parts end when it returns.
     void finish() {
         if (on_cancel_) {
-            channel_->end();
+            after_begin([&] { channel_->end(); });
         }
     }
 
@@ -55,6 +59,15 @@ public:
     }
 
 private:
+    template <class Step>
+    static auto after_begin(const Step& step) -> decltype(step()) {
+        try {
+            return step();
+        } catch (const JetwayError& error) {
+            throw detail::as_begun(error);
+        }
+    }
+
     std::shared_ptr<detail::Channel> channel_;
     std::function<void()> on_cancel_;
 };

@@ -42,6 +42,7 @@ struct Call {
     Duration timeout{};
     std::uint8_t flags = 0;  // of its frame
     bool is_refusal = false;
+    bool has_call_key = false;  // `jetway:call`, since the program's own `id` needn't be unique
     bool follows_progress =
         false;  // its timeout begins anew while a held destination makes progress
 

@@ -19,6 +19,11 @@
 
 namespace jetway::detail {
 
+inline std::uint64_t random_bits() {
+    std::random_device device;
+    return std::uint64_t{device()} << 32U | device();
+}
+
 // Keeps every call until it is done. Each is in one of these steps:
 //
 //     waiting ──► queued ──► written ──► done
@@ -39,11 +44,12 @@ public:
     // had not taken. `random` is any number.
     explicit Calls(std::function<void(const Call& answer, const JetwayError& why)> dropped,
                    std::function<void(const JetwayError&)> lost = {},
-                   std::uint32_t random = std::random_device()())
+                   std::uint64_t random = random_bits())
         : dropped_(std::move(dropped)), lost_(std::move(lost)) {
         // Ids begin at random. So an answer that is late for another client, which had the same address
-        // before, is not taken for ours.
-        next_id_ = first_id_ = (std::uint64_t{1} << 32U) + (std::uint64_t{random} << 16U);
+        // before, is not taken for ours, and neither are its calls.
+        next_id_ = first_id_ =
+            (std::uint64_t{1} << 32U) + ((random & UINT32_MAX) << 16U) + (random >> 48U);
     }
 
     // The id of the next call that starts.
@@ -385,6 +391,7 @@ private:
         Call& call = entry.call;
         Call kept;
         kept.kind = call.kind;
+        kept.has_call_key = call.has_call_key;
         kept.fields = call.fields;
         kept.rest = std::move(call.rest);
         if (!call.asks()) {
@@ -464,6 +471,7 @@ private:
 
     void queue_allowed(const std::string& destination) {
         constexpr std::size_t keys_size = 48;  // about, with the `source` that the router adds
+        constexpr std::size_t call_key_size = 21;
         Holds::Hold* hold = held_.find(destination);
         if (hold == nullptr || is_suspended_) {
             return;
@@ -476,7 +484,8 @@ private:
             }
             hold->has_waiting = held_.has("*");
             if (!hold->has_waiting &&
-                hold->take(call.rest.size() + destination.size() + machine_.size() + keys_size)) {
+                hold->take(call.rest.size() + destination.size() + machine_.size() + keys_size +
+                           (call.has_call_key ? call_key_size : 0))) {
                 queue(one->first, one->second);
             }
         }
@@ -497,7 +506,7 @@ private:
         Bytes head;
         Packer packer(head);
         packer.map(1U + (has_source ? 1U : 0U) + (call.asks() ? 2U : 0U) +
-                   (has_in_reply_to ? 1U : 0U) + call.fields);
+                   (has_in_reply_to ? 1U : 0U) + (call.has_call_key ? 1U : 0U) + call.fields);
         if (has_source) {
             packer.text("source").text(call.service + "@" + machine_);
         }
@@ -506,6 +515,9 @@ private:
             const auto left = std::chrono::duration_cast<Duration>(entry.deadline - now).count();
             packer.text("id").number(id).text("timeoutMs");
             packer.number(static_cast<std::uint64_t>(std::max<Duration::rep>(left, 1)));
+        }
+        if (call.has_call_key) {
+            packer.text("jetway:call").number(id);
         }
         if (has_in_reply_to) {
             packer.text("inReplyTo").value(call.in_reply_to);
@@ -563,7 +575,9 @@ private:
             dropped_(entry.call, error);
         }
         Outcome outcome;
-        outcome.error = error;
+        outcome.error = entry.step != Step::written ? not_run(error)
+                        : error.code == "closed"    ? as_begun(error)
+                                                    : error;
         finish(id, std::move(outcome));
     }
 

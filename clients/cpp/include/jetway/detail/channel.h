@@ -44,7 +44,7 @@ public:
                 return Unpacker(frame->body).value();
             }
             if (frame && error_in(frame->body).code != "shutdown") {
-                throw error_in(frame->body);
+                throw not_run(error_in(frame->body));
             }
             disconnect(socket_);
             outer_ = {};
@@ -142,8 +142,8 @@ private:
             send_frame(FrameKind::hello, hello);
             while (!outer_.next(frame)) {
                 if (!receive(deadline, -1)) {
-                    throw JetwayError("no-router",
-                                      "the router did not take the streamed call in time");
+                    throw not_run(JetwayError("no-router",
+                                              "the router did not take the streamed call in time"));
                 }
             }
         } catch (const JetwayError& error) {
@@ -198,7 +198,7 @@ private:
                 why = error.message;
             }
         }
-        throw JetwayError("no-router", "no connection for the streamed call: " + why);
+        throw not_run(JetwayError("no-router", "no connection for the streamed call: " + why));
     }
 
     bool receive(Time deadline, int interrupt) {

@@ -269,7 +269,8 @@ private:
         const Value hello = channel->open(router_, options_.token, "accept", destination, deadline,
                                           protocol_.session());
         if (hello["calls"] != Value(true)) {
-            throw JetwayError("unsupported", "this machine's router is too old for streamed calls");
+            throw not_run(
+                JetwayError("unsupported", "this machine's router is too old for streamed calls"));
         }
         Bytes ticket;
         Packer(ticket).text("stream").value(hello["address"]);
@@ -321,7 +322,7 @@ private:
 
     std::uint64_t begin(Call call, Time now) {
         if (protocol_.has_ended()) {
-            throw JetwayError("closed", "the client has been closed");
+            throw not_run(JetwayError("closed", "the client has been closed"));
         }
         const std::uint64_t id = protocol_.calls().next_id();
         protocol_.calls().start(std::move(call), now);

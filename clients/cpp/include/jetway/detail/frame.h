@@ -125,7 +125,7 @@ public:
                 begin_ = position(reader);
                 end_ = body_.size();
                 if (left == 1) {
-                    return;  // the rest is the data
+                    break;  // the rest is the data
                 }
                 reader.skip();
                 end_ = position(reader);
@@ -133,15 +133,22 @@ public:
                 read_field(key, reader);
             }
         }
+        if (envelope.error && envelope.source.rfind("router@", 0) != 0) {
+            envelope.error->may_have_run = true;
+        }
     }
 
     const Bytes& body() const { return body_; }
     std::size_t size() const { return body_.size(); }
+    std::string call_id() const {
+        return detail::call_id(envelope.source, call_suffix_.value_or(call_suffix(envelope.id)));
+    }
 
     // The whole envelope. Throws JetwayError `bad-data` if its data can't be unpacked.
     Envelope open() const {
         Envelope opened = envelope;
         opened.cancellation.attempt_ = attempt;
+        opened.cancellation.call_suffix_ = call_suffix_;
         if (begin_ < end_) {
             Unpacker reader(body_.data() + begin_, end_ - begin_);
             opened.data = reader.value();
@@ -184,6 +191,8 @@ private:
             }
         } else if (key == "attempt") {
             read_attempt(reader);
+        } else if (key == "jetway:call") {
+            read_call_key(reader);
         } else if (key == "stream") {
             ticket = text_of(reader);
             ticket.resize(ticket.rfind("client-call-", 0) == 0 ? ticket.size() : 0);
@@ -203,10 +212,22 @@ private:
         }
     }
 
+    void read_call_key(Unpacker& reader) {
+        const std::uint8_t* begin = reader.at();
+        reader.skip();
+        const auto size = static_cast<std::size_t>(reader.at() - begin);
+        try {
+            call_suffix_ = size < 256 ? call_suffix(Unpacker(begin, size).value()) : "";
+        } catch (const JetwayError&) {  // no router has checked it
+            call_suffix_.emplace();
+        }
+    }
+
     void read_error(Unpacker& reader) {
         std::map<std::string, std::string> texts{
             {"code", ""}, {"message", ""}, {"at", ""}, {"destination", ""}, {"causeCode", ""}};
         bool has_begun = false;
+        bool is_not_run = false;
         for (std::uint64_t left = reader.map(); left > 0; --left) {
             const std::string key = text_of(reader);
             if (const auto known = texts.find(key); known != texts.end()) {
@@ -215,11 +236,13 @@ private:
                 const std::uint8_t* value = reader.at();
                 reader.skip();
                 has_begun = has_begun || (key == "begun" && *value == 0xc3);
+                is_not_run = is_not_run || (key == "notRun" && *value == 0xc3);
             }
         }
         envelope.error.emplace(texts["code"], texts["message"]);
         envelope.error->at = texts["at"];
         envelope.error->begun = has_begun;
+        envelope.error->may_have_run = has_begun || !is_not_run;
         envelope.error->cause = texts["causeCode"];
         error_destination = texts["destination"];
     }
@@ -234,6 +257,7 @@ private:
     }
 
     Bytes body_;
+    std::optional<std::string> call_suffix_;
     std::size_t begin_ = 0;  // of the data
     std::size_t end_ = 0;
 };

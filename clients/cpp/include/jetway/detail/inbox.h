@@ -38,6 +38,7 @@ struct Asked {
     Trace trace;
     bool is_streamed = false;
     bool is_error = false;
+    bool is_duplicate = false;  // never a map's call, which carries no item before it is joined
 };
 
 // Where the answer to an envelope goes. Empty: nobody wants one.
@@ -258,7 +259,8 @@ public:
                 envelope.cancellation,
                 trace_of(envelope.headers),
                 false,
-                envelope.error.has_value()};
+                envelope.error.has_value(),
+                envelope.duplicate && envelope.headers.count("jetway:map") == 0};
     }
 
 private:

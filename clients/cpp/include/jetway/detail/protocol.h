@@ -53,7 +53,7 @@ public:
           random_(options_.seed ? *options_.seed : std::random_device()()),
           calls_([this](const Call& answer, const JetwayError& why) { drop(answer, why); },
                  [this](const JetwayError& why) { events_.refused(why); },
-                 static_cast<std::uint32_t>(random_())) {
+                 options_.seed ? random_() : random_bits()) {
         std::random_device device;
         for (std::uint8_t& byte : session_) {
             byte = static_cast<std::uint8_t>(options_.seed ? random_() : device());

@@ -218,7 +218,8 @@ private:
         discard(asked, error);
         Call call;
         call.is_refusal = true;
-        pack_fields(call, {}, asked.trace, &error, {});
+        const JetwayError told = asked.is_duplicate ? refusal_of_duplicate(error) : error;
+        pack_fields(call, {}, asked.trace, &told, {});
         answer(asked, std::move(call), now);
     }
 
