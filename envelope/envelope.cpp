@@ -230,11 +230,15 @@ void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
     raw("inReplyTo", fields.in_reply_to);
     raw("headers", fields.headers);
     if (fields.error != nullptr) {
-        packer.text("error").map(4);
+        const bool has_mark = fields.error->has_begun || fields.error->is_not_run;
+        packer.text("error").map(has_mark ? 5 : 4);
         packer.text("code").text(fields.error->code);
         packer.text("message").text(fields.error->message);
         packer.text("at").text(fields.error->at);
         packer.text("destination").text(fields.error->destination);
+        if (has_mark) {
+            packer.text(fields.error->has_begun ? "begun" : "notRun").boolean(true);
+        }
     }
     if (fields.timeout_ms != 0) {
         packer.text("timeoutMs").number(fields.timeout_ms);
@@ -291,7 +295,8 @@ ErrorFields read_error(base::ByteView raw) {
         if (!cursor.read_text(key)) {
             break;
         }
-        if (key == "begun" && cursor.read_boolean(error.has_begun)) {
+        if ((key == "begun" && cursor.read_boolean(error.has_begun)) ||
+            (key == "notRun" && cursor.read_boolean(error.is_not_run))) {
             continue;
         }
         if (!cursor.read_text(value)) {

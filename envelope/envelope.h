@@ -59,9 +59,9 @@ struct ErrorFields {
     std::string message;
     std::string at;           // the machine that refused
     std::string destination;  // where the lost envelope was going
-    // Only clients set these two.
-    bool has_begun = false;  // the handler had begun
-    std::string cause{};     // see base/cause.h
+    bool has_begun = false;   // a handler had begun, or may have got a copy
+    std::string cause{};      // only clients set it: see base/cause.h
+    bool is_not_run = false;  // its first router knows that no handler gets the envelope
 };
 
 // The fields of a new envelope. Empty ones are left out. Each ByteView is one raw msgpack value.

@@ -95,7 +95,8 @@ std::optional<WaitingQueue::Entry> SentCopies::take(const Wanted& wanted) {
                                   .arrived = state.arrived,
                                   .expires = state.expires,
                                   .trust = state.trust,
-                                  .is_protected = state.is_protected};
+                                  .is_protected = state.is_protected,
+                                  .has_left = true};
             return WaitingQueue::Entry{transit, {}, std::move(body), copy.record.sent};
         }
     }

@@ -1,71 +1,39 @@
-// DuplicateWatch: keeps the promise that an envelope without POSSIBLE_DUPLICATE is no duplicate.
+// DuplicateWatch: keeps the promise that an envelope without POSSIBLE_DUPLICATE is new to this machine.
 //
 // The marked copy from a suspect link can overtake its original, which arrives when the link
 // recovers. So the last router remembers the marked envelopes, and marks their originals, too.
-// The original can also be refused after its copy has run. So the caller's router remembers the
-// requests that it has copied, and corrects an error which says that they haven't arrived.
 #pragma once
 
 #include <algorithm>
-#include <deque>
 #include <functional>
-#include <unordered_set>
 
-#include "base/time.h"
-#include "envelope/request_key.h"
+#include "router/connections/options.h"
+#include "router/forwarding/recent_digests.h"
 #include "router/forwarding/transit.h"
 
 namespace jetway::router {
 
+// An original can wait on its suspect link for `dead_after`, and then in queues.
+inline base::Duration original_lifetime(const Options& options) {
+    return options.terminal.dead_after + std::chrono::seconds(60);
+}
+
 class DuplicateWatch {
 public:
-    static constexpr std::size_t entries_max = 262'144;
-
-    // Call it for each envelope to a service. A marked one is remembered for `lifetime`.
-    void check(Transit& transit, base::Duration lifetime, base::Instant now) {
-        const bool is_marked = (transit.flags & envelope::flag::possible_duplicate) != 0;
-        if (!is_marked && entries_.empty()) {
-            return;
-        }
-        expire(now);
-        const std::size_t digest = digest_of(transit.view);
-        if (is_marked) {
-            add(digest, now + lifetime);
-        } else if (digests_.contains(digest)) {
+    // Call it for each envelope to a service.
+    void check(Transit& transit, const Options& options, base::Instant now) {
+        if ((transit.flags & envelope::flag::possible_duplicate) != 0) {
+            marked_.add(digest_of(transit.view), original_lifetime(options), now);
+        } else if (has_seen_copy(transit.view, now)) {
             transit.flags |= envelope::flag::possible_duplicate;
         }
     }
-
-    void on_copied(const envelope::RequestKey& request, base::Duration lifetime,
-                   base::Instant now) {
-        expire(now);
-        add(request.hash(), now + lifetime);
+    bool has_seen_copy(const envelope::EnvelopeView& view, base::Instant now) {
+        return !empty() && marked_.contains(digest_of(view), now);
     }
-    bool was_copied(const envelope::RequestKey& request, base::Instant now) {
-        expire(now);
-        return digests_.contains(request.hash());
-    }
-
-    bool empty() const { return entries_.empty(); }
+    bool empty() const { return marked_.empty(); }
 
 private:
-    struct Entry {
-        std::size_t digest = 0;
-        base::Instant expires{};
-    };
-
-    void add(std::size_t digest, base::Instant expires) {
-        digests_.insert(digest);
-        entries_.push_back({.digest = digest, .expires = expires});
-    }
-    void expire(base::Instant now) {
-        while (!entries_.empty() &&
-               (entries_.front().expires <= now || entries_.size() >= entries_max)) {
-            digests_.erase(digests_.find(entries_.front().digest));
-            entries_.pop_front();
-        }
-    }
-
     // Routers change none of these parts. A collision only marks one envelope too many.
     static std::size_t digest_of(const envelope::EnvelopeView& view) {
         constexpr std::size_t sample_bytes = 256;
@@ -80,8 +48,7 @@ private:
         return digest;
     }
 
-    std::deque<Entry> entries_;
-    std::unordered_multiset<std::size_t> digests_;
+    RecentDigests marked_;
 };
 
 }  // namespace jetway::router

@@ -15,9 +15,6 @@ using envelope::Kind;
 namespace flag = envelope::flag;
 
 namespace {
-// An original can wait on its suspect link for `dead_after`, and then in queues.
-constexpr base::Duration duplicate_lifetime = std::chrono::seconds(60);
-
 // The libraries give such an error to `on_error`.
 bool is_for_no_handler(const envelope::EnvelopeView& view) {
     return !view.error.empty() && view.in_reply_to.empty() && view.source.starts_with("router@");
@@ -41,9 +38,11 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       flow_(options.terminal, connections, neighbours, paths, transmitter_, destinations_,
             counters_),
       waiting_(options, neighbours, availability),
+      copies_(options, table, *this),
       addresses_(options, table),
       access_(options, connections),
-      refuser_(options, connections, access_, calls, availability.machines(), counters_, *this) {}
+      refuser_(options, connections, access_, calls, availability.machines(), duplicates_, copies_,
+               counters_, *this) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.
@@ -302,42 +301,6 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
     }
 }
 
-// JobKeeper knows by itself whether a job has run.
-void Forwarder::remember_copy(Transit copy, base::Instant now) {
-    if ((copy.flags & flag::possible_duplicate) != 0 && copy.parse() == nullptr &&
-        !copy.view.id.empty() && !has_job_tag(copy.body, copy.view) &&
-        envelope::split_address(copy.view.answer_to()).machine == options_.machine) {
-        duplicates_.on_copied({copy.view.answer_to(), copy.view.id},
-                              duplicate_lifetime + options_.terminal.dead_after, now);
-    }
-}
-
-// Returns false unless another router has refused the original of a request that was copied here.
-bool Forwarder::deliver_corrected(const Transit& answer, base::Instant now) {
-    const envelope::EnvelopeView& view = answer.view;
-    if (view.error.empty() || !view.source.starts_with("router@") ||
-        !duplicates_.was_copied({view.destination, view.in_reply_to}, now)) {
-        return false;
-    }
-    envelope::ErrorFields error = envelope::read_error(view.error);
-    if (!Refuser::says_not_arrived(error.code)) {
-        return false;
-    }
-    error.code = refusal_code(Refusal::link_lost);
-    error.message += "; a copy took another route, and may have arrived";
-    envelope::EnvelopeFields fields;
-    fields.source = view.source;
-    fields.destination = view.destination;
-    fields.in_reply_to = view.in_reply_to;
-    fields.error = &error;
-    const auto body = std::make_shared<base::Bytes>();
-    envelope::append_envelope(*body, fields);
-    Transit corrected = answer;
-    corrected.set_body(body);
-    deliver_here(corrected, now);
-    return true;
-}
-
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
@@ -345,8 +308,10 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
             transit.needs_no_error = true;
             return refuser_.refuse(transit, Refusal::link_lost, "its job is sent again", now);
         }
-        if (!duplicates_.empty() && deliver_corrected(transit, now)) {
-            return;
+        if (const auto body = copies_.empty() ? nullptr : copies_.corrected(transit.view, now)) {
+            Transit corrected = transit;
+            corrected.set_body(body);
+            return deliver_here(corrected, now);
         }
         calls_.jobs().on_untagged_answer(transit, now);
         calls_.on_answer(transit, now);
@@ -428,9 +393,14 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             forward(transit, decision.link, now);
             break;
         case Decision::Outcome::router:
-            conclude_own(transit, "router", own_services_.take_for_router(transit, now), now);
+            conclude_own(transit, "router",
+                         copies_.take_notice(transit.view, now)
+                             ? std::nullopt
+                             : own_services_.take_for_router(transit, now),
+                         now);
             break;
         case Decision::Outcome::asked:
+            duplicates_.check(transit, options_, now);
             conclude_own(transit, "http", own_services_.take_for_http(transit, to, now), now);
             break;
         case Decision::Outcome::echo:
@@ -629,7 +599,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
         const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported &&
                                  !is_for_no_handler(transit.view);
         const bool is_limited = has_backlog && transit.job_role == JobRole::none;  // else by slots
-        duplicates_.check(transit, duplicate_lifetime + options_.terminal.dead_after, now);
+        duplicates_.check(transit, options_, now);
         const envelope::Header header{
             .kind = Kind::envelope,
             .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),

@@ -205,8 +205,6 @@ private:
     Neighbour* tunnel_for(Transit& transit, base::Instant now);
     void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
                             base::Instant now);
-    void remember_copy(Transit copy, base::Instant now);
-    bool deliver_corrected(const Transit& answer, base::Instant now);
     bool keep_if_held(Transit& transit, base::Instant now);
     void deliver_tagged(Transit& transit, base::Instant now);
     void deliver_here(Transit& transit, base::Instant now);
@@ -297,6 +295,7 @@ private:
     base::Instant report_carried_at_ = base::never;
     AnswerWatch answer_watch_;
     DuplicateWatch duplicates_;
+    CopiedRequests copies_;
     AddressCheck addresses_;
     AccessCheck access_;
     Confinement confinement_{options_};

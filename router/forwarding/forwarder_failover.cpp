@@ -139,9 +139,12 @@ bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
 void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                            base::Instant now) {
     for (const OwnedEnvelope& envelope : envelopes) {
+        copies_.on_taken_back(returned_transit(envelope.frame(), now), now);
+    }
+    copies_.send_notices(now);
+    for (const OwnedEnvelope& envelope : envelopes) {
         ++counters_.returned;
         Transit transit = returned_transit(envelope.frame(), now);
-        remember_copy(transit, now);
         if (from.kind == LinkKind::direct) {
             transit.trust = from.has_had_routes ? transit.trust : Trust::local;
             transit.was_held = true;  // it is older than the envelopes that are held

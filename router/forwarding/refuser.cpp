@@ -12,6 +12,17 @@ namespace jetway::router {
 
 namespace flag = envelope::flag;
 
+namespace {
+
+// True for the codes that must become `link-lost` if the envelope may have arrived.
+bool says_not_arrived(std::string_view code) {
+    using enum Refusal;
+    return std::ranges::count(std::array{no_route, no_instance, overloaded, hop_limit, too_large},
+                              code, refusal_code) != 0;
+}
+
+}  // namespace
+
 // True if the sender of the envelope may cause one more error envelope or trace report.
 bool Refuser::may_answer(const Transit& transit, base::Instant now) {
     const bool may = record_.may_answer(connections_.find(transit.from), options_.errors, now);
@@ -31,8 +42,7 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     if (to_sender && transit.origin == Origin::router && !transit.is_denied) {
         return {};
     }
-    // With `echo`, the sender wants no answer, but may still hear of a refusal.
-    std::string_view to = view.reply_to == "echo" ? view.source : view.answer_to();
+    std::string_view to = receiver_of_errors(view);
     if (transit.is_denied && (from == nullptr || from->terminal.is_router())) {
         to = view.source;
     } else if (to_sender && from != nullptr) {
@@ -49,10 +59,36 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     return to;
 }
 
-bool Refuser::says_not_arrived(std::string_view code) {
-    using enum Refusal;
-    return std::ranges::count(std::array{no_route, no_instance, overloaded, hop_limit, too_large},
-                              code, refusal_code) != 0;
+bool Refuser::admit_copy(envelope::ErrorFields& error) {
+    if (error.has_begun || error.code == "link-lost" || error.code == "timeout") {
+        return false;
+    }
+    error.has_begun = !says_not_arrived(error.code);
+    error.code = error.has_begun ? error.code : "link-lost";
+    error.is_not_run = false;
+    error.message += "; a copy took another route, and may have arrived";
+    return true;
+}
+
+void Refuser::say_whether_run(const Transit& transit, envelope::ErrorFields& error,
+                              base::Instant now) {
+#ifdef JETWAY_WITHOUT_DOUBT  // a test build with this bug: the simulator must find it
+    if (transit.has_left) {
+        error.is_not_run = true;
+        return;
+    }
+#endif
+    const envelope::EnvelopeView& view = transit.view;
+    const bool has_travelled = transit.has_left || transit.trust != Trust::local;
+    if ((transit.flags & flag::possible_duplicate) != 0 ||
+        (has_travelled && (duplicates_.has_seen_copy(view, now) ||
+                           copies_.contains({receiver_of_errors(view), view.answer_id()}, now)))) {
+        admit_copy(error);
+        return;
+    }
+    error.is_not_run = !has_travelled && transit.job_role <= JobRole::owned &&
+                       !has_job_tag(transit.body, view) && !transit.is_copy_for_one_machine() &&
+                       !view.is_answer() && error.code != "link-lost";
 }
 
 void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
@@ -116,6 +152,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
                        : std::string(message),
         .at = options_.machine,
         .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address))};
+    say_whether_run(transit, error, now);
     if (is_job && (calls_.jobs().take_error(transit, to, error, now) || to.empty())) {
         return;
     }

@@ -2,7 +2,8 @@
 // sends trace reports, which go to the same addresses under the same limit.
 //
 // Promises: no error answers another error, goes where the access rules forbid, or exceeds
-// limits.errors. No error says that an envelope hasn't arrived if it may have.
+// limits.errors. An error has `notRun` only if the envelope has never left this router, or is a job
+// that no worker has begun. Further on, any earlier router may send a copy elsewhere, even afterwards.
 // Left to Forwarder: deciding what is refused, and finding the way of the error envelope.
 #pragma once
 
@@ -11,6 +12,7 @@
 
 #include "router/calls/calls.h"
 #include "router/forwarding/access_check.h"
+#include "router/forwarding/copied_requests.h"
 #include "router/forwarding/refusals.h"
 #include "router/table/reachability.h"
 
@@ -20,17 +22,24 @@ class Refuser {
 public:
     // All of these must outlive this object.
     Refuser(const Options& options, ConnectionTable& connections, AccessCheck& access, Calls& calls,
-            const Reachability& machines, Counters& counters, Calls::Outlet& outlet)
+            const Reachability& machines, DuplicateWatch& duplicates, CopiedRequests& copies,
+            Counters& counters, Calls::Outlet& outlet)
         : options_(options),
           connections_(connections),
           access_(access),
           calls_(calls),
           machines_(machines),
+          duplicates_(duplicates),
+          copies_(copies),
           counters_(counters),
           outlet_(outlet) {}
 
-    // True for the codes that must become `link-lost` if the envelope may have arrived.
-    static bool says_not_arrived(std::string_view code);
+    // Makes an error say that a copy may have run. Returns false if it never denied that.
+    static bool admit_copy(envelope::ErrorFields& error);
+    // With `echo`, the sender wants no answer, but may still hear of a refusal.
+    static std::string_view receiver_of_errors(const envelope::EnvelopeView& view) {
+        return view.reply_to == "echo" ? view.source : view.answer_to();
+    }
 
     void refuse(Transit transit, Refusal refusal, std::string_view message, base::Instant now);
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
@@ -49,6 +58,7 @@ public:
 
 private:
     std::string_view error_address(const Transit& transit, Refusal refusal, base::Instant now);
+    void say_whether_run(const Transit& transit, envelope::ErrorFields& error, base::Instant now);
     bool may_answer(const Transit& transit, base::Instant now);
 
     const Options& options_;
@@ -56,6 +66,8 @@ private:
     AccessCheck& access_;
     Calls& calls_;
     const Reachability& machines_;
+    DuplicateWatch& duplicates_;
+    CopiedRequests& copies_;
     Counters& counters_;
     Calls::Outlet& outlet_;
     RefusalRecord record_;

@@ -47,6 +47,7 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.is_protected = envelope.is_protected;
     transit.job_role = envelope.job != 0 ? JobRole::owned : JobRole::none;
     transit.job = envelope.job;
+    transit.has_left = envelope.job == 0;  // the previous router may have sent it
     queue_.add(transit, SIZE_MAX, now);
 }
 

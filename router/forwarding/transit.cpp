@@ -95,6 +95,7 @@ base::Instant WaitingQueue::next_expiry() const {
 Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     Transit transit;
     transit.origin = Origin::router;
+    transit.has_left = true;
     // Only this router's own envelopes leave with that flag.
     transit.is_protected = (frame.flags & envelope::flag::is_protected) != 0;
     transit.is_returnable = (frame.flags & envelope::flag::returnable) != 0;

@@ -60,6 +60,7 @@ struct Transit {
     bool prefers_tunnel = false;  // to a relay's queue
     bool found_pool_full = false;
     bool met_breaker = false;  // so it waits for another instance, and not for a route
+    bool has_left = false;     // this router has sent it to another one before
     JobRole job_role = JobRole::none;
     std::uint64_t job = 0;        // the JobId for that role
     std::uint64_t listener = 0;   // the client that this copy of `service@**` waits for

@@ -368,6 +368,7 @@ void OwnedJobs::on_refused(JobId id, KeptAnswer& outcome, envelope::ErrorFields&
     outcome = outcome_of(id, job);
     if (!job.lost_workers.empty()) {
         count_loss(job, false, "no other worker has taken it");
+        error.is_not_run = false;
         error.message = losses_of(job) + ", and no other one has taken it (" + error.code + ")";
         if (error.code != refusal_code(Refusal::timeout)) {
             error.code = refusal_code(Refusal::link_lost);

@@ -30,8 +30,10 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
     for (OwnedEnvelope& envelope : taken) {
         if (envelope.last_frame != 0) {
             session.withdraw(envelope.last_frame);
+#ifndef JETWAY_WITHOUT_MARK  // a test build with this bug: the simulator must find it
             envelope.flags |=
                 is_opening || has_final_ack ? std::uint8_t{0} : envelope::flag::possible_duplicate;
+#endif
         }
     }
     taken_back += taken.size();
