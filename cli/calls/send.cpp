@@ -210,8 +210,8 @@ public:
             return client_.request(fields_, options_.router.timeout);
         }();
         if (!answer) {
-            const int exit_code =
-                fail("request to " + options_.envelope.destination, answer.error());
+            const int exit_code = fail_call("request to " + options_.envelope.destination,
+                                            answer.error(), client_.may_have_run());
             if (const client::FailureDetail& detail = client_.failure_detail();
                 !detail.host.empty()) {
                 print_error(
@@ -272,7 +272,7 @@ public:
             return exit_yes;
         }
         if (answered == 0) {
-            return fail(about, refusal);
+            return fail_call(about, refusal, came > 1 || client_.may_have_run());
         }
         const char* what_is_missing = options_.envelope.destination.ends_with("@**")
                                           ? " answered; no answer from an instance on "

@@ -166,11 +166,14 @@ struct ListenOptions {
     bool json = false;
 };
 
-std::string line_of(const envelope::EnvelopeView& view, bool json, bool is_duplicate) {
+std::string line_of(const envelope::EnvelopeView& view, bool json, const client::Client& client) {
     if (json) {
         envelope::Json shown = show_envelope(view);
-        if (is_duplicate) {
+        if (client.is_duplicate()) {
             shown["duplicate"] = true;
+        }
+        if (const std::string id = client.call_id(); !id.empty()) {
+            shown["callId"] = id;
         }
         return envelope::write_json(shown) + "\n";
     }
@@ -203,7 +206,7 @@ int run_listen(const ListenOptions& options) {
             return;
         }
         service.client().skip(job);
-        print(line_of(view, options.json, service.client().is_duplicate()));
+        print(line_of(view, options.json, service.client()));
         if (seen == options.count) {
             service.stop();
         }
@@ -215,7 +218,8 @@ int run_listen(const ListenOptions& options) {
 void add_listen(CLI::App& verb, Context& context) {
     verb.footer(
         "Ctrl-C ends it. When the router restarts, it reconnects.\n"
-        "With --json, `duplicate` marks an envelope that may have come before.\n\n"
+        "With --json, `duplicate` marks an envelope that may have come before, and\n"
+        "`callId` is the same in all copies of a call.\n\n"
         "Examples:\n"
         "  jetway listen display-server\n"
         "  jetway listen display-server --json --count 1 --for 10s");
@@ -319,6 +323,8 @@ ExecPool::Job command_for(const envelope::EnvelopeView& view, std::uint64_t job,
         .environment = {{"JETWAY_SOURCE", std::string(view.source)},
                         {"JETWAY_DESTINATION", std::string(view.destination)},
                         {"JETWAY_REPLY_TO", std::string(view.answer_to())},
+                        {"JETWAY_DUPLICATE", client.is_duplicate() ? "1" : "0"},
+                        {"JETWAY_CALL_ID", client.call_id()},
                         {"JETWAY_ATTEMPT", std::to_string(client.attempt())}},
         .on_done = [&client, &pool, &options, job, asker, is_answer, is_streamed,
                     headers = headers_for(view, options)](const base::Result<base::Bytes>& output) {
@@ -442,7 +448,8 @@ void add_serve(CLI::App& verb, Context& context) {
         "JETWAY_REPLY_TO say where the envelope comes from and goes to. If the command fails,\n"
         "the sender gets the error failed. The command also runs for an answer that comes by\n"
         "--reply-to; its output is then discarded. JETWAY_ATTEMPT is 1, or more if a pool runs\n"
-        "the job again.\n\n"
+        "the job again. JETWAY_DUPLICATE is 1 if the call may be a repetition, or else 0.\n"
+        "JETWAY_CALL_ID is the same in all runs of one call.\n\n"
         "The header x-frame is in JETWAY_HEADER_X_FRAME. A streamed call is piped through the\n"
         "command. When the caller cancels or times out, the command gets SIGTERM, unless you\n"
         "give --always-finish. A stream that breaks always ends its command.\n\n"

@@ -5,6 +5,7 @@
 
 #include <csignal>
 #include <cstring>
+#include <set>
 
 #include "cli/calls/piping.h"
 #include "cli/output.h"
@@ -58,6 +59,17 @@ void CancelOnSignal::raise_pending_signal() const {
         std::signal(signal_, SIG_DFL);
         std::raise(signal_);
     }
+}
+
+int fail_call(const std::string& about, const base::Error& error, bool may_have_run) {
+    static const std::set<std::string_view> refusals = {
+        "no-route",  "no-instance",  "no-router", "overloaded",  "forbidden", "forbidden-source",
+        "too-large", "bad-envelope", "hop-limit", "unsupported", "closed"};
+    const int exit_code = fail(about, error);
+    if (may_have_run && refusals.contains(error.code)) {
+        complain("the handler may have run, so a retry can repeat its work");
+    }
+    return exit_code;
 }
 
 base::Result<base::Bytes> prepare_streamed_input(const PayloadOptions& options) {
@@ -122,7 +134,8 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
             client.cancel_handler(destination, id);
             return std::nullopt;
         }
-        return fail(about, refusal.value_or(call->failure.value_or(base::Error{})));
+        return fail_call(about, refusal.value_or(call->failure.value_or(base::Error{})),
+                         client.may_have_run());
     }
     std::optional<base::Error> broken = piping.run();
     const bool is_handlers_error = broken && stream.has_heard_goodbye();
@@ -134,7 +147,7 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
     } else if (broken && !is_handlers_error && !piping.has_failed_here()) {
         broken = {"link-lost", "the stream broke: " + broken->code + ": " + broken->detail};
     }
-    return broken ? fail(about, *broken) : exit_yes;
+    return broken ? fail_call(about, *broken, true) : exit_yes;
 }
 
 }  // namespace

@@ -25,6 +25,9 @@ private:
     io::Signals signals_;
 };
 
+// As fail(). It adds a warning if the error's code wrongly suggests that a retry is safe.
+int fail_call(const std::string& about, const base::Error& error, bool may_have_run);
+
 // Makes the right input the standard input. Returns the request's data.
 base::Result<base::Bytes> prepare_streamed_input(const PayloadOptions& options);
 

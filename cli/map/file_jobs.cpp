@@ -8,6 +8,7 @@
 
 #include "cli/calls/payload.h"
 #include "cli/output.h"
+#include "envelope/call_id.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::cli {
@@ -113,9 +114,15 @@ void FileJobs::open_input(Job& job, const MapMessage& item) {
         job.value.emplace();
     }
     if (job.is_item) {
-        std::erase_if(job.command.environment,
-                      [](const auto& one) { return one.first == "JETWAY_ATTEMPT"; });
-        job.command.environment.emplace_back("JETWAY_ATTEMPT", std::to_string(item.attempt));
+        const auto set = [&job](const char* name, const std::string& value) {
+            std::erase_if(job.command.environment,
+                          [name](const auto& one) { return one.first == name; });
+            job.command.environment.emplace_back(name, value);
+        };
+        const std::string id = "map-" + item.map + "-" + std::to_string(item.index);
+        set("JETWAY_ATTEMPT", std::to_string(item.attempt));
+        set("JETWAY_DUPLICATE", item.is_again || item.attempt > 1 ? "1" : "0");
+        set("JETWAY_CALL_ID", !item.map.empty() && envelope::is_call_id(id) ? id : "");
     }
     enter(job, Phase::receiving);
 }

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "base/hex.h"
 #include "cli/find_router.h"
 #include "cli/map/map_call.h"
 #include "cli/verbs.h"
@@ -14,6 +15,7 @@
 #include "runtime/client/control.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/loop/signals.h"
+#include "runtime/io/tls/issuer.h"
 
 namespace jetway::cli {
 
@@ -88,6 +90,7 @@ private:
         if (call.outcome == Outcome::unwritable) {
             return give_up({"failed", why.detail});
         }
+        task.may_have_run |= call.has_started || call.outcome != Outcome::given_back;
         task.losses += (call.outcome == Outcome::lost && call.is_idle) ||
                                (call.outcome <= Outcome::lost && call.has_started)
                            ? 1U
@@ -156,10 +159,13 @@ private:
                    holder != calls_.end()) {
             task = std::exchange(holder->task, std::nullopt);
             holder->abandon();
+            if (task) {
+                task->may_have_run = true;  // its worker may start it before it hears of this
+            }
         }
         if (task) {
             starts_.push_back(loop_.now());
-            call.give(std::move(*task), inputs_.has_files(), options_.inputs.suffix);
+            call.give(std::move(*task), inputs_.has_files(), options_.inputs.suffix, id_);
         } else if (loop_.now() >= call.since + 3 * second) {
             call.abandon();
         }
@@ -242,6 +248,7 @@ private:
     client::Client& client_;
     io::Loop& loop_ = client_.runtime().loop();
     MapReport report_;
+    const std::string id_ = base::to_hex(io::random_secret(16));
     std::deque<MapTask> queue_;
     std::list<MapCall> calls_;
     std::size_t calls_max_ = std::min<std::size_t>(1'024, io::most_open_files() / 4);

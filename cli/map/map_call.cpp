@@ -66,12 +66,15 @@ void MapCall::on_dialled(base::Result<std::unique_ptr<io::Stream>> stream, std::
                            });
 }
 
-void MapCall::give(MapTask next, bool is_file, const std::string& suffix) {
+void MapCall::give(MapTask next, bool is_file, const std::string& suffix, const std::string& map) {
     const MapInput& input = task.emplace(std::move(next)).input;
     enter(Phase::working);
     MapMessage item{.form = MapMessage::Form::bytes,
                     .suffix = console::printable(suffix),
-                    .attempt = 1 + task->failures.size() + task->losses};
+                    .attempt = 1 + task->failures.size() + task->losses,
+                    .map = map,
+                    .index = task->number,
+                    .is_again = task->may_have_run};
     if (is_file) {
         auto file =
             std::make_unique<io::Descriptor>(::open(input.text.c_str(), O_RDONLY | O_CLOEXEC));

@@ -24,7 +24,7 @@ public:
     MapCall(const MapCall&) = delete;
     MapCall& operator=(const MapCall&) = delete;
 
-    void give(MapTask next, bool is_file, const std::string& suffix);
+    void give(MapTask next, bool is_file, const std::string& suffix, const std::string& map);
     // Ends it without a result.
     void abandon() { end(Outcome::given_back, {}); }
     std::uint64_t take_moved_bytes() { return channel_ ? channel_->take_moved_bytes() : 0; }

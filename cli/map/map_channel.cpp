@@ -41,8 +41,13 @@ bool read_map_field(envelope::Cursor& cursor, MapMessage& message) {
     if (key == "idle" || key == "started") {
         return cursor.read_boolean(key == "idle" ? message.is_idle : message.has_started);
     }
+    if (std::uint32_t count = 0; key == "indexes") {
+        return cursor.read_array(count) && count == 1 && cursor.read_unsigned(message.index);
+    }
     return key == "items"     ? read_map_item(cursor, message)
            : key == "attempt" ? cursor.read_unsigned(message.attempt)
+           : key == "map"     ? envelope::read_short_text(cursor, message.map)
+           : key == "again"   ? cursor.read_boolean(message.is_again)
                               : cursor.skip();
 }
 
@@ -86,13 +91,15 @@ void MapChannel::send(const MapMessage& message) {
     base::Bytes body;
     envelope::Packer packer(body);
     if (message.form) {
-        packer.map(4)
+        packer.map(7)
             .text("name")
             .text(message.name)
             .text("suffix")
             .text(message.suffix)
             .text("attempt")
             .number(message.attempt);
+        packer.text("map").text(message.map).text("indexes").array(1).number(message.index);
+        packer.text("again").boolean(message.is_again);
         packer.text("items").array(1).array(2).number(static_cast<std::uint64_t>(*message.form));
         message.size > 0 ? packer.number(message.size) : packer.binary(message.content);
     } else {

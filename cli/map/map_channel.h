@@ -23,6 +23,9 @@ struct MapMessage {
     std::string name{};
     std::string suffix{};
     std::uint64_t attempt = 1;
+    std::string map{};  // random; with `index`, it names the item in all its runs
+    std::uint64_t index = 0;
+    bool is_again = false;  // it may have run, even if `attempt` is 1
     std::string host{};
     std::string worker{};  // its address
     bool is_idle = false;  // the worker could begin an item at once

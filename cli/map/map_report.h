@@ -21,6 +21,7 @@ struct MapTask {
     std::vector<MapFailure> failures{};
     std::uint64_t losses = 0;  // of its workers
     base::Instant queued_at{};
+    bool may_have_run = false;
 };
 
 class MapReport {

@@ -229,6 +229,18 @@ base::Result<ClientRequest> to_http(const envelope::EnvelopeView& message) {
     return request;
 }
 
+void mark_call(ClientRequest& request, const std::string& call_id, bool is_duplicate) {
+    std::erase_if(request.fields, [](const auto& one) {
+        std::string name = lower_case(one.first);
+        std::ranges::replace(name, '_', '-');  // CGI and WSGI don't tell them apart
+        return name == "x-jetway-duplicate" || name == "x-jetway-call-id";
+    });
+    request.fields.emplace_back("X-Jetway-Duplicate", is_duplicate ? "1" : "0");
+    if (!call_id.empty()) {
+        request.fields.emplace_back("X-Jetway-Call-Id", call_id);
+    }
+}
+
 base::Result<base::Bytes> from_http(const HttpHead& head, const std::string& body) {
     const MediaType type = media_type_of(head);
     const bool is_plain = !is_compressed(head);

@@ -57,6 +57,10 @@ private:
 // `:method`; otherwise POST if there is data, else GET. The error says what can't be written as HTTP.
 base::Result<ClientRequest> to_http(const envelope::EnvelopeView& message);
 
+// Tells the service which call this is, and whether it may be a repetition. The caller's own
+// headers of these names are dropped.
+void mark_call(ClientRequest& request, const std::string& call_id, bool is_duplicate);
+
 // The data of the service's answer, as msgpack: a JSON value, a text, or bytes. A status that isn't
 // 2xx is an error with a code such as `http-404`.
 base::Result<base::Bytes> from_http(const HttpHead& head, const std::string& body);

@@ -24,8 +24,8 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit
             to.address.machine.empty()
                 ? to.service->name
                 : envelope::make_address(to.service->name, to.address.machine);
-        if (std::optional<NotTaken> refused = on_http_(
-                transit.view, service, from != nullptr ? from->owner : std::string_view())) {
+        if (std::optional<NotTaken> refused =
+                on_http_(transit, service, from != nullptr ? from->owner : std::string_view())) {
             return refused;
         }
     }

@@ -23,9 +23,8 @@ public:
                                                             const Transit&)>;
     // Makes an HTTP request from an envelope, and answers it later. `service` is the one to ask,
     // which may have an @machine. `owner` has sent the envelope.
-    using OnHttp =
-        std::function<std::optional<NotTaken>(const envelope::EnvelopeView& envelope,
-                                              const std::string& service, std::string_view owner)>;
+    using OnHttp = std::function<std::optional<NotTaken>(
+        const Transit& transit, const std::string& service, std::string_view owner)>;
 
     // The references must outlive this object.
     OwnServices(const Options& options, const ConnectionTable& connections, Paths& paths,

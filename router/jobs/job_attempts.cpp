@@ -4,6 +4,8 @@
 #include <set>
 
 #include "base/released_sentences.h"
+#include "envelope/call_id.h"
+#include "envelope/packer.h"
 
 namespace jetway::router {
 
@@ -152,6 +154,11 @@ bool JobAttempts::start(Transit& job, std::shared_ptr<base::Bytes>& body,
                                                      !attempts_.contains(namesake->attempt);
     }
     if (attempt->has_alias) {
+        base::Bytes number;
+        envelope::Packer(number).number(ticket.job);
+        body = std::make_shared<base::Bytes>(envelope::with_call_key(
+            job.body, job.view, attempt->request.has_id() ? attempt->request.id : number));
+        job.set_body(body);
         body = std::make_shared<base::Bytes>(
             with_value(job.body, job.view.id, alias_of(ticket.attempt)));
         job.set_body(body);

@@ -46,6 +46,7 @@ void add_field(Call& call, std::string_view key, base::ByteView raw) {
 Call call_of(Call::Kind kind, const envelope::EnvelopeFields& fields, base::Duration timeout) {
     Call call;
     call.kind = kind;
+    call.has_call_key = !call.asks() && (!fields.id.empty() || !fields.reply_to.empty());
     call.destination = fields.destination;
     call.timeout = timeout_of(timeout);
     if (!fields.reply_to.empty()) {
@@ -98,6 +99,7 @@ struct Client::Core {
     detail::Protocol protocol;
     detail::SignalCount signals;
     detail::Services services{protocol};
+    const detail::Incoming* handled = nullptr;  // while a Handler runs
 };
 
 Client::Client(Runtime& runtime, transport::Target router, Options options)
@@ -188,8 +190,14 @@ void Client::call_what_is_due() {
         }
         is_duplicate_ = job.incoming.envelope.duplicate;
         attempt_ = job.incoming.attempt;
+        core_->handled = &job.incoming;
         view ? handler_(*view, job.number) : refuse(job.number, view.error());
+        core_->handled = nullptr;
     }
+}
+
+std::string Client::call_id() const {
+    return core_->handled != nullptr ? core_->handled->call_id() : std::string();
 }
 
 // --- The connection
@@ -323,12 +331,16 @@ std::uint64_t Client::ask(const envelope::EnvelopeFields& fields, base::Instant 
             if (const auto view = error ? view_of(incoming) : base::Error{}) {
                 failure_detail_ = FailureDetail::of(view->error);
             }
+            may_have_run_ = !error || error->may_have_run;
             on_answer(id, error ? error_from(*error) : view_of(incoming), false);
         });
     };
     call.done = [this, id](const detail::Outcome& outcome) {
         const JetwayError why = outcome.error.value_or(JetwayError("timeout", "no answer in time"));
-        later([this, id, why] { on_answer(id, error_from(why), true); });
+        later([this, id, why] {
+            may_have_run_ = why.may_have_run;
+            on_answer(id, error_from(why), true);
+        });
     };
     core_->protocol.calls().start(std::move(call), core_->now());
     wake();
@@ -454,7 +466,8 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
 void Client::refuse(std::uint64_t job, const base::Error& why) {
     Call call;
     const JetwayError error(why.code, why.detail);
-    detail::pack_fields(call, {}, &error, {});
+    const JetwayError told = is_duplicate_ ? detail::refusal_of_duplicate(error) : error;
+    detail::pack_fields(call, {}, &told, {});
     core_->services.answer(job, std::move(call), core_->now(), &error);
     wake();
 }

@@ -122,6 +122,8 @@ public:
               base::ByteView headers = {});
     // That of the latest error that a request has got.
     const FailureDetail& failure_detail() const { return failure_detail_; }
+    // Whether a handler may have got the request of the latest error.
+    bool may_have_run() const { return may_have_run_; }
     // Ends a job that was not begun.
     void refuse(std::uint64_t job, const base::Error& why);
     // Ends a job without an answer.
@@ -135,6 +137,8 @@ public:
     bool is_duplicate() const { return is_duplicate_; }
     // In a Handler: 2 or more if a pool runs its job again.
     std::uint64_t attempt() const { return attempt_; }
+    // In a Handler: the same text for all runs of one call. It is empty for a one-way message.
+    std::string call_id() const;
     bool has_given_up_jobs() const;
     bool has_stopped() const;
 
@@ -180,6 +184,7 @@ private:
     Events events_;
     Handler handler_;
     bool is_duplicate_ = false;
+    bool may_have_run_ = true;
     std::uint64_t attempt_ = 1;
     std::function<void(std::uint64_t job)> on_cancelled_;
     // Shared, because an OnAnswer may forget its own request while it runs.

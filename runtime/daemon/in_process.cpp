@@ -1,7 +1,10 @@
 #include "runtime/daemon/in_process.h"
 
 #include <limits>
+#include <random>
 
+#include "envelope/address.h"
+#include "envelope/call_id.h"
 #include "envelope/packer.h"
 
 namespace jetway::daemon {
@@ -57,6 +60,8 @@ void InProcessClient::greet(router::Arrival arrival, envelope::Hello hello) {
         why_closed_ = "the router has too many terminals";
         return;
     }
+    std::random_device device;
+    last_call_ = (std::uint64_t{device()} << 20U) + device();
     carriers_.attach_in_process(id_, this);
     hello.protocol = {envelope::protocol_version};
     base::Bytes body;
@@ -84,6 +89,15 @@ base::Result<void> InProcessClient::send(const envelope::EnvelopeFields& fields,
     }
     base::Bytes body;
     envelope::append_envelope(body, fields);
+    // Ids here count from 1, and the next router may give out the same address.
+    if (envelope::EnvelopeView view;
+        (!fields.id.empty() || !fields.reply_to.empty()) &&
+        envelope::split_address(fields.destination).service != "router" &&
+        envelope::read_envelope(body, view) == nullptr) {
+        base::Bytes number;
+        envelope::Packer(number).number(++last_call_);
+        body = envelope::with_call_key(body, view, number);
+    }
     give(envelope::Kind::envelope, body, flags);
     carriers_.turn();
     return {};
@@ -127,6 +141,7 @@ void InProcessClient::take(terminal::OutputQueue& output) {
             } else if (frame.kind == envelope::Kind::envelope) {
                 envelope::EnvelopeView view;
                 if (envelope::read_envelope(frame.body, view) == nullptr) {
+                    frame_ = &frame;
                     on_envelope_(view);
                 }
             }

@@ -57,6 +57,8 @@ public:
     const std::string& address() const { return address_; }
     bool is_open() const { return id_ != 0; }
     const std::string& why_closed() const { return why_closed_; }
+    // In OnEnvelope: the envelope's frame.
+    const envelope::Frame& frame() const { return *frame_; }
 
 private:
     friend class Carriers;
@@ -73,6 +75,8 @@ private:
     std::string address_;
     std::string why_closed_;
     envelope::FrameReader reader_;
+    const envelope::Frame* frame_ = nullptr;
+    std::uint64_t last_call_ = 0;
 };
 
 using InProcess = InProcessClient;  // its earlier name, which programs with a router inside use

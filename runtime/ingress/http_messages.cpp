@@ -109,7 +109,13 @@ private:
         asked_ = 0;
         check_.cancel();
         const bool over = message_.everywhere() && view.error().code == "timeout";
-        http_.answer(over ? list_.response(message_) : http::respond(message_, view));
+        http::HttpResponse response =
+            over ? list_.response(message_) : http::respond(message_, view);
+        if (!over && !view) {
+            response.fields.emplace_back("X-Jetway-May-Have-Run",
+                                         owner_.router_.may_have_run() ? "1" : "0");
+        }
+        http_.answer(response);
         return false;
     }
 

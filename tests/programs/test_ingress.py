@@ -647,6 +647,8 @@ class Mesh(TestCase):
             with self.subTest(path, arguments=arguments):
                 status, _, body = self.post(path, *arguments)
                 self.assertEqual((status, json.loads(body)["error"]["code"]), wanted)
+        for service, wanted in ("nobody", "0"), ("adder", "1"):
+            self.assertEqual(self.post(f"/svc/{service}", "-d", '"fail"')[1]["x-jetway-may-have-run"], wanted)
 
     def test_instances_come_and_go(self):
         until(lambda: self.instances() == {"8001", "8002"}, 10, "both instances")

@@ -1,9 +1,11 @@
 #include "runtime/daemon/streams/http_services.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
 #include "envelope/address.h"
+#include "envelope/call_id.h"
 #include "protocols/http/headers.h"
 #include "runtime/io/sockets/stream_pair.h"
 
@@ -24,13 +26,22 @@ base::Error proxy_error(const std::string& name) {
                : base::Error{"link-lost", "no complete answer came"};
 }
 
+// As in ingress::repeatable_rules(). HAProxy sends the same bytes in each try, so all have the mark.
+bool may_proxy_repeat(const http::ClientRequest& request) {
+    return request.method == "GET" || request.method == "HEAD" || request.method == "OPTIONS" ||
+           std::ranges::any_of(request.fields, [](const auto& one) {
+               return http::equal_ignoring_case(one.first, "idempotency-key");
+           });
+}
+
 }  // namespace
 
 HttpServices::HttpServices(Carriers& carriers, ByteStreams& streams)
     : carriers_(carriers), streams_(streams), timer_(carriers.loop(), [this] { turn(); }) {
     carriers_.router().on_http(
-        [this](const envelope::EnvelopeView& envelope, const std::string& service,
-               std::string_view owner) { return take(envelope, service, owner); });
+        [this](const router::Transit& transit, const std::string& service, std::string_view owner) {
+            return take(transit, service, owner);
+        });
 }
 
 HttpServices::~HttpServices() {
@@ -38,8 +49,9 @@ HttpServices::~HttpServices() {
 }
 
 // The router calls this, so it must not be called from here.
-std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelope,
+std::optional<NotTaken> HttpServices::take(const router::Transit& transit,
                                            const std::string& service, std::string_view owner) {
+    const envelope::EnvelopeView& envelope = transit.view;
     if (!envelope.error.empty()) {
         return NotTaken{Refusal::bad_envelope, "a service at an http:// address takes no errors"};
     }
@@ -74,7 +86,9 @@ std::optional<NotTaken> HttpServices::take(const envelope::EnvelopeView& envelop
              .traceparent =
                  std::string(envelope::find_header(envelope.headers, tracing::header_name)),
              .unanswered_source =
-                 std::string(!wants_answer || envelope.reply_to == "echo" ? envelope.source : "")});
+                 std::string(!wants_answer || envelope.reply_to == "echo" ? envelope.source : ""),
+             .id = envelope::call_id(transit.body, envelope),
+             .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0});
     owners_.take(owner);
     new_.push_back(last_);
     timer_.set(carriers_.loop().now());
@@ -103,6 +117,8 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
     }
     call.at = stream->machine;
     call.is_proxied = stream->purpose == router::StreamUse::Purpose::proxy;
+    call.is_duplicate = call.is_duplicate || (call.is_proxied && may_proxy_repeat(call.request));
+    http::mark_call(call.request, call.id, call.is_duplicate);
     HttpCall::Request request{.message = std::move(call.request), .body_bytes_max = longest};
     request.message.host = envelope::split_address(call.service).service;
     call.http = std::make_unique<HttpCall>(
@@ -157,10 +173,15 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
             call.at.empty() ? carriers_.router().options().machine : call.at;
         const std::string source =
             envelope::make_address(envelope::split_address(call.service).service, machine);
+        // The answer can be too large, and a new access rule can end a request that is running.
+        const bool has_begun = call.is_duplicate || (!answer && call.http != nullptr &&
+                                                     (answer.error().code == "too-large" ||
+                                                      answer.error().code == "forbidden"));
         const envelope::ErrorFields error{.code = answer ? std::string() : answer.error().code,
                                           .message = answer ? std::string() : answer.error().detail,
                                           .at = machine,
-                                          .destination = call.service};
+                                          .destination = call.service,
+                                          .has_begun = has_begun};
         envelope::EnvelopeFields fields;
         // In a tunnel, a router may speak only for its own machine.
         const router::Options& options = carriers_.router().options();

@@ -43,12 +43,14 @@ private:
         base::Duration timeout{};
         std::string traceparent{};  // the answer carries it on
         std::string unanswered_source{};  // hears of a failure that no answer tells of
+        std::string id{};
+        bool is_duplicate = false;
         std::string at{};  // the machine of the instance
         bool is_proxied = false;  // it goes through HAProxy
         std::unique_ptr<HttpCall> http{};
     };
 
-    std::optional<router::Forwarder::NotTaken> take(const envelope::EnvelopeView& envelope,
+    std::optional<router::Forwarder::NotTaken> take(const router::Transit& transit,
                                                     const std::string& service,
                                                     std::string_view owner);
     void turn();

@@ -2,6 +2,7 @@
 
 #include <list>
 
+#include "envelope/call_id.h"
 #include "protocols/http/headers.h"
 #include "router/services/slots.h"
 #include "runtime/daemon/instance_probes.h"
@@ -51,6 +52,7 @@ private:
         base::Instant ends_at = base::never;
         bool has_response = false;
         bool is_cancelled = false;
+        bool is_duplicate = false;
     };
 
     // A server notices only at one of its next writes that its client has gone.
@@ -80,6 +82,7 @@ private:
                              : asked.answer_to();
         job->id.assign(id.begin(), id.end());
         job->ticket = asked.stream;
+        job->is_duplicate = (client_.frame().flags & envelope::flag::possible_duplicate) != 0;
         if (asked.stream.empty()
                 ? !is_http()
                 : envelope::find_header(asked.headers, router::connection_header).empty() ||
@@ -98,6 +101,8 @@ private:
             }
             job->request = std::move(*request);
             job->request.host = key_.first;
+            http::mark_call(job->request, envelope::call_id(client_.frame().body, asked),
+                            job->is_duplicate);
         }
         job->dialler = std::make_unique<io::Dialler>(
             carriers_.loop(), endpoint_of(address_), std::chrono::seconds(5),
@@ -197,6 +202,8 @@ private:
         } else {
             error.code = job.outcome.error().code;
             error.message = job.outcome.error().detail;
+            // A detached worker's `no-instance` counts as a loss, but only without this mark.
+            error.has_begun = job.is_duplicate && attached_;
             fields.error = &error;
         }
         if (!job.answer_to.empty()) {

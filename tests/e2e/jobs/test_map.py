@@ -105,6 +105,13 @@ class Faults(FileMesh):
         self.assertNotIn("\x1b", done.stderr)
         self.assertNotIn(" 9000\n", done.stderr)
 
+    def test_a_command_sees_the_mark_and_the_id_of_a_repeated_item(self):
+        journal = self.world.folder / "journal"
+        self.worker(f'echo $JETWAY_DUPLICATE $JETWAY_CALL_ID >>{journal}; test $JETWAY_DUPLICATE = 1')
+        self.succeeds(self.at("hub", "map", "work", "--retries", 1, stdin="x"))
+        self.fails(self.at("hub", "map", "work", stdin="x"), 1, "1 failed")
+        self.assertRegex(journal.read_text(), r"^0 (\S+)\n1 \1\n0 (?!\1)\S+\n$")
+
     def test_it_waits_shows_its_backlog_and_outlives_a_killed_worker(self):
         files = self.write({str(number): b"x" for number in range(30)})
         caller = self.begin_map()

@@ -37,6 +37,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.reply(b"x" * ((1 << 20) + 1), "text/plain")
         if self.path == "/cut":
             return self.reply(b"half", "text/plain", length=8)
+        if self.path == "/marks":
+            marks = [value for name, value in self.headers.items() if "jetway" in name.lower()]
+            return self.reply(json.dumps(marks).encode(), "application/json")
         if self.path == "/no":
             return self.reply(b"no such item", "text/plain", status=404)
         self.server.seen.append((self.command, self.path, body))
@@ -107,6 +110,12 @@ machines:
             with self.subTest(path), self.assertRaises(JetwayError) as raised:
                 self.ask(path)
             self.assertEqual(raised.exception.code, code)
+
+    def test_each_call_has_its_own_id_whatever_headers_it_brings(self):
+        headers = {":path": "/marks", "x-jetway-call-id": "mine", "X_Jetway_Duplicate": "1"}
+        first, second = (self.client.request("shop", None, headers=headers).data for _ in range(2))
+        self.assertRegex(" ".join(first), r"^0 client-\d+@b-\d+$")
+        self.assertNotEqual(first, second)
 
     def test_an_answer_and_its_stream_end_although_the_server_keeps_the_connection(self):
         self.assertEqual(self.ask("/chunks").data, "hello")
