@@ -154,7 +154,7 @@ bool JobAttempts::start(Transit& job, std::shared_ptr<base::Bytes>& body,
                                                      !attempts_.contains(namesake->attempt);
     }
     if (attempt->has_alias) {
-        base::Bytes number;
+        base::Bytes number;  // unlike the alias, it is the same in all attempts
         envelope::Packer(number).number(ticket.job);
         body = std::make_shared<base::Bytes>(envelope::with_call_key(
             job.body, job.view, attempt->request.has_id() ? attempt->request.id : number));
