@@ -222,6 +222,7 @@ void Network::set_up(World& world, base::Random& random) const {
                 host.certificate.not_after = 86'400;
                 host.certificate.claims.is_ephemeral = topology.machines[id].is_ephemeral;
                 host.certificate.claims.roles.assign(is_rented(id) ? 1 : 0, "gpu");
+                host.certificate.claims.limits = is_rented(id) ? rented_limits : std::nullopt;
                 host.records.set_keys(HostRecords::keys_of(host.certificate, [] { return 1; }));
             }
             own.direct_links = own.direct_links && !(is_edited && random.below(8) == 0);

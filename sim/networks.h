@@ -25,7 +25,8 @@ struct Network {
     bool is_edited = false;     // joined machines have further settings in their own files
     // A hub, rented machines with the role `gpu`, and last the caller. Each has its own NAT.
     bool is_farm = false;
-    bool has_thin_lines = false;  // they stand in for large jobs
+    bool has_thin_lines = false;                    // they stand in for large jobs
+    std::optional<envelope::Limits> rented_limits;  // if those machines are confined
 
     bool is_rented(MachineId id) const { return is_farm && id > 0 && id + 1 < machines(); }
 

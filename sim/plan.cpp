@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "base/units.h"
+
 namespace jetway::sim {
 
 namespace {
@@ -44,6 +46,8 @@ bool can_happen(Fault fault, const Network& network) {
         case Fault::greedy:
         case Fault::echo:
             return !network.has_thin_lines;
+        case Fault::fatal_input:  // see draw_pool()
+            return false;
         default:
             return std::ranges::count(farm_faults, fault) == 0;  // see fit_farm()
     }
@@ -146,6 +150,39 @@ void fit_farm(Plan& plan, base::Random& random) {
     plan.works.insert(Work::pool_jobs);
 }
 
+// The limits leave room for the other workloads. A confined member may set no policy.
+void confine_rented(Plan& plan) {
+    namespace name = service_name;
+    envelope::Limits limits;
+    limits.offer = limits.call = {"s*", name::open_stream, name::protected_stream, "db", "guarded"};
+    limits.offer.insert(limits.offer.end(), {name::pool, name::plain, name::events});
+    limits.call.push_back(name::collector);
+    plan.rented_limits = std::move(limits);
+    plan.topology.policies.clear();
+}
+
+// It takes a copy of `random`, so that the rest of the plan doesn't depend on these options.
+void draw_pool(Plan& plan, base::Random random) {
+    using std::chrono::seconds;
+    constexpr std::array<std::uint32_t, 4> reruns = {1, 2, 3, 100};
+    constexpr std::array lost_after = {seconds(12), seconds(30), seconds(60)};
+    PoolOptions& pool = plan.pool;
+    pool.reruns = random.below(2) == 0 ? reruns[random.below(reruns.size())] : 0;
+    if (random.below(3) == 0 && !plan.has_long_job) {
+        pool.run_timeout = seconds(16 + random.below(10));  // more than a usual job takes
+    }
+    if (random.below(3) == 0) {
+        pool.lost_after = lost_after[random.below(lost_after.size())];
+    }
+    if (plan.is_farm && !plan.has_lone_faults && pool.reruns < reruns.back() &&
+        random.below(3) == 0) {
+        plan.kinds.push_back(Fault::fatal_input);
+    }
+    if (plan.is_farm && random.below(2) == 0) {
+        confine_rented(plan);
+    }
+}
+
 void draw_services(Plan& plan, base::Random& random) {
     Topology& topology = plan.topology;
     const std::size_t instances = 1 + random.below(3);
@@ -163,12 +200,14 @@ void draw_services(Plan& plan, base::Random& random) {
     if (plan.answers && !plan.is_wide_area && random.below(3) == 0) {
         topology.policies.insert_or_assign("s0", *services::parse_policy("pool"));
     }
-    plan.has_reruns = plan.has(Work::pool_jobs) && base::Random(random).below(2) == 0;
+    if (plan.has(Work::pool_jobs)) {
+        draw_pool(plan, random);
+    }
     const bool lists_pool = plan.has_programs() && plan.kind != Kind::joined;
     if (lists_pool) {
         topology.policies.emplace(
             service_name::pool,
-            *services::parse_policy(plan.has_reruns ? "pool wait=3h reruns=100" : "pool"));
+            *services::parse_policy("pool" + plan.pool.text(" ", "=")));
     }
     for (Machine& machine : topology.machines) {
         if (lists_pool) {
@@ -223,7 +262,8 @@ std::string describe(const Plan& plan) {
         plan.shape + " of " + std::to_string(plan.machines()) + ", " +
         (plan.kind == Kind::written ? std::to_string(plan.topology.links.size()) + " links"
                                     : std::to_string(plan.behind_nat()) + " behind NAT") +
-        (plan.is_wide_area ? ", wide area" : "") + (plan.has_reruns ? ", reruns" : "") +
+        (plan.is_wide_area ? ", wide area" : "") + plan.pool.text(", ", "=") +
+        (plan.rented_limits ? ", confined" : "") +
         plan.access.what();
     for (const Work work : plan.works) {
         what += work == *plan.works.begin() ? "; " : ", ";
@@ -237,6 +277,15 @@ std::string describe(const Plan& plan) {
 }
 
 }  // namespace
+
+std::string PoolOptions::text(const std::string& before, const std::string& equals) const {
+    const auto option = [&](bool is_set, const char* key, const std::string& value) {
+        return is_set ? before + key + equals + value : "";
+    };
+    return option(reruns > 0, "wait", "3h") + option(reruns > 0, "reruns", std::to_string(reruns)) +
+           option(run_timeout.count() > 0, "run_timeout", base::format_duration(run_timeout)) +
+           option(lost_after != usual_lost_after, "lost_after", base::format_duration(lost_after));
+}
 
 bool Plan::has(Fault fault) const {
     return std::find(kinds.begin(), kinds.end(), fault) != kinds.end();

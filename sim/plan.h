@@ -26,6 +26,18 @@ inline const std::string open_stream = "pipe";
 inline const std::string protected_stream = "vault";
 }  // namespace service_name
 
+// The policy of the programs' pool.
+struct PoolOptions {
+    static constexpr base::Duration usual_lost_after = std::chrono::seconds(15);
+
+    std::uint32_t reruns = 0;  // with any, the pool also has a long `wait`
+    base::Duration run_timeout{};
+    base::Duration lost_after = usual_lost_after;
+
+    // Lists the options that aren't the default, each one after `before`.
+    std::string text(const std::string& before, const std::string& equals) const;
+};
+
 struct Plan : Network {
     std::set<Work> works;
     std::vector<Fault> kinds;            // may be empty
@@ -37,7 +49,7 @@ struct Plan : Network {
     std::vector<std::vector<std::string>> names;  // the services of `messages`, by machine
     bool answers = false;                         // those services answer
     bool has_long_job = false;
-    bool has_reruns = false;          // the programs' pool has `reruns` and `wait`
+    PoolOptions pool;
     bool has_short_timeouts = false;  // of links or streams, so that short faults exceed them
     std::string what;                 // all this in one line
 

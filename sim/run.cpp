@@ -1,7 +1,6 @@
 #include "sim/run.h"
 
 #include <algorithm>
-#include <numeric>
 
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
@@ -230,8 +229,8 @@ private:
         }
         Ledger& ledger = stage_.ledger;
         for (const std::string& wrong :
-             {ledger.repeated(), ledger.answered_twice(), ledger.damaged()}) {
-            judge_.fail_unless_corrupted(wrong);
+             {ledger.repeated(), ledger.answered_twice(), ledger.denied_run(), ledger.damaged()}) {
+            judge_.fail_safety_unless_corrupted(wrong);
         }
         const std::vector<const Incident*> incidents = timeline_.during(since.time, world_.now());
         const bool has_path_changed =
@@ -252,6 +251,7 @@ private:
         outcome_.violation = has_breach                     ? breach_
                              : checker_.violation().empty() ? judge_.violation()
                                                             : checker_.violation();
+        outcome_.is_unsafe = has_breach || !checker_.violation().empty() || judge_.is_unsafe();
         outcome_.what = plan_.what;
         outcome_.machines = plan_.machines();
         outcome_.fingerprint = world_.fingerprint();
@@ -281,8 +281,10 @@ private:
         totals.forbidden = stage_.forbidden;
         totals.meetings = timeline_.meetings();
         totals.exemptions = judge_.counts();
-        totals.successes_near_faults = judge_.successes_near_faults();
-        totals.excusable = judge_.excusable();
+        totals.overlaps = judge_.overlaps();
+        for (auto& [key, group] : totals.overlaps.failures) {
+            group = {group.calls, 1, outcome_.seed};
+        }
         for (const Incident& incident : timeline_.incidents()) {
             ++totals.faults[static_cast<std::size_t>(incident.fault)];
         }
@@ -325,21 +327,16 @@ void Totals::add(const Totals& more) {
          {&Totals::runs, &Totals::joined_runs, &Totals::events, &Totals::states, &Totals::followed,
           &Totals::sent, &Totals::answered, &Totals::choices, &Totals::streams,
           &Totals::connections, &Totals::holds, &Totals::protected_served, &Totals::forbidden,
-          &Totals::jobs, &Totals::direct_flows, &Totals::successes_near_faults}) {
+          &Totals::jobs, &Totals::direct_flows}) {
         this->*count += more.*count;
     }
     simulated += more.simulated;
     add_each(faults, more.faults);
     add_each(exemptions, more.exemptions);
-    add_each(excusable, more.excusable);
+    overlaps.add(more.overlaps);
     for (std::size_t fault = 0; fault < meetings.size(); ++fault) {
         add_each(meetings[fault], more.meetings[fault]);
     }
-}
-
-double Totals::excusable_share() const {
-    return static_cast<double>(std::reduce(excusable.begin(), excusable.end())) /
-           static_cast<double>(std::max<std::uint64_t>(1, successes_near_faults));
 }
 
 std::vector<std::string> Totals::unmet_pairs() const {

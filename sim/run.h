@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "sim/checks/exemptions.h"
+#include "sim/checks/overlaps.h"
 #include "sim/faults/timeline.h"
 #include "sim/networks.h"
 
@@ -51,11 +52,9 @@ struct Totals {
     std::array<std::uint64_t, fault_names.size()> faults{};
     Meetings meetings{};
     ExemptionCounts exemptions{};
-    std::uint64_t successes_near_faults = 0;
-    ExemptionCounts excusable{};  // those of them that could have failed
+    Overlaps overlaps;
 
     void add(const Totals& more);
-    double excusable_share() const;
     // The pairs of a workload and a fault that have never met, such as "events and crash".
     std::vector<std::string> unmet_pairs() const;
 };
@@ -63,6 +62,7 @@ struct Totals {
 struct Outcome : Totals {
     std::uint64_t seed = 0;
     std::string violation;  // what was wrong; empty if nothing was
+    bool is_unsafe = false;  // the violation is one of safety, and not of success
     std::string what;       // the mesh, its workloads and its faults, in one line
     std::size_t machines = 0;
     base::Duration settled_after{};  // the longest time from the end of faults

@@ -141,7 +141,12 @@ jetway_broken_test(router/forwarding/forwarder_shortcut.cpp direct_shortcut JETW
 jetway_broken_test(router/links/role_directory.cpp role_proofs JETWAY_WITHOUT_ROLE_PROOFS)
 jetway_broken_test(router/forwarding/confinement.cpp confinement JETWAY_WITHOUT_CONFINEMENT_CHECK)
 jetway_broken_test(router/local_clients.cpp backlogs JETWAY_WITHOUT_BACKLOGS)
-# The library has that file in a unity batch, and the first definition wins.
-target_link_options(test_sim_without_backlogs PRIVATE LINKER:--allow-multiple-definition)
+jetway_broken_test(router/links/neighbour.cpp mark JETWAY_WITHOUT_MARK)
+jetway_broken_test(router/forwarding/refuser.cpp doubt JETWAY_WITHOUT_DOUBT)
+jetway_broken_test(router/services/breaker.cpp closing_breakers JETWAY_WITHOUT_CLOSING_BREAKERS)
+# The libraries have those files in unity batches, and the first definition wins.
+foreach(rule backlogs mark doubt closing_breakers)
+  target_link_options(test_sim_without_${rule} PRIVATE LINKER:--allow-multiple-definition)
+endforeach()
 add_subdirectory(scenarios)
 add_dependencies(units test_layers test_scenarios jetway-client-tests)

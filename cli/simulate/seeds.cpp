@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 #include <mutex>
+#include <sstream>
 #include <thread>
 #include <vector>
 
@@ -39,20 +40,39 @@ void in_parallel(std::uint64_t count, unsigned jobs,
 
 namespace {
 
-void add(SeedsTotal& total, const sim::Outcome& outcome) {
-    total.add(outcome);
-    if (outcome.settled_after > total.slowest) {
-        total.slowest = outcome.settled_after;
-        total.slowest_seed = outcome.seed;
+// Leaves out the words with a digit: times, numbers, and the names of machines.
+std::string pattern_of(const std::string& violation) {
+    std::istringstream words(violation);
+    std::string pattern;
+    for (std::string word; words >> word;) {
+        pattern += word.find_first_of("0123456789") == std::string::npos ? word + " " : "";
     }
-    if (!outcome.violation.empty() && (!total.failed || outcome.seed < total.failed->seed)) {
-        total.failed = outcome;
-    }
+    return pattern;
 }
 
 }  // namespace
 
-SeedsTotal run_seeds(std::uint64_t first, std::uint64_t count, unsigned jobs,
+void SeedsTotal::add_run(const sim::Outcome& outcome) {
+    add(outcome);
+    if (outcome.settled_after > slowest) {
+        slowest = outcome.settled_after;
+        slowest_seed = outcome.seed;
+    }
+    if (outcome.violation.empty()) {
+        return;
+    }
+    if (!failed || outcome.seed < failed->seed) {
+        failed = outcome;
+    }
+    Finding& finding = findings[pattern_of(outcome.violation)];
+    finding.seeds.insert(outcome.seed);
+    finding.is_unsafe |= outcome.is_unsafe;
+    if (outcome.seed == *finding.seeds.begin()) {
+        finding.example = outcome.violation;
+    }
+}
+
+SeedsTotal run_seeds(std::uint64_t first, std::uint64_t count, unsigned jobs, bool keeps_going,
                      const sim::RunOptions& options,
                      const std::function<void(std::uint64_t)>& progress) {
     SeedsTotal total;
@@ -60,9 +80,9 @@ SeedsTotal run_seeds(std::uint64_t first, std::uint64_t count, unsigned jobs,
     in_parallel(count, jobs, [&](std::uint64_t number) {
         const sim::Outcome outcome = sim::run(first + number, options);
         const std::lock_guard lock(total_mutex);
-        add(total, outcome);
+        total.add_run(outcome);
         progress(total.runs);
-        return outcome.violation.empty();
+        return keeps_going || outcome.violation.empty();
     });
     return total;
 }

@@ -23,6 +23,8 @@ struct SimOptions {
     unsigned jobs = 0;
     bool story = false;
     bool requires_coverage = false;
+    bool keeps_going = false;
+    double failed_percent_max = 100;
     std::vector<std::string> without;
     sim::RunOptions run;
 };
@@ -86,7 +88,8 @@ int run_many(const SimOptions& options, const Context& context) {
                   console::format_count(runs) + " runs" + (runs == options.seeds ? "\n" : ""));
         }
     };
-    const SeedsTotal total = run_seeds(first, options.seeds, jobs, options.run, progress);
+    const SeedsTotal total =
+        run_seeds(first, options.seeds, jobs, options.keeps_going, options.run, progress);
     print(console::format_count(total.runs) + " runs, " + console::format_count(total.events) +
           " events, " + console::format_count(total.states) + " states checked, " +
           console::format_count(total.followed) + " hops followed, " +
@@ -106,12 +109,18 @@ int run_many(const SimOptions& options, const Context& context) {
     print("meshes: " + console::format_count(total.joined_runs) +
           " with the settings of init and join, " + console::format_count(total.direct_flows) +
           " flows on direct links\n\n");
-    print(meetings_report(total) + "\n" + exemptions_report(total) + "\n");
+    print(meetings_report(total) + "\n" + exemptions_report(total) + "\n" +
+          overlaps_report(total.overlaps) + "\n");
     if (total.failed) {
+        print(options.keeps_going ? findings_report(total) + "\n" : "");
         print("VIOLATION with seed " + std::to_string(total.failed->seed) + " (" +
               total.failed->what + ")\n  " + total.failed->violation +
               "\nto see it again, event by event:\n  jetway sim --seed " +
               std::to_string(total.failed->seed) + options_text(options) + " --story\n");
+        return exit_negative;
+    }
+    if (total.overlaps.failed_percent() > options.failed_percent_max) {
+        print("no violation, but that share of failed calls exceeds --max-failed\n");
         return exit_negative;
     }
     const std::vector<std::string> unmet = total.unmet_pairs();
@@ -133,9 +142,11 @@ void add_sim(CLI::App& verb, Context& context) {
     verb.footer(
         "Each seed combines a mesh of real routers, workloads and faults: links that break,\n"
         "machines that lose power, corrupted bytes, neighbours that lie. After every step it\n"
-        "checks that no routes form a loop and that no queue is too long. Every allowed call must\n"
-        "succeed, unless an exemption covers it. When the faults are over, every route must be\n"
-        "the shortest. The exit code is 1 if a check fails; the output then has the command that\n"
+        "checks that no routes form a loop and that no queue is too long. No call may run twice\n"
+        "unmarked, or after an error that denies it. In calm periods and under a single fault,\n"
+        "every allowed call must succeed, unless an exemption covers it. Calls that fail under\n"
+        "overlapping faults are counted. When the faults are over, every route must be the\n"
+        "shortest. The exit code is 1 if a check fails; the output then has the command that\n"
         "reproduces it.\n\n"
         "Examples:\n"
         "  jetway sim --seeds 10000\n"
@@ -170,6 +181,13 @@ void add_sim(CLI::App& verb, Context& context) {
         ->check(CLI::IsMember(exemptions).description(""));
     verb.add_flag("--require-coverage", options->requires_coverage,
                   "fail if a workload never meets a fault")
+        ->needs(seeds);
+    verb.add_flag("--keep-going", options->keeps_going,
+                  "go on after a violation, and group the findings")
+        ->needs(seeds);
+    verb.add_option("--max-failed", options->failed_percent_max,
+                    "fail if more percent of the calls fail under overlapping faults")
+        ->check(CLI::Range(0.0, 100.0))
         ->needs(seeds);
     verb.callback([options, seed, seeds, exemptions, &context] {
         for (const std::string& name : options->without) {

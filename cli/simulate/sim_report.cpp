@@ -30,10 +30,36 @@ std::string exemptions_report(const sim::Totals& totals) {
         table.add({std::string(rule.name), console::format_count(totals.exemptions[i]),
                    (rule.is_known_fault ? "Known fault: " : "") + std::string(rule.reason)});
     }
-    return table.text(false) + "of " + console::format_count(totals.successes_near_faults) +
-           " calls that succeeded near a fault, " +
-           std::to_string(std::lround(100 * totals.excusable_share())) +
-           " % would have been excused\n";
+    return table.text(false);
+}
+
+std::string overlaps_report(const sim::Overlaps& overlaps) {
+    console::Table table({"call", "error", {"calls", true}, {"runs", true}, {"first seed", true}});
+    for (const auto& [key, group] : overlaps.failures) {
+        table.add({key.first, key.second, console::format_count(group.calls),
+                   console::format_count(group.runs), std::to_string(group.first_seed)});
+    }
+    const long tenths = std::lround(10 * overlaps.failed_percent());
+    return "under overlapping faults, " + console::format_count(overlaps.failed) + " of " +
+           console::format_count(overlaps.calls) + " calls failed (" + std::to_string(tenths / 10) +
+           "." + std::to_string(tenths % 10) + " %)\n" +
+           (overlaps.failures.empty() ? "" : table.text(false));
+}
+
+std::string findings_report(const SeedsTotal& total) {
+    std::string text;
+    std::size_t all = 0;
+    std::size_t unsafe = 0;
+    for (const auto& [pattern, finding] : total.findings) {
+        std::string lines = finding.is_unsafe ? "safety, seeds" : "success, seeds";
+        for (const std::uint64_t seed : finding.seeds) {
+            lines += " " + std::to_string(seed);
+        }
+        text.insert(finding.is_unsafe ? 0 : text.size(), lines + "\n  " + finding.example + "\n");
+        all += finding.seeds.size();
+        unsafe += finding.is_unsafe ? finding.seeds.size() : 0;
+    }
+    return text + std::to_string(all) + " violations, " + std::to_string(unsafe) + " of safety\n";
 }
 
 }  // namespace jetway::cli

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "sim/run.h"
+#include "cli/simulate/seeds.h"
 
 namespace jetway::cli {
 
@@ -12,5 +12,8 @@ namespace jetway::cli {
 std::string meetings_report(const sim::Totals& totals);
 // Each exemption, with its reason and the number of its uses.
 std::string exemptions_report(const sim::Totals& totals);
+std::string overlaps_report(const sim::Overlaps& overlaps);
+// Lists the violations of safety first.
+std::string findings_report(const SeedsTotal& total);
 
 }  // namespace jetway::cli

@@ -40,7 +40,8 @@ private:
         base::Bytes pairs;
     };
 
-    void tell(const MachineEntry* machine, const envelope::EnvelopeView& request, base::Instant now);
+    void tell(const MachineEntry* machine, const envelope::EnvelopeView& request,
+              base::Instant now);
 
     const Options& options_;
     const RouteTable& table_;

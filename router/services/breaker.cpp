@@ -82,6 +82,10 @@ bool Breakers::blocks(std::uint64_t instance, base::Instant now) const {
            (is == State::half_open && now < instances_.at(instance).trial_until);
 }
 
+bool Breakers::blocks_any(base::Instant now) const {
+    return std::ranges::any_of(instances_, [&](const auto& one) { return blocks(one.first, now); });
+}
+
 void Breakers::took(std::uint64_t instance, base::Instant now) {
     if (state(instance, now) == State::half_open) {
         instances_.at(instance).trial_until = now + trial_time;
@@ -144,6 +148,9 @@ bool Breakers::failed(std::uint64_t instance, std::uint64_t caller, const Breake
     }
     one.times = std::min(one.times + 1, most_times);
     one.until = now + one.times * rules.eject;
+#ifdef JETWAY_WITHOUT_CLOSING_BREAKERS  // a test build with this bug: the simulator must find it
+    one.until = now + std::chrono::days(365);
+#endif
     one.trial_until = {};
     ++openings_;
     return true;

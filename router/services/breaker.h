@@ -62,6 +62,7 @@ public:
     std::uint64_t openings() const { return openings_; }
     // True if no request may go there now.
     bool blocks(std::uint64_t instance, base::Instant now) const;
+    bool blocks_any(base::Instant now) const;
 
     // A request goes to the instance.
     void took(std::uint64_t instance, base::Instant now);

@@ -181,6 +181,9 @@ void Checker::check_answers(const World& world, HostId id) {
 }
 
 void Checker::on_turn(World& world, HostId id) {
+    if (after_turn_) {
+        after_turn_(id);
+    }
     if (!violation_.empty() || !world.host(id).router) {
         return;
     }

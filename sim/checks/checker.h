@@ -68,6 +68,8 @@ public:
     bool tracing() const override { return options_.story; }
     bool sniffing() const override { return options_.envelopes; }
 
+    void after_turn(std::function<void(HostId)> look) { after_turn_ = std::move(look); }
+
 private:
     std::string unsettled_sessions(const World& world, HostId host);
     // The next hops of one router.
@@ -92,6 +94,7 @@ private:
     void violate(const World& world, const std::string& what);
 
     Options options_;
+    std::function<void(HostId)> after_turn_;
     std::string violation_;
     std::unordered_map<std::string, std::uint32_t> numbers_;
     std::vector<std::string> names_;

@@ -1,5 +1,5 @@
-// The exemptions from the simulator's checks. The main check says that every allowed call succeeds.
-// A failure, or a check that is left out, passes only by an entry of this table, and is counted.
+// The exemptions from the simulator's checks. In a calm period or under a single fault, a failed call
+// passes only by an entry of this table, and so does a check that is left out. Each use is counted.
 // `jetway sim --without NAME` turns an entry off, and so finds a run that needs it.
 #pragma once
 
@@ -26,7 +26,7 @@ enum class Exemption : std::uint8_t {
     corrupted_bytes,
     server_ill,
     worker_crashes,
-
+    overdue_job,
 };
 
 struct ExemptionRule {
@@ -36,7 +36,7 @@ struct ExemptionRule {
 };
 
 // clang-format off
-inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
+inline constexpr std::array<ExemptionRule, 17> exemption_rules = {{
     {"mesh-starts", false, "A call, or an attempt at a direct link, can fail until the machines have found each other."},
     {"outage", false, "A call can fail while a fault breaks its path, or ends its instance."},
     {"outage-hides-error", false, "An error or an answer is lost if no route leads back. The caller's timeout ends the call."},
@@ -45,14 +45,15 @@ inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
     {"no-session", false, "A client without a session loses envelopes when its router restarts."},
     {"stream-at-restart", false, "A stream breaks when the router at one of its ends restarts."},
     {"no-instance-left", false, "A new call fails while all instances of its service or its receiver are drained or stopping."},
-    {"breaker", false, "A circuit breaker refuses calls after a failure, or beyond its limit of requests."},
+    {"breaker", false, "A circuit breaker refuses calls for a while after a failure, during a trial, or beyond its limit of requests."},
     {"short-queue", false, "A small limits.queue has no room for the envelopes that are sent before a HOLD arrives."},
     {"hop-limit", false, "A low hop limit ends calls and also their answers and errors."},
     {"path-changed", false, "Envelopes can be reordered, or repeated with a mark, when their route, connection or pool changes."},
     {"false-routes", false, "A lying neighbour, or a second machine of the same name, attracts calls."},
     {"corrupted-bytes", false, "A router can't notice changed bits on a link without TLS. Only bounds and recovery are checked."},
     {"server-ill", false, "A connection fails if no server is well, or if the retries around an ill one are used up."},
-    {"worker-crashes", false, "A job without reruns fails if its worker crashes."},
+    {"worker-crashes", false, "A job without reruns left fails if its worker crashes or exceeds run_timeout."},
+    {"overdue-job", true, "A slot stays idle while another job for its machine is overdue, since grants have no numbers."},
 }};
 // clang-format on
 

@@ -2,12 +2,17 @@
 
 #include <algorithm>
 
+#include "envelope/cursor.h"
+
 namespace jetway::sim {
 
 namespace {
 
 // The checker follows envelopes by their numbers, so these differ from those of Ledger.
 constexpr std::uint64_t first_job_number = 1'000'001;
+constexpr std::array<std::string_view, 11> refusal_codes = {
+    "no-route",  "no-instance",  "no-router", "overloaded",  "forbidden", "forbidden-source",
+    "too-large", "bad-envelope", "hop-limit", "unsupported", "closed"};
 
 }  // namespace
 
@@ -21,7 +26,8 @@ std::uint64_t JobLedger::add(Entry entry) {
     call.what = std::string(work_names[static_cast<std::size_t>(entry.work)]) + ": " +
                 std::to_string(number) + " to " + entry.destination;
     call.client = Failure::Client::library;
-    call.has_reruns = call.is_job && stage_.plan.has_reruns && entry.work != Work::streamed_calls;
+    call.is_streamed = entry.work == Work::streamed_calls;
+    call.has_reruns = call.is_job && stage_.plan.pool.reruns > 0 && !call.is_streamed;
     call.sent = call.ended = stage_.world.now();
     stage_.note_call(envelope::split_address(entry.destination).service, call.caller);
     stage_.world.story(call.what + " leaves " + stage_.name(call.caller));
@@ -33,7 +39,7 @@ JobLedger::Entry* JobLedger::find(std::uint64_t number) {
     if (number - first_job_number < entries_.size()) {
         return &entries_[number - first_job_number];
     }
-    stage_.judge.fail_unless_corrupted("a program has got a job that nobody has sent");
+    stage_.judge.fail_safety_unless_corrupted("a program has got a job that nobody has sent");
     return nullptr;
 }
 
@@ -51,7 +57,42 @@ void JobLedger::on_run(Entry& entry, const Program::Job& job, HostId host, std::
         entry.runs == 1 && !job.is_duplicate && !call.is_job ? std::optional(host) : std::nullopt;
     std::uint32_t& unmarked = entry.unmarked_runs[call.needs_every_instance ? taker : 0];
     if (!job.is_duplicate && ++unmarked > 1) {
-        stage_.judge.fail_unless_corrupted(call.what + " runs twice, and is not marked");
+        stage_.judge.fail_safety_unless_corrupted(call.what + " runs twice, and is not marked");
+    }
+    if (call.is_job && entry.runs > 1 + (call.is_streamed ? 0 : stage_.plan.pool.reruns)) {
+        stage_.judge.fail_safety_unless_corrupted(call.what +
+                                                  " runs more often than `reruns` allows");
+    }
+    if (entry.is_said_not_run) {
+        on_not_run(job.number);
+    }
+}
+
+void JobLedger::on_not_run(std::uint64_t number) {
+    if (Entry* entry = find(number)) {
+        entry->is_said_not_run = true;
+        if (entry->runs > 0) {
+            stage_.judge.fail_safety_unless_corrupted(
+                entry->call.what + " has run, but its error says that it has not");
+        }
+    }
+}
+
+void JobLedger::watch_attempts(HostId caller) {
+    const router::Router* router = stage_.world.host(caller).router.get();
+    if (router == nullptr) {
+        return;
+    }
+    for (const auto& [id, job] : router->calls().jobs().owned().jobs()) {
+        std::uint64_t& number = numbers_[{caller, id}];
+        if (envelope::EnvelopeView view; number == 0 && job.body != nullptr &&
+                                         envelope::read_envelope(*job.body, view) == nullptr) {
+            envelope::Cursor(view.data).read_unsigned(number);
+        }
+        if (number - first_job_number < entries_.size() && job.attempt != 0) {
+            Failure& call = entries_[number - first_job_number].call;
+            call.has_reruns &= job.lost_workers.size() < stage_.plan.pool.reruns;
+        }
     }
 }
 
@@ -81,19 +122,19 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool 
                        (error.code.empty() ? " is answered" : " fails: " + error.detail));
     if (++entry->outcomes > 1 && call.is_job) {
         Failure again = call;
-        again.error = {std::string(Failure::second_outcome), "its receiver had one already"};
         again.ended = stage_.world.now();
-        stage_.judge.on_failure(again);
+        stage_.judge.on_second_outcome(again);
     }
     if (call.error.code.empty()) {
         call.error = entry->is_failed_by_handler && error.code == "failed" ? base::Error{} : error;
         call.ended = stage_.world.now();
     }
     if (error.code == Program::wrong_answer) {
-        stage_.judge.fail_unless_corrupted(call.what + " has got " + error.detail);
+        stage_.judge.fail_safety_unless_corrupted(call.what + " has got " + error.detail);
     }
     if (error.code.empty() && !is_duplicate && ++entry->unmarked_answers > entry->runs) {
-        stage_.judge.fail_unless_corrupted(call.what + " has more unmarked answers than runs");
+        stage_.judge.fail_safety_unless_corrupted(call.what +
+                                                  " has more unmarked answers than runs");
     }
 }
 
@@ -141,11 +182,11 @@ std::size_t JobLedger::waiting_jobs() const {
 void JobLedger::review(base::Duration length_max) {
     // Jobs that were lost together can be rerun one after the other: docs/jobs.md, "Reruns".
     const bool has_long_rerun = std::ranges::any_of(entries_, [length_max](const Entry& one) {
-        return one.call.has_reruns && one.length > length_max && one.runs > 1 && one.running > 0;
+        return one.call.is_job && one.length > length_max && one.runs > 1 && one.running > 0;
     });
     for (Entry& entry : entries_) {
         const bool awaits_turn =
-            has_long_rerun && entry.call.has_reruns && entry.runs > 0 && !entry.is_done();
+            has_long_rerun && entry.call.is_job && entry.runs > 0 && !entry.is_done();
         if (entry.length > length_max || awaits_turn || std::exchange(entry.is_reviewed, true)) {
             continue;
         }
@@ -154,10 +195,14 @@ void JobLedger::review(base::Duration length_max) {
         if (entry.work != Work::pool_jobs && call.is_job) {
             stage_.timeline.note_use(Work::pool_jobs, call.sent, call.ended);
         }
+        // Programs that don't know `may_have_run` rely on the code alone.
         if (entry.has_outcome && entry.runs > 0 && entry.outcomes == 1 &&
-            (call.error.code == "no-route" || call.error.code == "no-instance")) {
-            stage_.judge.fail_unless_corrupted(call.what + " has run, but fails with " +
-                                               call.error.code);
+            std::ranges::count(refusal_codes, call.error.code) > 0) {
+            stage_.judge.fail_safety_unless_corrupted(call.what + " has run, but fails with " +
+                                                      call.error.code);
+        }
+        if (entry.fatal_input != nullptr && !call.has_reruns && call.error.code == "link-lost") {
+            continue;  // it has failed, as it had to
         }
         const bool has_reached_all =
             !entry.has_outcome && entry.unmarked_runs.size() >= entry.takers;

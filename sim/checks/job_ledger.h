@@ -21,6 +21,7 @@ public:
         Failure call{};            // for the judge, should it fail
         std::size_t answer_bytes = 0;
         bool is_failed_by_handler = false;
+        Incident* fatal_input = nullptr;  // if the job kills each worker that it gets
 
         std::map<std::uint64_t, std::uint32_t> unmarked_runs{};  // by taker
         base::Instant last_began{};
@@ -28,6 +29,7 @@ public:
         std::uint32_t running = 0;
         std::uint32_t outcomes = 0;
         std::uint32_t unmarked_answers = 0;
+        bool is_said_not_run = false;
         bool is_reviewed = false;
 
         bool is_done() const;
@@ -48,6 +50,9 @@ public:
     void on_outcome(std::uint64_t number, const base::Error& error, bool is_duplicate);
     void on_refused(HostId caller, const std::string& destination, std::uint64_t number,
                     const base::Error& error);
+    void on_not_run(std::uint64_t number);
+    // Looks which of this router's jobs are in their last attempt. One can be lost before it begins.
+    void watch_attempts(HostId caller);
     // The handlers at this machine have ended in the midst of their jobs.
     void on_power_loss(HostId host);
 
@@ -65,6 +70,7 @@ public:
 private:
     Stage& stage_;
     std::deque<Entry> entries_;
+    std::map<std::pair<HostId, router::JobId>, std::uint64_t> numbers_;
 };
 
 }  // namespace jetway::sim

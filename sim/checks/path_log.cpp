@@ -65,17 +65,13 @@ void PathLog::sample() {
 void PathLog::add_to(Summary& summary, HostId one, HostId other, base::Instant from,
                      base::Instant until) const {
     if (std::max(one, other) >= machines_) {
-        summary = {true, {}, UINT64_MAX, world_.hosts()};
+        summary = {true, world_.hosts()};
         return;
     }
     for (const std::size_t pair : {one * machines_ + other, other * machines_ + one}) {
         for (auto path = paths_[pair].rbegin(); path != paths_[pair].rend(); ++path) {
             if (path->earliest <= until) {
-                if (!path->works || path->latest >= from) {
-                    summary.is_disturbed = true;
-                    summary.since = std::min(summary.since, path->earliest);
-                }
-                summary.relays |= path->relays;
+                summary.is_disturbed |= !path->works || path->latest >= from;
                 summary.hops = std::max(summary.hops,
                                         1 + static_cast<std::size_t>(std::popcount(path->relays)));
             }

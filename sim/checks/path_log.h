@@ -17,11 +17,7 @@ public:
 
     struct Summary {
         bool is_disturbed = false;
-        base::Instant since = base::never;  // when the earliest disturbance began
-        std::uint64_t relays = 0;           // a bit for each machine
-        std::size_t hops = 0;               // of the longest path
-
-        bool crosses(HostId host) const { return (relays >> (host % machines_max) & 1U) != 0; }
+        std::size_t hops = 0;  // of the longest path
     };
 
     // `world` must outlive this object.

@@ -185,10 +185,12 @@ base::Duration Recovery::await_rest() {
 
 void Recovery::await_outcomes() {
     const base::Instant since = world_.now();
-    base::Instant deadline = world_.now() + outcome_timeout;
+    const base::Duration timeout =
+        std::max(outcome_timeout, stage_.plan.pool.lost_after + outcome_timeout / 2);
+    base::Instant deadline = world_.now() + timeout;
     while (world_.now() < deadline && stage_.is_good()) {
         if (has_progress() || (unfinished_ > 0 && stage_.has_backlog(since))) {
-            deadline = world_.now() + outcome_timeout;
+            deadline = world_.now() + timeout;
         } else if (unfinished_ == 0) {
             return;
         }

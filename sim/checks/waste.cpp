@@ -143,11 +143,12 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
         sent += coming;
         note(here.jobs + coming > here.slots, name + " is given more jobs than it has slots");
         // On a full line, a grant takes seconds, so one slot or another is always free.
-        const bool is_served =
-            stage_.plan.has_thin_lines && (was_just_sent_a_job(world, host) ||
-                                           (has_progress() && awaits_overdue_job(world, host)));
-        note(here.jobs + coming < here.slots && queued > 0 && has_room && !is_served,
-             "a slot of " + name + " is idle while jobs wait");
+        const bool is_idle = here.jobs + coming < here.slots && queued > 0 && has_room;
+        const bool is_served = is_idle && stage_.plan.has_thin_lines &&
+                               (was_just_sent_a_job(world, host) ||
+                                (has_progress() && awaits_overdue_job(world, host) &&
+                                 stage_.judge.grants(Exemption::overdue_job)));
+        note(is_idle && !is_served, "a slot of " + name + " is idle while jobs wait");
         note(shown[host].busy != here.jobs, "`pools` miscounts the jobs of " + name);
     }
     note(queued + sent != waiting, "`pools` miscounts the waiting jobs");

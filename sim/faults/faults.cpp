@@ -157,6 +157,13 @@ void Faults::inject(Fault fault, base::Instant until) {
             return break_worker(fault, until);
         case Fault::revocation:
             return revoke(until);
+        case Fault::fatal_input:
+            if (std::ranges::count(stage_.timeline.during(world_.now(), until), fault,
+                                   &Incident::fault) == 0) {
+                targets_.calls->send_fatal_input(
+                    note({.fault = fault, .effect = Effect::worker_broken, .end = world_.now()}));
+            }
+            return;
     }
 }
 

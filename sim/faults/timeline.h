@@ -63,14 +63,15 @@ enum class Fault : std::uint8_t {
     worker_hang,   // its handlers don't return
     worker_error,  // it fails every job at once
     revocation,    // a rented machine is revoked, and never comes back
+    fatal_input,   // a job kills each worker that gets it
 };
-inline constexpr std::array<std::string_view, 32> fault_names = {
-    "cut",          "half-open",  "one-way",   "reset",      "rebind",       "offline",
-    "partition",    "corrupt",    "crash",     "power-loss", "gone",         "restart",
-    "restore",      "pause",      "overload",  "slow",       "flap",         "greedy",
-    "echo",         "twin",       "liar",      "forger",     "upgrade",      "drain",
-    "worker-stop",  "direct-off", "slow-path", "mtu-hole",   "worker-crash", "worker-hang",
-    "worker-error", "revocation"};
+inline constexpr std::array<std::string_view, 33> fault_names = {
+    "cut",          "half-open",  "one-way",    "reset",      "rebind",       "offline",
+    "partition",    "corrupt",    "crash",      "power-loss", "gone",         "restart",
+    "restore",      "pause",      "overload",   "slow",       "flap",         "greedy",
+    "echo",         "twin",       "liar",       "forger",     "upgrade",      "drain",
+    "worker-stop",  "direct-off", "slow-path",  "mtu-hole",   "worker-crash", "worker-hang",
+    "worker-error", "revocation", "fatal-input"};
 
 // Each incident has one effect, which says how it may disturb calls.
 enum class Effect : std::uint8_t {

@@ -33,7 +33,7 @@ Applies::Applies(Stage& stage, std::uint64_t seed)
 const envelope::MeshDocument& Applies::sign(std::uint64_t serial) {
     std::string text = stage_.plan.kind == Network::Kind::joined
                            ? "services: [{name: " + service_name::pool + ", policy: pool" +
-                                 (stage_.plan.has_reruns ? ", wait: 3h, reruns: 100" : "") + "}]\n"
+                                 stage_.plan.pool.text(", ", ": ") + "}]\n"
                            : "";
     text += "access:\n" + stage_.plan.shared_rules + "  " + guarded_service + ": {call: [";
     for (HostId host = 0; host < stage_.plan.machines(); ++host) {
@@ -109,7 +109,7 @@ std::optional<HostId> Applies::restart_with_other_copy() {
     is_damaged ? host.records.damage_document() : host.records.replace_document(signed_.front());
     stage_.start(id);
     if (is_damaged && host.router->options().access.may_call(guarded_service, host.name)) {
-        stage_.judge.fail(host.name + " has a damaged copy, and allows calls");
+        stage_.judge.fail_safety(host.name + " has a damaged copy, and allows calls");
     }
     return id;
 }
@@ -163,7 +163,7 @@ void Applies::check_calls() {
             failure.instances = {{.host = provider}};
         }
         if (!is_allowed && entry.delivered > 0) {
-            stage_.judge.fail(caller + " may not call, and was served");
+            stage_.judge.fail_safety(caller + " may not call, and was served");
         }
         stage_.review_envelope(Work::applies, number, false, std::move(failure));
     }

@@ -40,6 +40,9 @@ CallLoad::CallLoad(Stage& stage, StreamLoad& streams, std::uint64_t seed)
     add_roles(service_name::collector, 1, stage.plan.is_farm ? 1 : unlimited_slots);
     add_roles(service_name::events, stage.plan.has(Work::events) ? 2 + random_.below(3) : 0,
               unlimited_slots);
+    if (stage.plan.pool.reruns > 0) {
+        stage.checker.after_turn([this](HostId host) { ledger_.watch_attempts(host); });
+    }
     if (stage.plan.is_farm) {
         watch();
     }
@@ -119,16 +122,11 @@ void CallLoad::start(Role& role) {
             },
         .on_second_outcome =
             [this, &role] {
-                stage_.judge.on_failure(
-                    {.what = "a job",
-                     .error = {std::string(Failure::second_outcome), "its caller had one already"},
-                     .client = Failure::Client::library,
-                     .sent = stage_.world.now(),
-                     .ended = stage_.world.now(),
-                     .caller = role.host,
-                     .receiver = role.host,
-                     .instances = {{role.host}},
-                     .is_job = true});
+                stage_.judge.on_second_outcome({.what = "a job",
+                                                .sent = stage_.world.now(),
+                                                .ended = stage_.world.now(),
+                                                .caller = role.host,
+                                                .receiver = role.host});
             },
         .reply_to =
             [this](std::uint64_t number) {
@@ -136,7 +134,8 @@ void CallLoad::start(Role& role) {
                 return entry != nullptr
                            ? Program::Reply{entry->is_failed_by_handler, entry->answer_bytes}
                            : Program::Reply{};
-            }};
+            },
+        .on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); }};
     role.program = programs_
                        .emplace_back(std::make_unique<Program>(
                            stage_.world, role.host, static_cast<std::uint32_t>(random_.next()),
@@ -161,7 +160,11 @@ void CallLoad::on_power_loss(HostId host) {
 base::Duration CallLoad::run(Role& role, JobLedger::Entry& entry) {
     World& world = stage_.world;
     const std::optional<Fault> fault = role.fault_at(world.now());
-    if (fault == Fault::worker_crash) {
+    if (entry.fatal_input != nullptr) {
+        entry.fatal_input->end = world.now() + seconds(1);
+        entry.fatal_input->recovered = base::never;
+    }
+    if (fault == Fault::worker_crash || entry.fatal_input != nullptr) {
         world.at(world.now() + milliseconds(100), [program = role.program] { program->kill(); });
         world.at(world.now() + milliseconds(600), [this, &role, program = role.program] {
             if (role.program == program) {
@@ -201,7 +204,7 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
     }
     if (incidents.size() == 1 && incidents[0]->fault == Fault::revocation &&
         incidents[0]->host == role.host && call.sent > incidents[0]->begin + seconds(5)) {
-        stage_.judge.fail(call.what + " runs at a revoked machine");
+        stage_.judge.fail_safety(call.what + " runs at a revoked machine");
     }
 }
 
@@ -247,8 +250,8 @@ JobLedger::Entry CallLoad::entry_for(Work work, const std::string& destination, 
     const std::string_view name = envelope::split_address(destination).service;
     JobLedger::Entry entry{.work = work, .destination = destination, .length = length};
     entry.call.caller = entry.call.receiver = caller.host;
-    entry.call.had_gone_instance =
-        name == service_name::plain && with_gone_instance_.contains(service_name::plain);
+    entry.call.had_gone_instance = with_gone_instance_.contains(std::string(name));
+    entry.fatal_input = fatal_input_;
     for (const Role& role : roles_) {
         if (role.service == name &&
             stage_.plan.access.promises(name, stage_.name(caller.host), stage_.name(role.host))) {
@@ -347,6 +350,14 @@ void CallLoad::send(Work work, base::Duration length) {
             {.destination = to, .number = ledger_.add(entry_for(work, to, caller, length))});
     } else {
         send_request(work, to, caller, length);
+    }
+}
+
+// It has neighbours, which must not share its fate.
+void CallLoad::send_fatal_input(Incident& incident) {
+    for (int i = 0; i < 6; ++i) {
+        fatal_input_ = i == 2 ? &incident : nullptr;
+        send(Work::pool_jobs, milliseconds(300));
     }
 }
 

@@ -44,6 +44,8 @@ public:
     Role& any_role(const std::string& name);
     // Starts the role's next program. The one before it must have ended.
     void start(Role& role);
+    // Sends a job that kills each worker that gets it.
+    void send_fatal_input(Incident& incident);
     void on_power_loss(HostId host);
     // True if a worker at this machine, or at any, has a job.
     bool has_jobs(std::optional<HostId> host = {}) const;
@@ -76,6 +78,7 @@ private:
     std::vector<Work> works_;
     std::deque<Role> roles_;
     std::vector<std::unique_ptr<Program>> programs_;
+    Incident* fatal_input_ = nullptr;  // while its job is being sent
     bool has_begun_ = false;
 };
 

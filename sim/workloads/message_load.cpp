@@ -150,4 +150,33 @@ void MessageLoad::review() {
     }
 }
 
+std::string MessageLoad::blocked_service() const {
+    const World& world = stage_.world;
+    for (HostId host = 0; host < services_.size(); ++host) {
+        const router::Router* router = world.host(host).router.get();
+        for (const std::string& name : with_breaker_) {
+            const auto* entry =
+                router != nullptr ? router->forwarder().table().service(name) : nullptr;
+            if (entry != nullptr && entry->balancing != nullptr &&
+                (entry->balancing->breakers.blocks_any(world.now()) ||
+                 entry->balancing->breakers_here.blocks_any(world.now()))) {
+                return name + " at " + stage_.name(host);
+            }
+        }
+    }
+    return {};
+}
+
+// A breaker never ejects the last instance, so one that stays open need not fail any call.
+void MessageLoad::finish() {
+    const base::Instant deadline = stage_.world.now() + stage_.plan.options.request_timeout +
+                                   BreakerReasons::blocking_time_max;
+    while (!blocked_service().empty()) {
+        if (stage_.world.now() > deadline) {
+            return stage_.judge.fail("a breaker for " + blocked_service() + " never closes");
+        }
+        stage_.pass(std::chrono::seconds(1));
+    }
+}
+
 }  // namespace jetway::sim

@@ -19,6 +19,7 @@ public:
     void probe() override;
     std::size_t unfinished() const override;
     void review() override;
+    void finish() override;
 
 private:
     struct Sent {
@@ -28,6 +29,7 @@ private:
 
     std::string any_destination();
     void send(Service& from, const std::string& destination, std::size_t padding, bool is_heavy);
+    std::string blocked_service() const;
     void change_policy();
     std::vector<Instance> instances_for(const Ledger::Entry& entry) const;
 

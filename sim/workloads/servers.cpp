@@ -65,7 +65,8 @@ void Servers::fail(const std::string& what) {
 }
 
 void Servers::finish() {
-    world_.ask(stage_.any_host(random_),
+    // A confined member may set no policy.
+    world_.ask(stage_.plan.rented_limits ? 0 : stage_.any_host(random_),
                {.name = "policy",
                 .texts = {{"service", std::string(served)}, {"policy", "split=v1:80,v2:20"}},
                 .flags = {},

@@ -168,7 +168,7 @@ void StreamLoad::serve(HostId host, const std::shared_ptr<router::StreamEnd>& en
         std::from_chars(use.owner.data(), use.owner.data() + use.owner.size(), number);
     }
     if (number >= pairs_.size()) {
-        stage_.judge.fail_unless_corrupted("a byte stream has come that nobody has opened");
+        stage_.judge.fail_safety_unless_corrupted("a byte stream has come that nobody has opened");
         return end->reset({"ECONNRESET", "nobody expects it"}, world_.now());
     }
     Pair& pair = pairs_[number];
@@ -215,7 +215,7 @@ void StreamLoad::review() {
         const base::Instant ended = std::min(pair.ended, world_.now());
         stage_.timeline.note_use(pair.work, pair.sent, ended);
         if (const std::string wrong = programs_.wrong_with_bytes(reviewed_); !wrong.empty()) {
-            stage_.judge.fail_unless_corrupted(std::string(what).append(": ").append(wrong));
+            stage_.judge.fail_safety_unless_corrupted(std::string(what).append(": ").append(wrong));
         }
         const std::optional<base::Error> why = programs_.unexplained_break(reviewed_);
         const Failure call{.what = what,

@@ -44,7 +44,7 @@ void Stage::note_call(std::string_view service, HostId caller) {
 
 void Stage::note_served(std::string_view service, HostId caller, HostId provider) {
     protected_served += plan.access.is_secret(service, name(caller)) ? 1U : 0U;
-    judge.fail_unless_corrupted(
+    judge.fail_safety_unless_corrupted(
         plan.access.wrong_with_served(service, name(caller), name(provider)));
 }
 
@@ -59,6 +59,7 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
     const bool is_refused = entry.refused + entry.answers_refused > 0;
     const bool has_succeeded = !is_refused && (wants_answer ? entry.answered : entry.delivered) > 0;
     failure.error = entry.refusal;
+    failure.is_answer_refused = entry.answers_refused > 0;
     failure.sent = entry.at;
     failure.ended = is_refused || has_succeeded ? entry.last_news : world.now();
     failure.caller = failure.receiver = entry.from;
@@ -70,7 +71,7 @@ void Stage::review_envelope(Work work, std::uint64_t number, bool wants_answer, 
         failure.only_instance = *entry.served_at.begin();
     }
     if (has_succeeded) {
-        return judge.on_success(std::move(failure));
+        return judge.on_success(failure);
     }
     failure.what = "envelope " + std::to_string(number) + " to " + entry.destination;
     judge.on_failure(failure);

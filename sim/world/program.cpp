@@ -42,6 +42,13 @@ base::Error error_of(const std::optional<JetwayError>& error) {
     return error ? base::Error{error->code, error->message} : base::Error{};
 }
 
+void note_error(const Program::Events& events, std::uint64_t number,
+                const std::optional<JetwayError>& error) {
+    if (error && !error->may_have_run && events.on_not_run) {
+        events.on_not_run(number);
+    }
+}
+
 // Returns 0 if corrupted bytes have made something else of it.
 std::uint64_t number_in(const Value& value) {
     try {
@@ -108,12 +115,14 @@ void Program::serve(const std::string& service, int concurrency) {
 
 void Program::request(const Request& request, std::function<void(const base::Error&)> on_done) {
     detail::Call call = call_of(detail::Call::Kind::request, request);
-    call.done = [number = request.number,
+    call.done = [this, number = request.number,
                  on_done = std::move(on_done)](const detail::Outcome& outcome) {
         if (outcome.error) {
+            note_error(events_, number, outcome.error);
             return on_done(error_of(outcome.error));
         }
         const Envelope answer = outcome.answers.front().open();
+        note_error(events_, number, answer.error);
         on_done(answer.error || answer.data == Value(number)
                     ? error_of(answer.error)
                     : base::Error{std::string(wrong_answer), "the answer of another job"});
@@ -132,7 +141,9 @@ void Program::send(const Request& message) {
 
 void Program::send(const Request& message, std::function<void(const base::Error&)> on_done) {
     detail::Call call = call_of(detail::Call::Kind::send, message);
-    call.done = [on_done = std::move(on_done)](const detail::Outcome& outcome) {
+    call.done = [this, number = message.number,
+                 on_done = std::move(on_done)](const detail::Outcome& outcome) {
+        note_error(events_, number, outcome.error);
         on_done(error_of(outcome.error));
     };
     core_->protocol.calls().start(std::move(call), time_of(world_.now()));
@@ -247,6 +258,7 @@ void Program::begin_jobs() {
             .is_answer = is_answer,
             .error = error_of(envelope.error),
             .ticket = taken.incoming.ticket};
+        note_error(events_, job.number, envelope.error);
         running_[taken.number] = job.number;
         world_.at(world_.now() + events_.on_job(job), [this, id = taken.number, job] {
             const auto finish = [this, id, job] { finish_job(id, job); };

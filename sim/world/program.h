@@ -51,6 +51,8 @@ public:
         // After the job's time, its handler may make calls of its own. It ends with `finish`.
         std::function<void(const Job&, std::function<void()> finish)> go_on{};
         std::function<void(const base::Error&)> on_error{};  // as in the library
+        // The library has reported an error without `may_have_run` for this call.
+        std::function<void(std::uint64_t number)> on_not_run{};
     };
 
     // It connects at once. `world` must outlive it, and it must outlive the world's run.

@@ -73,6 +73,9 @@ std::uint64_t Ledger::sent(const std::string& destination, base::Instant now, Ho
 void Ledger::delivered(std::uint64_t number, bool possible_duplicate) {
     Entry& entry = entries_[number];
     ++entry.delivered;
+    if (entry.is_said_not_run) {
+        said_not_run(number);
+    }
     if (!possible_duplicate && ++entry.unmarked > 1 && !entry.everywhere) {
         repeated_ = "envelope " + std::to_string(number) + " to " + entry.destination +
                     " was delivered twice";
@@ -84,6 +87,15 @@ void Ledger::refused(std::uint64_t number, const std::string& code, const std::s
     Entry& entry = entries_[number];
     ++entry.refused;
     entry.refusal = {code, why};
+}
+
+void Ledger::said_not_run(std::uint64_t number) {
+    Entry& entry = entries_[number];
+    entry.is_said_not_run = true;
+    if (entry.delivered > 0) {
+        denied_run_ = "envelope " + std::to_string(number) + " to " + entry.destination +
+                      " has run, but its error says that it has not";
+    }
 }
 
 void Ledger::answered(std::uint64_t number, bool possible_duplicate, base::Instant now) {
@@ -262,11 +274,14 @@ void Service::on_envelope(World& world, const envelope::Frame& frame) {
         ledger_.note_news(about, world.now());
     }
     if (!view.error.empty()) {
-        const std::string code = envelope::read_error(view.error).code;
+        const envelope::ErrorFields error = envelope::read_error(view.error);
         if ((answered & answer_mark) != 0) {
-            ledger_.answer_refused(answered & ~answer_mark, code);
+            ledger_.answer_refused(answered & ~answer_mark, error.code);
         } else {
-            ledger_.refused(answered, code, envelope::read_error(view.error).message);
+            ledger_.refused(answered, error.code, error.message);
+            if (error.is_not_run) {
+                ledger_.said_not_run(answered);
+            }
         }
     } else if (answered != 0) {
         ledger_.answered(answered, marked, world.now());

@@ -32,6 +32,7 @@ public:
         std::size_t padding = 0;
         HostId from = 0;
         std::set<HostId> served_at{};
+        bool is_said_not_run = false;
     };
 
     // No fault explains a refusal of the envelopes that are sent from now on.
@@ -43,6 +44,7 @@ public:
     // `router` tells the routers apart, also after a restart.
     void check_arrival(std::uint64_t number, const envelope::Frame& frame, std::uint64_t router);
     void refused(std::uint64_t number, const std::string& code, const std::string& why = {});
+    void said_not_run(std::uint64_t number);
     void answered(std::uint64_t number, bool possible_duplicate, base::Instant now = {});
     void answer_refused(std::uint64_t number, const std::string& code);
 
@@ -56,12 +58,14 @@ public:
     std::vector<std::uint64_t> unanswered(base::Instant since) const;
     // Envelopes that were delivered, and got neither an answer nor an error.
     std::vector<std::uint64_t> without_answer(base::Instant since) const;
-    // The next four say what was wrong, or are empty.
+    // The next five say what was wrong, or are empty.
     // An envelope got more answers than it had deliveries, and they weren't marked as possible
     // duplicates.
     const std::string& answered_twice() const { return answered_twice_; }
     // An envelope was delivered twice, and not marked as a possible duplicate.
     const std::string& repeated() const { return repeated_; }
+    // An envelope was delivered, although an error has said that it would not be.
+    const std::string& denied_run() const { return denied_run_; }
     // A large envelope arrived with other bytes than it was sent with.
     const std::string& damaged() const { return damaged_; }
     // An envelope that had to arrive was overtaken by a later one of its sender to that instance.
@@ -75,6 +79,7 @@ private:
     std::map<std::string, std::uint64_t> codes_;
     std::string repeated_;
     std::string answered_twice_;
+    std::string denied_run_;
     std::string damaged_;
     std::string reordered_;
     std::set<std::pair<std::uint64_t, std::uint64_t>> arrivals_;           // number, router

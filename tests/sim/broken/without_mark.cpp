@@ -1,0 +1,13 @@
+#include <doctest/doctest.h>
+
+#include "tests/sim/broken/seeds.h"
+
+namespace jetway::sim {
+
+TEST_SUITE("sim.without_mark") {
+    TEST_CASE("the simulator finds a copy that lacks its mark") {
+        CHECK(testing::first_violation(300, "not marked") != "");
+    }
+}
+
+}  // namespace jetway::sim
