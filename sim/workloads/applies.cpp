@@ -119,10 +119,11 @@ std::string Applies::wrong_with_history(HostId id) const {
     const std::vector<envelope::MeshDocument>& obeyed = host.records.obeyed();
     for (std::size_t i = 0; i < obeyed.size(); ++i) {
         if (std::ranges::count(signed_, obeyed[i]) == 0) {
-            return host.name + " has obeyed a forged document";
+            stage_.judge.fail_safety_unless_corrupted(host.name + " has obeyed a forged document");
         }
         if (i > 0 && !obeyed[i].supersedes(obeyed[i - 1])) {
-            return host.name + " has gone back to serial " + std::to_string(obeyed[i].serial);
+            stage_.judge.fail_safety_unless_corrupted(host.name + " has gone back to serial " +
+                                                      std::to_string(obeyed[i].serial));
         }
     }
     const std::vector<envelope::MeshDocument>& of_last =

@@ -26,6 +26,20 @@ class Simulated(unittest.TestCase):
         self.assertRegex(done.stdout, r"first seed \d+, 3 seeds")
         self.assertIn("0 violations", done.stdout)
 
+    def test_seeds_can_go_on_after_a_violation_and_group_their_findings(self):
+        done = run_jetway("sim", "--seeds", 12, "--first", 1, "--most", 3, "--without", "own-router-ends", "--keep-going",
+                          timeout=120)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("\n12 runs, ", done.stdout)
+        seeds = [seed for line in done.stdout.splitlines() if line.startswith("success, seeds") for seed in line.split()[2:]]
+        self.assertGreater(len(seeds), 1)
+        self.assertIn(f"\n{len(seeds)} violations, 0 of safety", done.stdout)
+
+    def test_too_many_failures_under_overlapping_faults_fail_the_seeds(self):
+        done = run_jetway("sim", "--seeds", 12, "--first", 1, "--most", 3, "--max-failed", 0, timeout=120)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("exceeds --max-failed", done.stdout)
+
     def test_sim_without_a_seed_says_what_it_needs(self):
         done = run_jetway("sim")
         self.assertEqual(done.returncode, 2)
