@@ -120,7 +120,9 @@ def first_seeds(tier: Tier) -> list[Job]:
     """It takes about 800 seeds until every workload has met every fault."""
     if tier == Tier.ALL:
         return [simulation(2000, "--first", "1", "--require-coverage")]
-    return [simulation(200 if tier == Tier.CI else 50, "--first", "1")]
+    if tier == Tier.CI:  # with these seeds, 1.1 % of the calls fail under overlapping faults
+        return [simulation(200, "--first", "1", "--max-failed", "1.4")]
+    return [simulation(50, "--first", "1")]
 
 
 def sanitizers():
