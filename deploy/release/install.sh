@@ -120,7 +120,7 @@ main() {
         esac
         shift
     done
-    [ -n "$release" ] || fail "name the release's URL, as in: curl -fsS URL/install.sh | sh -s URL" 2
+    [ -n "$release" ] || fail "name the release's URL, as in: curl -fsSL URL/install.sh | sh -s URL" 2
     [ -d "$release" ] || [ "${release#*://}" != "$release" ] || fail "$release is no folder, and no URL with https:// or http://" 2
     [ "$(uname -s)" = Linux ] || fail "the router needs Linux. The manual's page on platforms says how others can call."
     has sha256sum || fail "the check of the download needs sha256sum"
