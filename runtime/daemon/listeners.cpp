@@ -67,6 +67,10 @@ std::optional<transport::Target> neighbour_listener(const config::Address& addre
     return target.is_ipv6_only ? std::nullopt : std::optional(target);
 }
 
+bool can_keep_sockets(const WantedListener& old, const WantedListener* fresh) {
+    return fresh != nullptr && old.target.is_ipv6_only == fresh->target.is_ipv6_only;
+}
+
 }  // namespace
 
 std::string WantedListener::key() const {
@@ -191,18 +195,51 @@ base::Result<Listeners::Sockets> Listeners::open(const WantedListener& wanted, L
     return sockets;
 }
 
-base::Result<void> Listeners::update(std::vector<WantedListener> wanted, ListenPhase phase) {
+base::Result<void> Listeners::update(const std::vector<WantedListener>& wanted, ListenPhase phase) {
+    Displaced displaced;
+    base::Result<void> updated = try_update(wanted, phase, displaced);
+    if (!updated) {
+        for (const auto& [key, endpoints] : displaced) {
+            move_to(open_.at(key), endpoints);
+        }
+    }
+    refresh_timer_.set(loop_.now() + listen_retry_interval);
+    return updated;
+}
+
+void Listeners::make_room(const io::Endpoint& at, const std::vector<WantedListener>& wanted,
+                          Displaced& displaced) {
+    for (auto& [key, old] : open_) {
+        const io::Endpoint& own = old.wanted.target.endpoint;
+        if (own.port == at.port && own.path == at.path &&
+            !can_keep_sockets(old.wanted, find_listener(wanted, key))) {
+            for (const auto& [address, socket] : old.sockets) {
+                displaced[key].push_back(socket->bound().endpoint);
+            }
+            old.sockets.clear();
+        }
+    }
+}
+
+base::Result<void> Listeners::try_update(const std::vector<WantedListener>& wanted,
+                                         ListenPhase phase, Displaced& displaced) {
     std::map<std::string, Open> opened;
     std::map<std::string, WantedListener> kept;  // all that will be open
     std::vector<std::pair<transport::Listener*, transport::Target>> changed;
-    for (WantedListener& one : wanted) {
+    for (const WantedListener& one : wanted) {
         const std::string key = one.key();
-        if (const auto there = open_.find(key); there != open_.end()) {
+        if (const auto there = open_.find(key);
+            there != open_.end() &&
+            can_keep_sockets(there->second.wanted, find_listener(wanted, key))) {
             for (const auto& [address, socket] : there->second.sockets) {
                 changed.emplace_back(socket.get(), one.target);
             }
         } else if (opened.count(key) == 0) {
             base::Result<Sockets> sockets = open(one, phase);
+            if (!sockets && sockets.error().code == "EADDRINUSE" && phase != ListenPhase::start) {
+                make_room(one.target.endpoint, wanted, displaced);
+                sockets = open(one, phase);
+            }
             if (!sockets && one.may_fail) {
                 context_.on_report(could_not(one, sockets.error()));
             } else if (!sockets && can_listen_later(sockets.error(), phase)) {
@@ -212,7 +249,7 @@ base::Result<void> Listeners::update(std::vector<WantedListener> wanted, ListenP
             }
             opened.emplace(key, Open{one, sockets ? std::move(*sockets) : Sockets()});
         }
-        kept.insert_or_assign(key, std::move(one));
+        kept.insert_or_assign(key, one);
     }
     for (const auto& [listener, target] : changed) {
         if (const base::Result<void> set = listener->set_target(target); !set) {
@@ -230,7 +267,6 @@ base::Result<void> Listeners::update(std::vector<WantedListener> wanted, ListenP
     for (auto& [key, one] : kept) {
         open_.at(key).wanted = std::move(one);
     }
-    refresh_timer_.set(loop_.now() + listen_retry_interval);
     return {};
 }
 

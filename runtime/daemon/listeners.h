@@ -72,9 +72,9 @@ public:
     Listeners(io::Loop& loop, Context context)
         : loop_(loop), context_(std::move(context)), refresh_timer_(loop, [this] { refresh(); }) {}
 
-    // Opens the listeners that are new, then closes those that aren't wanted any more. After an
-    // error nothing has changed.
-    base::Result<void> update(std::vector<WantedListener> wanted, ListenPhase phase);
+    // Opens the listeners that are new, then closes those that aren't wanted any more. An old one
+    // closes first only if a new one needs its port. After an error, the old ones are open again.
+    base::Result<void> update(const std::vector<WantedListener>& wanted, ListenPhase phase);
     // The host names that update() would look up. It waits only briefly for them at a reload, so
     // look them up before: io::Lookup keeps a slow answer.
     std::vector<io::Endpoint> new_names(const std::vector<WantedListener>& wanted) const;
@@ -92,6 +92,13 @@ private:
         std::unique_ptr<io::Lookup> lookup{};  // while the host name is looked up again
         base::Instant lookup_at{};
     };
+    using Displaced = std::map<std::string, std::vector<io::Endpoint>>;  // by key
+
+    base::Result<void> try_update(const std::vector<WantedListener>& wanted, ListenPhase phase,
+                                  Displaced& displaced);
+    // Closes the sockets at the port or path of `at` that aren't wanted any more.
+    void make_room(const io::Endpoint& at, const std::vector<WantedListener>& wanted,
+                   Displaced& displaced);
     base::Result<Sockets> open(const WantedListener& wanted, ListenPhase phase);
     base::Result<std::unique_ptr<transport::Listener>> open_at(const WantedListener& wanted,
                                                                const io::Endpoint& endpoint);

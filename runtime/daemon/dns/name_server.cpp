@@ -105,9 +105,19 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
             continue;
         }
         base::Result<Sockets> sockets = open_when_free(phase, [&] { return listen(address); });
+        if (!sockets && sockets.error().code == "EADDRINUSE") {
+            for (const config::Address& old : config_.listen) {
+                if (old.port == address.port && std::ranges::count(fresh.listen, old) == 0) {
+                    sockets_.erase(old.place());
+                }
+            }
+            sockets = listen(address);
+        }
         if (sockets) {
             opened.emplace(at, std::move(*sockets));
         } else if (!can_listen_later(sockets.error(), phase)) {
+            opened.clear();
+            open_missing();  // those that have made room
             return sockets.error();
         }
     }
@@ -381,8 +391,9 @@ std::vector<std::string> NameServer::clashes() {
         if (reached != service) {
             found.insert("the DNS name " + name + " doesn't lead to service " + service +
                          ", because " +
-                         (reached.empty() ? "it is kept for another, protected service"
-                                          : "service " + reached + " has it") +
+                         (!reached.empty()       ? "service " + reached + " has it"
+                          : is_confined(service) ? "it is kept for another service"
+                                                 : "it is kept for another, protected service") +
                          ": give one of them another name or domain");
         }
     };
@@ -434,6 +445,22 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
              .is_standby = offer.health == envelope::Health::standby && machine.reachable()});
     }
     return instances;
+}
+
+bool NameServer::is_confined(std::string_view name) const {
+    const router::RouteTable& table = carriers_.router().table();
+    const router::ServiceEntry* service = table.service(name);
+    return service != nullptr && service->has_confined &&
+           std::ranges::all_of(service->offers, [&table](const router::Offer& offer) {
+               return table.machine_at(offer.machine).is_confined;
+           });
+}
+
+bool NameServer::has_heard_of(const envelope::Address& instance) const {
+    const router::JobPeers& peers = carriers_.router().calls().jobs().peers();
+    return peers.has_heard_of(instance.service) &&
+           (peers.is_reachable(instance.machine) ||
+            peers.has_heard_of(envelope::make_address("router", instance.machine)));
 }
 
 const names::ServiceIndex& NameServer::index() {

@@ -138,6 +138,37 @@ class Network(TestCase):
         self.ip("address add 10.0.0.2/32 dev lo")
         until(lambda: self.accepts("10.0.0.2", 9001) and self.accepts("10.0.0.2", 53), what="both listeners")
 
+    def reload(self, router, settings, outcome="reloaded"):
+        before = router.text().count(outcome)
+        self.world.write("d.yml", f"insecure: true\nmachines: {{a: {{{settings}}}}}\n")
+        router.signal(signal.SIGHUP)
+        until(lambda: router.text().count(outcome) > before, what=outcome)
+
+    def test_a_reload_widens_and_narrows_listeners_or_leaves_all_as_they_were(self):
+        def settings(host):
+            return (f"trusted_networks: [lo], listen: '{host}:9001', forwards: [{{listen: '{host}:7001', to: db}}], "
+                    f"names: {{listen: ['{host}:53'], proxy: ['{host}:1080'], answer: endpoints}}")
+
+        def open_at(host):
+            return [port for port in ports if self.accepts(host, port)]
+
+        ports = [53, 1080, 7001, 9001]
+        router = self.start(settings("127.0.0.1")).ready()
+        for port in 53, 1080:
+            with self.there(lambda port=port: socket.create_server(("127.0.0.3", port))):
+                self.reload(router, settings("0.0.0.0"), f"0.0.0.0:{port}: address already in use")
+            self.assertEqual((open_at("127.0.0.1"), open_at("127.0.0.2")), (ports, []))
+        self.reload(router, settings("0.0.0.0"))
+        until(lambda: open_at("127.0.0.2") == ports, what="the wide listeners")
+        self.reload(router, settings("127.0.0.1"))
+        until(lambda: (open_at("127.0.0.1"), open_at("127.0.0.2")) == (ports, []), what="the narrow listeners")
+
+    def test_a_listener_for_ipv6_hands_ipv4_over_and_takes_it_back(self):
+        router = self.start("listen: '[::]:9001'").ready()
+        for listen in "['0.0.0.0:9001', '[::]:9001']", "'[::]:9001'":
+            self.reload(router, f"listen: {listen}")
+            until(lambda: self.accepts("127.0.0.1", 9001), what="IPv4")
+
     def test_the_default_http_port_is_opened_when_it_is_free(self):
         with self.there(lambda: socket.create_server(("127.0.0.1", 7930))):
             self.start("").ready()
