@@ -40,6 +40,7 @@ struct NamesOptions {
     bool undo = false;
     bool watch = false;
     bool force = false;
+    std::optional<bool> has_fallback{};  // unset: as before
 };
 
 std::string for_resolved(const config::NamesConfig& names) {
@@ -432,10 +433,20 @@ int watch_setup(const NamesOptions& options) {
     }
 }
 
+names::Takeover chosen_takeover(const daemon::ResolvFile& resolv, const config::NamesConfig& names,
+                                const NamesOptions& options) {
+    names::Takeover takeover = resolv.plan(names);
+    takeover.has_fallback = options.has_fallback.value_or(takeover.has_fallback);
+    return takeover;
+}
+
 // A first attempt that fails leaves no record for a watcher to act on.
-base::Result<void> write_resolv_conf(const config::NamesConfig& names, const std::string& root) {
+base::Result<void> write_resolv_conf(const config::NamesConfig& names,
+                                     const NamesOptions& options) {
+    const std::string& root = options.root;
     const base::Result<daemon::ResolvFile> resolv = daemon::ResolvFile::read(root);
-    base::Result<void> done = resolv ? resolv->take_over(resolv->plan(names)) : resolv.error();
+    base::Result<void> done =
+        resolv ? resolv->take_over(chosen_takeover(*resolv, names, options)) : resolv.error();
     if (!done && resolv && !resolv->record() && !resolv->is_taken_over_for(names)) {
         static_cast<void>(take_back_resolv_conf(root));
     }
@@ -469,7 +480,7 @@ int apply_setup(const Asker& asker, const config::MachineConfig& machine,
         }
     }
     const base::Result<void> applied = &asker == &programs_asker
-                                           ? write_resolv_conf(machine.names, options.root)
+                                           ? write_resolv_conf(machine.names, options)
                                            : write_setup(options.root + std::string(asker.path),
                                                          drop_in_text(asker, machine.names));
     if (!applied) {
@@ -532,12 +543,24 @@ int set_up(const NamesOptions& options) {
         complain(why);
         return exit_invalid;
     }
+    if (options.has_fallback && &asker != &programs_asker) {
+        complain("warning: --fallback has no effect, because programs here ask " +
+                 std::string(asker.unit));
+    } else if (!options.has_fallback && &asker == &programs_asker &&
+               resolv->plan(machine->names).has_fallback &&
+               !io::is_missing(options.root + "/etc/alpine-release")) {
+        complain(
+            "warning: Alpine's programs ask all DNS servers at once, and can miss mesh names. To "
+            "let them ask only the router, run `jetway names " +
+            options.file + " --apply --fallback off` while it runs");
+    }
     if (options.apply) {
         return apply_setup(asker, *machine, resolv->original(), options);
     }
     print("# " + std::string(asker.path) + "\n" +
-          (&asker == &programs_asker ? resolv->text_for(resolv->plan(machine->names))
-                                     : drop_in_text(asker, machine->names)) +
+          (&asker == &programs_asker
+               ? resolv->text_for(chosen_takeover(*resolv, machine->names, options))
+               : drop_in_text(asker, machine->names)) +
           "\nTo write this file, add --apply. To take it back later, use --undo.\n");
     return exit_yes;
 }
@@ -586,6 +609,12 @@ void add_names(CLI::App& verb, Context& context) {
     verb.add_flag("--watch", options->watch,
                   "keep the router in /etc/resolv.conf, and give the resolver a new domain")
         ->excludes(apply, undo, verb.get_option("--root"));
+    verb.add_option_function<std::string>(
+            "--fallback",
+            [options](const std::string& value) { options->has_fallback = value == "on"; },
+            "whether programs may also ask the machine's other DNS servers; musl needs off")
+        ->check(CLI::IsMember({"on", "off"}))
+        ->excludes(undo, verb.get_option("--watch"));
     verb.callback([options, file, undo, &context] {
         if (file->empty() && undo->empty()) {
             throw CLI::RequiredError("FILE");

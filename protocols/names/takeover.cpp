@@ -31,7 +31,7 @@ std::string Takeover::text() const {
     for (const std::string& host : initial_servers) {
         lines += "initial " + host + "\n";
     }
-    return lines + (is_mounted ? "mounted yes\n" : "");
+    return lines + (is_mounted ? "mounted yes\n" : "") + (has_fallback ? "" : "fallback no\n");
 }
 
 std::optional<Takeover> Takeover::parse(std::string_view text) {
@@ -43,7 +43,8 @@ std::optional<Takeover> Takeover::parse(std::string_view text) {
     Takeover takeover{.router = routers.front(),
                       .domain = domains.front(),
                       .initial_servers = values_of(text, "initial"),
-                      .is_mounted = !values_of(text, "mounted").empty()};
+                      .is_mounted = !values_of(text, "mounted").empty(),
+                      .has_fallback = values_of(text, "fallback").empty()};
     for (const std::string& place : values_of(text, "upstream")) {
         const base::Result<base::Address> server = base::parse_address(place);
         if (!server) {
@@ -81,8 +82,11 @@ std::vector<base::Address> Takeover::servers(std::string_view original) const {
 
 // Programs ask the next server while the router is stopped. The C library reads only three lines,
 // but a local forwarder reads all, and so does a DHCP client that carries the old servers over.
+// musl asks its three servers at once, and believes the first answer. So without a fallback, the
+// router fills those lines. The others stay for Docker, which gives them to its containers.
 std::string Takeover::resolv_conf(const ResolverSetup& original) const {
-    std::string lines = "nameserver " + router + "\n";
+    const std::string own = "nameserver " + router + "\n";
+    std::string lines = has_fallback ? own : own + own + own;
     for (const base::Address& server : servers(original.resolv_conf)) {
         if (server.port == 53) {
             lines += "nameserver " + server.host + "\n";

@@ -27,6 +27,7 @@ struct Takeover {
     std::vector<base::Address> upstream{};       // `names.upstream`
     std::vector<std::string> initial_servers{};  // the machine's own, when `upstream` was chosen
     bool is_mounted = false;                     // /etc/resolv.conf is a mount point
+    bool has_fallback = true;                    // the C library also sees the other servers
 
     std::string text() const;
     static std::optional<Takeover> parse(std::string_view text);

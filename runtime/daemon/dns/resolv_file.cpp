@@ -141,7 +141,8 @@ names::Takeover ResolvFile::plan(const config::NamesConfig& config) const {
                              .domain = config.domain,
                              .upstream = config.upstream,
                              .initial_servers = names::name_servers(original()),
-                             .is_mounted = is_mount_point(path())};
+                             .is_mounted = is_mount_point(path()),
+                             .has_fallback = !record_ || record_->has_fallback};
     if (record_ && record_->upstream == config.upstream) {
         takeover.initial_servers = record_->initial_servers;
     } else if (!record_ && backup_ && takeover.router == names::generated_host) {

@@ -116,6 +116,21 @@ class ResolvConf(TestCase):
         self.names("--undo")
         self.assert_files(SECOND)
 
+    def test_without_a_fallback_musl_sees_only_the_router_also_after_dhcp(self) -> None:
+        self.resolv.write_text(FIRST)
+        (self.etc / "alpine-release").touch()
+        self.start()
+        self.assertIn("--fallback off", self.names("--apply"))
+        self.names("--apply", "--fallback", "off")
+        self.assertNotIn("--fallback off", self.names("--apply"))
+        self.resolv.write_text(SECOND)
+        self.await_server(2)
+        self.assertIn(MARK + 3 * ROUTER + SECOND, self.resolv.read_text())
+        self.names("--apply", "--fallback", "on")
+        self.assertIn(MARK + ROUTER + SECOND, self.resolv.read_text())
+        self.names("--undo")
+        self.assert_files(SECOND)
+
     def test_names_follow_an_edit_of_the_backup(self) -> None:
         self.resolv.write_text(FIRST)
         self.start()
