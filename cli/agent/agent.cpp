@@ -3,6 +3,8 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cctype>
 #include <climits>
 #include <cstdlib>
 #include <filesystem>
@@ -142,7 +144,9 @@ base::Result<AgentFolder> folder_of_agent(const AgentOptions& options,
 }
 
 // Returns 0 for a signal that the agent doesn't pass on.
-int stop_signal_named(const std::string& name) {
+int stop_signal_named(std::string name) {
+    std::ranges::transform(name, name.begin(),
+                           [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
     static const std::map<std::string, int> numbers{
         {"TERM", SIGTERM}, {"INT", SIGINT},   {"QUIT", SIGQUIT},  {"HUP", SIGHUP},
         {"USR1", SIGUSR1}, {"USR2", SIGUSR2}, {"WINCH", SIGWINCH}};
@@ -167,7 +171,17 @@ std::set<std::string> forwarded_services(const AgentOptions& options) {
     return services;
 }
 
+// The values that Docker's --restart takes.
+bool is_restart_policy(const std::string& word) {
+    return word == "always" || word == "unless-stopped" || word == "no" ||
+           word.starts_with("on-failure");
+}
+
 int run_agent(const AgentOptions& options, const std::vector<std::string>& command) {
+    if (options.stop.restarts && std::ranges::any_of(options.stray_words, is_restart_policy)) {
+        complain("--restart takes no value: it starts the command again whenever it fails");
+        return exit_usage;
+    }
     if (options.stop.restarts && command.empty()) {
         complain("--restart needs a command after `--`");
         return exit_usage;
@@ -183,13 +197,20 @@ int run_agent(const AgentOptions& options, const std::vector<std::string>& comma
         return exit_usage;
     }
     ::prctl(PR_SET_DUMPABLE, 0);  // so the command can't read the token from our memory
+    const bool lacks_token =
+        options.token_file.empty() && std::getenv("JETWAY_JOIN_TOKEN") == nullptr;
     const base::Result<enrollment::Token> token = take_join_token(options.token_file);
     if (const int code = token && !command.empty() ? check_agent_command(command.front()) : 0) {
         return code;
     }
     base::Result<AgentFolder> folder = token ? folder_of_agent(options, *token) : token.error();
     if (!folder) {
-        complain(folder.error().detail);
+        // systemd drops such lines before the agent starts, and only root can read the file.
+        const bool blames_file = lacks_token && std::getenv("INVOCATION_ID") != nullptr;
+        complain(folder.error().detail + (blames_file
+                                              ? ". If it is in agent.env, save that file as UTF-8 "
+                                                "without a byte order mark (BOM), and not as UTF-16"
+                                              : ""));
         return exit_code_of(folder.error().code);
     }
     AgentMember member{.folder = *folder,

@@ -1,6 +1,7 @@
 #include "cli/agent/agent_stop.h"
 
 #include <algorithm>
+#include <csignal>
 #include <utility>
 
 #include "base/backoff.h"
@@ -12,6 +13,8 @@ namespace {
 
 // One signal can arrive twice, for example from timeout(1), which also signals its process group.
 constexpr base::Duration repeated_signal_time = std::chrono::milliseconds(250);
+// A command that outlasts Ctrl-C and its running jobs by this time goes on, as a prompt does.
+constexpr base::Duration interrupt_timeout = std::chrono::seconds(5);
 constexpr base::Duration drain_reply_timeout = std::chrono::seconds(2);
 constexpr base::Duration dismissed_drain_timeout = std::chrono::minutes(1);
 constexpr base::Duration restart_delay_min = std::chrono::milliseconds(500);
@@ -101,7 +104,7 @@ void AgentStop::on_command_ended(int status, base::Instant now) {
     if (order_.phase != AgentPhase::running) {
         return;
     }
-    if (status != 0 && options_.restarts && !is_interrupted_) {
+    if (status != 0 && options_.restarts && !interrupted_until_) {
         const bool has_run_well = now - start_at_ >= restart_delay_max;
         restart_delay_ = base::next_backoff(has_run_well ? base::Duration{} : restart_delay_,
                                             restart_delay_min, restart_delay_max);
@@ -109,12 +112,15 @@ void AgentStop::on_command_ended(int status, base::Instant now) {
         order_.phase = AgentPhase::restarting;
         return;
     }
-    if (is_interrupted_) {
+    const bool is_ended_by_user =
+        is_interrupted(now) || (interrupted_until_ && (status == exit_by_signal + SIGINT ||
+                                                       status == exit_by_signal + SIGQUIT));
+    if (is_ended_by_user) {
         signalled_at_ = now;
         limit_wait_for_jobs(now);
     }
     begin({}, now);
-    if (status == 0 && !is_interrupted_) {  // a daemon that it has started stays
+    if (status == 0 && !is_ended_by_user) {  // a daemon that it has started stays
         order_.phase = AgentPhase::delivering;
         order_.drains = false;
     }
@@ -139,6 +145,10 @@ AgentStop::Action AgentStop::step(const Facts& facts, base::Instant now) {
     using enum AgentPhase;
     AgentPhase& phase = order_.phase;
     order_.awaits_jobs = now < jobs_until_;
+    if (interrupted_until_ && now < *interrupted_until_) {
+        interrupted_until_ =
+            facts.is_busy ? base::never : std::min(*interrupted_until_, now + interrupt_timeout);
+    }
     if (phase == draining &&
         (!order_.drains || facts.is_drained || !facts.has_router || now >= drain_until_ ||
          (options_.has_command && !facts.has_processes))) {

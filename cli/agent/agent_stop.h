@@ -65,13 +65,18 @@ public:
     // Returns true if the command shall get this signal as a further one.
     bool on_stop_signal(int number, base::Instant now);
     // The command has got a signal that may or may not end it, such as Ctrl-C.
-    void on_interrupt() { is_interrupted_ = true; }
+    void on_interrupt() { interrupted_until_ = base::never; }
+    // True while an end of the command counts as the effect of that signal.
+    bool is_interrupted(base::Instant now) const {
+        return interrupted_until_ && now < *interrupted_until_;
+    }
     void on_dismissed(base::Instant now);
     // The agent can't go on, for example because it is revoked.
     void on_failure(int exit_code, base::Instant now);
     void on_command_ended(int status, base::Instant now);
     void on_dropped() { has_dropped_ = true; }
-    // Call it after each event, and several times a second outside of the phase `running`.
+    // Call it after each event, and several times a second outside of the phase `running`, or while
+    // is_interrupted().
     Action step(const Facts& facts, base::Instant now);
 
     const RouterOrder& order() const { return order_; }
@@ -92,7 +97,7 @@ private:
     std::optional<int> status_;  // of the command
     int early_status_ = 0;       // if it has never started
     bool is_command_running_ = false;
-    bool is_interrupted_ = false;
+    std::optional<base::Instant> interrupted_until_;
     bool has_dropped_ = false;
     base::Duration restart_delay_{};
     base::Instant start_at_ = base::never;

@@ -109,8 +109,8 @@ public:
             const timespec tick{.tv_sec = 0,
                                 .tv_nsec = std::chrono::nanoseconds(supervisor_tick).count()};
             siginfo_t signal{};
-            const int number = ::sigtimedwait(&signals_, &signal,
-                                              phase() != AgentPhase::running ? &tick : nullptr);
+            const bool polls = phase() != AgentPhase::running || stop_.is_interrupted(now_);
+            const int number = ::sigtimedwait(&signals_, &signal, polls ? &tick : nullptr);
             now_ = supervisor_time();
             read_board();
             if (number > 0) {

@@ -219,6 +219,24 @@ TEST_SUITE("cli.agent_stop") {
         }
     }
 
+    TEST_CASE("only a Ctrl-C that has ended the command gives up the jobs that it has sent") {
+        const auto awaits_jobs = [](seconds later, int status) {
+            AgentStop stop({.has_command = true});
+            const base::Instant start{};
+            stop.on_ready(start);
+            stop.step({}, start);
+            stop.on_interrupt();
+            stop.step({}, start);
+            stop.on_command_ended(status, start + later);
+            stop.step({}, start + later);
+            return stop.order().awaits_jobs;
+        };
+        CHECK(awaits_jobs(seconds(5), 0));
+        CHECK(awaits_jobs(seconds(5), 1));
+        CHECK_FALSE(awaits_jobs(seconds(4), 0));
+        CHECK_FALSE(awaits_jobs(seconds(60), 130));
+    }
+
     TEST_CASE("a late step after a backlog leaves the router time to read the rest") {
         using enum FinalDelivery::Verdict;
         const base::Instant start{};

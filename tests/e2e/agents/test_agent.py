@@ -147,6 +147,8 @@ class Command(AgentMesh):
             (["--", "no-such-program"], 127, "can't start no-such-program"),
             (["--", self.file("hub")], 126, "Permission denied"),
             ([token], 2, "expected `--`"),
+            (["--restart", "always", "--", "true"], 2, "--restart takes no value"),
+            (["--stop-signal", "sigint", "--", "no-such-program"], 127, "can't start"),
             (["--forward", "db"], 2, "LISTEN=SERVICE"),
             (["--forward", "0.0.0.0:15432=db"], 2, "loopback"),
             (["--forward", f"{self.hub_address}=db"], 1, "in use"),
