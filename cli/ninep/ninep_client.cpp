@@ -5,8 +5,8 @@
 
 #include <algorithm>
 #include <csignal>
-#include <filesystem>
 #include <cstdlib>
+#include <filesystem>
 #include <vector>
 
 #include "base/in_quotes.h"
@@ -160,7 +160,40 @@ base::Result<mounts::Client::Found> NinepClient::walk(ninep::Fid from, const std
     if (at && at->fid == ninep::no_fid) {
         return ninep::error("ENOENT");
     }
+    if (at && names.size() == 2 && names.front() == "route") {
+        router_root_ = from;
+    }
     return at;
+}
+
+// 9P2000.L has only error numbers. A router gives the reason in the last line of route/ctl.
+base::Error NinepClient::with_reason(base::Error refusal) {
+    constexpr std::string_view mark = "\n# last error: ";
+    constexpr std::size_t ctl_bytes_max = std::size_t{16} << 20U;
+    if (router_root_ == ninep::no_fid || !refusal.detail.empty() ||
+        (refusal.code != "EINVAL" && refusal.code != "EAGAIN" && refusal.code != "EACCES")) {
+        return refusal;
+    }
+    const base::Result<mounts::Client::Found> ctl = walk(router_root_, "route/ctl");
+    if (!ctl) {
+        return refusal;
+    }
+    std::string text;
+    const bool is_open = static_cast<bool>(open(ctl->fid, {.read = true}));
+    while (is_open && text.size() < ctl_bytes_max) {
+        const base::Result<base::Bytes> part = read(ctl->fid, text.size());
+        if (!part || part->empty()) {
+            break;
+        }
+        text += base::as_text(*part);
+    }
+    clunk(ctl->fid);
+    text.insert(0, 1, '\n');
+    if (const std::size_t at = text.rfind(mark); at != std::string::npos) {
+        text.erase(0, at + mark.size());
+        refusal.detail = text.substr(0, text.find('\n'));
+    }
+    return refusal;
 }
 
 base::Result<ninep::Opened> NinepClient::open(ninep::Fid fid, const ninep::OpenMode& mode) {
@@ -179,7 +212,7 @@ base::Result<void> NinepClient::write(ninep::Fid fid, std::uint64_t offset,
         return client_->write(fid, offset, base::Bytes(bytes.begin(), bytes.end()), then);
     });
     if (!written) {
-        return written.error();
+        return with_reason(written.error());
     }
     if (*written < data.size()) {
         return base::Error{"EIO", "only " + std::to_string(*written) + " of " +

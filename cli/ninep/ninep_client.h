@@ -70,6 +70,7 @@ private:
     void on_closed(const base::Error& why) override;
     void send();
     void wait(const std::function<bool()>& done, const mounts::Client::OperationPtr& asked);
+    base::Error with_reason(base::Error refusal);
     base::Result<void> dial(const io::Endpoint& to);
     base::Result<mounts::Client::Root> attach(const std::string& aname);
     base::Result<mounts::Client::Root> attach_below(const std::string& path);
@@ -79,6 +80,7 @@ private:
     bool interrupted_ = false;
     io::Signals signals_;
     std::string address_;
+    ninep::Fid router_root_ = ninep::no_fid;  // set by a walk into route/
     std::unique_ptr<mounts::Client> client_;
     std::unique_ptr<io::Stream> stream_;
 };

@@ -151,6 +151,7 @@ void ExplainFile::write(std::uint64_t /*offset*/, base::Bytes data, Reply<std::u
     };
     base::Result<std::string> decision = tree().in_time_of(client(), decide);
     if (!decision) {
+        client().last_error = decision.error().detail;
         return reply(decision.error());
     }
     decision_ = std::move(*decision);

@@ -21,6 +21,12 @@ class AcrossTheMesh(Row):
                           stdin="that")
         self.assertEqual((done.stdout.strip(), done.returncode), ("c has that", 0), done.stderr)
 
+    def test_the_tool_prints_why_the_router_refuses_a_write(self):
+        for verb, file in ("write", "ctl"), ("write", "policy"), ("rdwr", "explain"):
+            command = "9p", verb, f"/svc/route/{file}", "@@", "--at", self.world.folder / "a" / "svc"
+            reason = run_jetway(*command, "--dialect", "9P2000").stderr.split("EIO: ")[1].strip()
+            self.assertIn(f"EINVAL: {reason}", run_jetway(*command).stderr)
+
     def test_a_service_is_seen_everywhere_and_gone_with_its_router(self):
         self.world.serve(self.routers["c"], "gpu-server")
         client = self.client("a")
