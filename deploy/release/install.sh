@@ -20,7 +20,14 @@ has() {
 
 download() {  # download URL FILE
     if has curl; then
-        curl -fsSLg --retry 3 --connect-timeout 30 --speed-time 60 --speed-limit 1 -o "$2" "$1"
+        # As a snap, curl may not write to the file. Its --retry can't rewind a pipe.
+        for pause in 0 1 2 4; do
+            sleep $pause
+            { curl -fsSLg --connect-timeout 30 --speed-time 60 --speed-limit 1 "$1" && : >"$2.done"; } |
+                cat >"$2" || return
+            [ ! -e "$2.done" ] || return 0
+        done
+        return 1
     elif has wget; then
         wget -q -O "$2" "$1"  # with its own timeout, since -T crashes some builds of BusyBox
     elif has python3; then
