@@ -18,6 +18,7 @@
 #include "runtime/client/client.h"
 #include "runtime/io/loop/timer.h"
 #include "runtime/io/processes/child_pipe.h"
+#include "runtime/io/processes/orphan_reaper.h"
 #include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
@@ -82,6 +83,7 @@ private:
     base::Result<base::Bytes> outcome(const Running& job, int status, int signal) const;
 
     io::Loop& loop_;
+    io::OrphanReaper orphans_{loop_};
     ExecOptions options_;
     client::FailureDetail detail_;
     std::uint64_t next_ = 1;

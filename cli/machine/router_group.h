@@ -16,6 +16,7 @@
 
 #include "base/result.h"
 #include "runtime/client/runtime.h"
+#include "runtime/io/processes/orphan_reaper.h"
 #include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
@@ -67,6 +68,7 @@ private:
     void signal_all(int number, const std::string& machine);
 
     client::Runtime& runtime_;
+    io::OrphanReaper orphans_{runtime_.loop()};
     bool json_;
     bool colour_;
     std::size_t longest_name_ = 0;

@@ -17,6 +17,7 @@
 #include "runtime/io/loop/background.h"
 #include "runtime/io/loop/signals.h"
 #include "runtime/io/loop/timer.h"
+#include "runtime/io/processes/orphan_reaper.h"
 #include "runtime/io/processes/process.h"
 #include "runtime/io/processes/service_manager.h"
 
@@ -286,6 +287,7 @@ int run(const RunOptions& options) {
                       (options.log_format == "auto" && isatty(STDERR_FILENO) == 1);
     io::raise_most_open_files();
     io::Loop loop;
+    io::OrphanReaper orphans(loop);
     Log log(loop, text ? Log::Format::text : Log::Format::json, options.log_level, machine);
     log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
     Server::Options wanted;

@@ -26,6 +26,7 @@
 #include "runtime/io/files/file.h"
 #include "runtime/io/files/state_file.h"
 #include "runtime/io/loop/signals.h"
+#include "runtime/io/processes/orphan_reaper.h"
 #include "runtime/io/processes/process.h"
 
 namespace jetway::ingress {
@@ -387,6 +388,7 @@ private:
     haproxy::AccessSweep sweep_;
     EndpointResolver resolver_;
     io::Signals signals_;
+    io::OrphanReaper orphans_{runtime_.loop()};
     io::Timer look_;
     io::Timer retry_;
     io::Timer retry_refused_;
