@@ -65,6 +65,7 @@ struct Goodbye {
     std::string code;
     std::string message;
     base::Cause cause{};
+    std::string revocation{};  // the signed record that covers the receiver, in Base64
 };
 
 // Never fails, since the connection ends anyway: texts that can't be read stay empty. Both texts

@@ -320,6 +320,7 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
 }
 
 void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
+    records_.take_own_revocation(goodbye.revocation);
     const Connection* connection = connections_.find(from);
     if (connection->terminal.is_router() || peering_.dialled(*connection)) {
         const bool usual = goodbye.code == "duplicate" || connection->terminal.for_streams() ||

@@ -289,7 +289,8 @@ void Terminal::close(std::string_view code, std::string_view message) {
     }
     state_ = State::closing;
     base::Bytes body;
-    envelope::append_goodbye(body, {closing_code_, closing_message_, closing_cause_});
+    envelope::append_goodbye(
+        body, {closing_code_, closing_message_, closing_cause_, closing_revocation_});
     output_.push({.kind = Kind::goodbye, .flags = 0, .hops = 0, .pin = {}}, body, nullptr);
     ++counters_.frames_out;
 }

@@ -66,8 +66,8 @@ public:
         TerminalId id = 0;
         std::string name;
         Type type = Type::local;
-        bool dialled = false;      // we dialled the peer, not the other way round
-        std::string peer_address;  // for tables and logs
+        bool dialled = false;         // we dialled the peer, not the other way round
+        std::string peer_address;     // for tables and logs
         base::Duration round_trip{};  // as far as it is known when the connection opens
         base::Duration extra_hello_time{};
     };
@@ -147,6 +147,7 @@ public:
     void close(std::string_view code, std::string_view message);
     // Gives the GOODBYE of the next close() a cause.
     void set_closing_cause(const base::Cause& cause);
+    void set_closing_revocation(std::string record) { closing_revocation_ = std::move(record); }
     // Ends without GOODBYE, so that the peer takes the connection for broken, and resumes the link.
     void abandon(std::string_view message);
     bool abandoned() const { return abandoned_; }
@@ -259,6 +260,7 @@ private:
     std::string closing_code_;
     std::string closing_message_;
     base::Cause closing_cause_;
+    std::string closing_revocation_;
 };
 
 }  // namespace jetway::terminal

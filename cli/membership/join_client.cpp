@@ -73,6 +73,7 @@ public:
               proxy) {}
 
     const std::optional<base::Result<enrollment::Message>>& result() const { return result_; }
+    const std::string& peer() const { return peer_; }
     bool has_sent_secret() const { return !ca_.empty(); }
     // True while the peer is checked, and waits for send_request().
     bool is_ready() const { return !result_ && !checked_ca_.empty() && ca_.empty(); }
@@ -103,6 +104,7 @@ private:
                                 : message.error());
         } else if (has_sent_secret()) {
             result_.emplace(enrollment::Message{.machine = message->machine,
+                                                .host = message->host,
                                                 .ca = ca_,
                                                 .certificate = message->certificate,
                                                 .mesh = message->mesh});
@@ -116,6 +118,7 @@ private:
             result_.emplace(in_time.error());
         } else {
             checked_ca_ = message->ca;
+            peer_ = channel_->stream().peer_certificate()->subject();
         }
     }
 
@@ -123,7 +126,7 @@ private:
     base::Result<void> check_issuer(const std::string& ca, const std::string& record) const {
         const std::string not_sent = ", so the secret was not sent";
         if (!token_.is_for_ca(ca)) {
-            return base::Error{"certificate", "its CA is not that of the token" + not_sent +
+            return base::Error{"certificate", issuer_has_other_ca + not_sent +
                                                   ". If ca.pem has changed, get a new token"};
         }
         const auto trust = io::TlsContext::trusting(ca);
@@ -151,6 +154,7 @@ private:
 
     const enrollment::Token& token_;
     const enrollment::Message& request_;
+    std::string peer_;
     std::string checked_ca_;
     std::string ca_;  // once the request is sent
     std::optional<base::Result<enrollment::Message>> result_;
@@ -172,7 +176,7 @@ base::Result<enrollment::Message> await_join_answer(client::Runtime& runtime, Jo
         attempt.result().value_or(base::Error{"no-router", "no answer"});
     if (!result && console::cause_of_refused_join(result.error()).code == base::cause::storage) {
         return base::Error{"issuer",
-                           "at " + token.issuer + ", the router " + result.error().detail +
+                           "at " + attempt.peer() + ", the router " + result.error().detail +
                                ". It must be able to write to its folder of certificates"};
     }
     return result;
@@ -204,6 +208,7 @@ base::Result<enrollment::Message> ask_each_address(const enrollment::Token& toke
                                                    const transport::ProxySettings& proxy) {
     client::Runtime runtime;
     std::list<JoinAttempt> attempts;
+    std::optional<base::Error> first_fault;
     const auto have_all_ended = [&attempts] {
         return std::ranges::all_of(attempts,
                                    [](const JoinAttempt& one) { return one.result().has_value(); });
@@ -222,12 +227,17 @@ base::Result<enrollment::Message> ask_each_address(const enrollment::Token& toke
             ready != attempts.end()) {
             base::Result<enrollment::Message> result =
                 await_join_answer(runtime, *ready, token, request.request == "join");
-            if (result || result.error().code != "overloaded") {
+            // Only a verdict on the request is final. The standby can cover any fault of the issuer.
+            if (result || result.error().code == "forbidden" ||
+                result.error().code == "too-large") {
                 return result;
+            }
+            if (!first_fault && result.error().code != "overloaded") {
+                first_fault = result.error();
             }
         }
     }
-    return failure_of_all(attempts, token, request.request == "join");
+    return first_fault ? *first_fault : failure_of_all(attempts, token, request.request == "join");
 }
 
 }  // namespace

@@ -99,6 +99,9 @@ private:
     base::Result<void> show(const envelope::Json& own) {
         const std::string issuer = console::text_at(own, "issuer");
         const std::string standby = console::text_at(own, "standby");
+        if (issuer == self_ && !console::flag_at(own, "issuing") && own.contains("problem")) {
+            return base::Error{"failed", console::text_at(own, "problem")};
+        }
         print("The issuer is " + issuer +
               (standby.empty() ? ", and it has no standby.\n"
                                : ", and its standby is " + standby + ".\n"));
@@ -204,7 +207,14 @@ private:
         }
         if (const std::string key = folder_.certificate(machine).value_or(io::Certificate()).key;
             !present_.is_standby(machine, key)) {
-            done = publish(folder_, present_.with_standby(machine, key));
+            // Routers would ignore an appointment that a former CA has signed in the same words.
+            enrollment::Appointment next = present_.with_standby(machine, key);
+            if (const auto status =
+                    client::control(router_, {"status", nullptr, machine}, timeout_)) {
+                next.serial =
+                    std::max(next.serial, console::number_at(*status, "formerRevocations") + 1);
+            }
+            done = publish(folder_, next);
         }
         if (!done || !await_copy(router_, timeout_)) {
             return done ? base::Error{"timeout",

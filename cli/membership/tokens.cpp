@@ -144,12 +144,6 @@ base::Result<std::vector<io::Certificate>> revoke_token(const std::string& token
         }
         order.covered.push_back(*certificate);
     }
-    if (const auto own = facts.member_named(router.machine_id());
-        own && own->claims.token == token) {
-        return base::Error{
-            "forbidden",
-            "the issuer itself has joined with this token: revoke the other machines by name"};
-    }
     const base::Result<void> done = issue_revocation(router, folder.path(), order, timeout);
     return done ? base::Result<std::vector<io::Certificate>>(order.covered) : done.error();
 }
@@ -199,6 +193,29 @@ std::vector<std::string> unrecorded_members(const std::string& token, IssuerFold
     return names;
 }
 
+base::Result<void> check_spares_key_holders(const std::string& token, IssuerFolder& folder) {
+    const auto has_token = [&](const std::string& machine) {
+        const auto member = folder.facts().member_named(machine);
+        return member && member->claims.token == token;
+    };
+    const std::string unchanged =
+        ". Nothing has changed, and without --lock-out you can cancel the token";
+    if (has_token(folder.machine().security.issuer)) {
+        return base::Error{
+            "forbidden",
+            "the issuer itself has joined with this token: revoke the other machines by name" +
+                unchanged};
+    }
+    if (const auto appointment = folder.files().appointment();
+        appointment && has_token(appointment->standby)) {
+        return base::Error{"forbidden", appointment->standby +
+                                            " is the standby, and has joined with this token: "
+                                            "first run `jetway standby --remove`" +
+                                            unchanged};
+    }
+    return {};
+}
+
 int lock_out_token(const std::string& given, const TokensOptions& options) {
     int exit_code = exit_yes;
     client::Runtime runtime;
@@ -209,7 +226,11 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
     }
     folder->members().read_all();
     const base::Result<std::string> token = find_token_id(given, *folder);
-    base::Result<void> done = token ? cancel_invitation(*token, folder->files()) : token.error();
+    if (const auto allowed = token ? check_spares_key_holders(*token, *folder) : token.error();
+        !allowed) {
+        return fail_setup(allowed.error());
+    }
+    base::Result<void> done = cancel_invitation(*token, folder->files());
     if (!done && (done.error().code == "forbidden" || done.error().code == "damaged")) {
         complain("warning: " + done.error().detail + ", so check that it is the right one");
         done = {};

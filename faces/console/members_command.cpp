@@ -67,6 +67,7 @@ private:
         AgentClaims agent;
         std::uint64_t expires_unix_ms = 0;
         std::uint64_t revocations = 0;
+        std::uint64_t former_revocations = 0;
 
         std::string state() const {
             return is_up ? "up" : is_revoked && !is_issued ? "revoked" : "unreachable";
@@ -100,6 +101,7 @@ private:
         member.agent = AgentClaims(object_at(status, "agent"));
         member.expires_unix_ms = number_at(object_at(status, "certificate"), "expiresUnixMs");
         member.revocations = number_at(status, "revocations");
+        member.former_revocations = number_at(status, "formerRevocations");
     }
 
     void read_certificates(const envelope::Json& answer, bool is_first) {
@@ -177,9 +179,10 @@ private:
     }
 
     Cell note_of(const std::string& name, const Member& member) const {
-        if (!member.version.empty() && member.revocations < revocations_.expected()) {
-            return {"lacks " +
-                        format_plural(revocations_.expected() - member.revocations, "revocation"),
+        const std::uint64_t known =
+            revocations_.known(member.revocations, member.former_revocations);
+        if (!member.version.empty() && known < revocations_.expected()) {
+            return {"lacks " + format_plural(revocations_.expected() - known, "revocation"),
                     Tone::bad};
         }
         if (!member.limits.empty() && !member.is_from_former_ca) {

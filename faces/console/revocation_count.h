@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <utility>
+#include <tuple>
 
 #include "faces/console/fields.h"
 
@@ -13,13 +13,25 @@ namespace jetway::console {
 class RevocationCount {
 public:
     void add(const envelope::Json& status) {
-        best_ = std::max(best_, std::pair(number_at(status, "revocationHorizonUnixMs"),
-                                          number_at(status, "revocations")));
+        best_ = std::max(best_, std::tuple(number_at(status, "revocationHorizonUnixMs"),
+                                           trusted(status), status.contains("formerRevocations")));
     }
-    std::uint64_t expected() const { return best_.second; }
+    std::uint64_t expected() const { return std::get<1>(best_); }
+    // Routers up to 0.4.0 don't say how many of theirs are from a former CA, and so can't spread.
+    std::uint64_t known(std::uint64_t all, std::uint64_t former) const {
+        return std::get<2>(best_) ? all - std::min(all, former) : all;
+    }
+    std::uint64_t known(const envelope::Json& status) const {
+        return known(number_at(status, "revocations"), number_at(status, "formerRevocations"));
+    }
 
 private:
-    std::pair<std::uint64_t, std::uint64_t> best_;
+    static std::uint64_t trusted(const envelope::Json& status) {
+        const std::uint64_t all = number_at(status, "revocations");
+        return all - std::min(all, number_at(status, "formerRevocations"));
+    }
+
+    std::tuple<std::uint64_t, std::uint64_t, bool> best_;
 };
 
 }  // namespace jetway::console

@@ -21,6 +21,10 @@ base::Error revoked_refusal() {
     return refusal("this machine was revoked: get a new token with `jetway invite`");
 }
 
+base::Error self_revoked_refusal() {
+    return {"overloaded", "that machine is revoked, so it issues no certificates"};
+}
+
 bool holds_name(const Member& member, const Facts& facts) {
     return member.validity.until >=
                std::min(facts.now, facts.standby_heard_at.value_or(facts.now)) &&
@@ -229,6 +233,11 @@ base::Result<Verdict> choose_member(const JoinRequest& request, const Facts& fac
             "overloaded",
             "this is the standby, which admits only ephemeral members with tokens that it knows"};
     }
+    if (!request.invitation && facts.is_restored && facts.standby_heard_at == 0) {
+        return base::Error{"overloaded",
+                           "the issuer doesn't know this token, but it was restored from a backup, "
+                           "and has not heard from its standby yet"};
+    }
     if (!request.invitation) {
         return refusal("the issuer doesn't know this token: get a new one with `jetway invite`");
     }
@@ -301,6 +310,9 @@ base::Result<void> check_name_is_free(const std::string& name, const Invitation&
 }
 
 base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts) {
+    if (facts.is_self_revoked) {
+        return self_revoked_refusal();
+    }
     // The other machine may have cancelled a token, or have been promoted.
     if (facts.is_settling && (facts.copied_at || facts.standby_heard_at == 0)) {
         return base::Error{undecided, "the issuer and its standby are reconnecting"};
@@ -322,6 +334,9 @@ base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts
 
 base::Result<Verdict> decide_renewal(const Member& present, const std::string& key,
                                      const Facts& facts, std::optional<Invitation> invitation) {
+    if (facts.is_self_revoked) {
+        return self_revoked_refusal();
+    }
     if (!check_machine_name(present.name) || is_revoked(present, facts)) {
         return refusal("the certificate of " + present.name + " is revoked, or no machine's");
     }

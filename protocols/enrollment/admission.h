@@ -47,6 +47,7 @@ struct Facts {
     bool is_mesh_file_large = false;
     bool is_mesh_file_damaged = false;
     bool is_restored = false;  // the folder is from a backup, so it may lack members
+    bool is_self_revoked = false;
     // At a standby: the issuer's time of its copy.
     std::optional<std::int64_t> copied_at{};
     // At an issuer with a standby: it knows the standby's renewals until this time.
@@ -89,7 +90,8 @@ struct Verdict {
 // This error code is no refusal: the caller asks again when the facts are complete.
 inline constexpr const char* undecided = "undecided";
 
-// Errors: `forbidden`, `too-large`, `certificate`, `undecided`, and at a standby `overloaded`.
+// Errors: `forbidden`, `too-large`, `certificate`, `undecided`, and `overloaded` if the other one of
+// the issuer and its standby may be able to answer.
 base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts);
 // `key` is that of the signing request, and `invitation` that of the member's token.
 base::Result<Verdict> decide_renewal(const Member& present, const std::string& key,

@@ -62,4 +62,13 @@ std::optional<Appointment> read_appointment(const envelope::Revocation& record) 
     return is_whole ? std::optional(read) : std::nullopt;
 }
 
+envelope::Revocation consent_notice(const Appointment& appointment, std::uint64_t number) {
+    const std::string text =
+        "jetway.consent/1 " + appointment.standby_key + " " + std::to_string(number);
+    envelope::Revocation record{.machine = std::string(envelope::claims_subject),
+                                .keys = {envelope::sha256_hex(base::as_bytes(text))}};
+    record.statement = envelope::revocation_statement(record);
+    return record;
+}
+
 }  // namespace jetway::enrollment

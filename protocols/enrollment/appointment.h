@@ -41,4 +41,7 @@ struct Appointment {
 base::Result<envelope::Revocation> record_of(const Appointment& appointment);
 std::optional<Appointment> read_appointment(const envelope::Revocation& record);
 
+// A standby signs these numbered notices: an odd one withdraws its consent, and an even one gives it again.
+envelope::Revocation consent_notice(const Appointment& appointment, std::uint64_t number);
+
 }  // namespace jetway::enrollment

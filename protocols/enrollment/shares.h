@@ -14,6 +14,8 @@ Invitation settled_at_issuer(Invitation own, const std::optional<Invitation>& of
 // The standby's invitation after it has got that of the issuer.
 Invitation settled_at_standby(const std::optional<Invitation>& own, const Invitation& of_issuer,
                               const std::string& copy_id);
+// The invitation of an issuer that was restored from a backup, which is older than the standby's copy.
+Invitation recovered_at_issuer(const std::optional<Invitation>& own, const Invitation& of_standby);
 // The other machine is gone, and may have used its share.
 Invitation without_share(Invitation own);
 

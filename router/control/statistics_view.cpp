@@ -378,6 +378,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["version"] = JETWAY_VERSION;
     answer["insecure"] = router.options.insecure;
     answer["revocations"] = router.revocations.count();
+    answer["formerRevocations"] = router.revocations.former_count();
     answer["revocationHorizonUnixMs"] = 1'000 * router.revocations.expired_until();
     if (const std::string problem = figures.http_rules_problem ? figures.http_rules_problem() : "";
         !problem.empty()) {

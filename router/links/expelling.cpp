@@ -1,6 +1,7 @@
 // The part of Peering that ends connections which would no longer be let in.
 #include <algorithm>
 
+#include "envelope/digest.h"
 #include "router/links/peering.h"
 #include "router/links/revocations.h"
 
@@ -12,6 +13,14 @@ base::Cause revoked_cause(const Connection& connection, const envelope::Revocati
     const std::vector<std::string>& names = connection.arrival.certified;
     const bool is_of_token = revocation.machine == envelope::claims_subject && !names.empty();
     return base::Cause::of(base::cause::revoked, is_of_token ? names.front() : revocation.machine);
+}
+
+// A revoked router gets no RECORDS, and can't trust a peer's mere word.
+void attach_revocation(Connection& connection, const envelope::Revocation& revocation) {
+    if (connection.terminal.is_router()) {
+        connection.terminal.set_closing_revocation(
+            envelope::base64(envelope::pack_revocation(revocation)));
+    }
 }
 
 }  // namespace
@@ -36,11 +45,13 @@ void Peering::expel_forbidden(base::Instant now) {
 
 void Peering::expel(Connection& connection, const envelope::Revocation& revocation,
                     base::Instant now) {
+    attach_revocation(connection, revocation);
     expel(connection, revoked_text(revocation), now, revoked_cause(connection, revocation));
 }
 
 void Peering::refuse_silently(Connection& connection, const envelope::Revocation& revocation) {
     connection.refused = true;
+    attach_revocation(connection, revocation);
     connection.terminal.set_closing_cause(revoked_cause(connection, revocation));
     listener_.close(connection, "forbidden", revoked_text(revocation));
 }

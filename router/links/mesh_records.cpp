@@ -1,5 +1,6 @@
 #include "router/links/mesh_records.h"
 
+#include "envelope/digest.h"
 #include "envelope/revocation_expiry.h"
 #include "router/forwarding/confinement.h"
 
@@ -456,6 +457,25 @@ bool MeshRecords::refuse_if_revoked(Connection& connection, base::Instant now) {
         return true;
     }
     return false;
+}
+
+void MeshRecords::take_own_revocation(std::string_view base64) {
+    if (!holds_ca_key_ || base64.empty()) {
+        return;
+    }
+    const auto record =
+        envelope::read_revocation(envelope::from_base64(base64).value_or(base::Bytes()));
+    if (record && covers(*record, keys_.own) && revocations_.is_news(*record) &&
+        revocations_.add(*record)) {
+        roles_.on_revocation();
+        exchange_.spread(*record);
+        has_changed_ = true;
+    }
+}
+
+bool MeshRecords::is_self_revoked() const {
+    const envelope::Revocation* record = revocations_.find(keys_.own);
+    return record != nullptr && revocations_.is_signed(*record);
 }
 
 void MeshRecords::set_revocation_check(Revocations::Verify verify) {

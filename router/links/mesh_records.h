@@ -39,6 +39,11 @@ public:
     const PeerCertificate& own_certificate() const { return keys_.own; }
     // Call it at a HELLO. If the certificate is revoked, it ends the connection and returns true.
     bool refuse_if_revoked(Connection& connection, base::Instant now);
+    // A holder of the CA's key takes its own revocation from a GOODBYE, if the CA has signed it.
+    void take_own_revocation(std::string_view base64);
+    void set_holds_ca_key(bool holds) { holds_ca_key_ = holds; }
+    bool is_self_revoked() const;
+    bool check_signatures(base::Bytes& cursor) { return revocations_.check_signatures(cursor); }
     // Verifies the revocations that wait, and drops those that have expired.
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
@@ -111,6 +116,7 @@ private:
     std::size_t refusals_ = 0;  // since the last revocation
     base::Bytes upload_;
     std::uint64_t policy_rules_version_ = 0;
+    bool holds_ca_key_ = false;
     bool has_changed_ = false;
     bool has_new_document_ = false;
     bool has_new_members_ = false;

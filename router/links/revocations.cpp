@@ -73,6 +73,33 @@ void Revocations::index(const envelope::Revocation& revocation) {
     }
 }
 
+bool Revocations::check_signatures(base::Bytes& cursor) {
+    constexpr int batch = 32;
+    auto next = all_.upper_bound(cursor);
+    for (int i = 0; i < batch && next != all_.end(); ++i, ++next) {
+        cursor = next->first;
+        if (is_signed(next->second)) {
+            former_.erase(cursor);
+        } else {
+            former_[cursor] = envelope::first_of_sha256(cursor);
+        }
+    }
+    return next != all_.end();
+}
+
+std::size_t Revocations::former_count() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        former_, [this](const auto& one) { return !envelope::is_horizon(all_.at(one.first)); }));
+}
+
+std::uint64_t Revocations::digest_without_former() const {
+    std::uint64_t digest = digest_;
+    for (const auto& [statement, part] : former_) {
+        digest -= part;
+    }
+    return digest;
+}
+
 bool Revocations::expire(std::int64_t unix_seconds) {
     const auto ahead = horizons_.upper_bound(unix_seconds);
     const std::int64_t horizon = ahead == horizons_.begin() ? 0 : *std::prev(ahead);
@@ -85,6 +112,7 @@ bool Revocations::expire(std::int64_t unix_seconds) {
     digest_ = 0;
     std::erase_if(
         all_, [horizon](const auto& one) { return envelope::has_expired(one.second, horizon); });
+    std::erase_if(former_, [this](const auto& one) { return !all_.contains(one.first); });
     for (const auto& [statement, revocation] : all_) {
         index(revocation);
     }

@@ -63,6 +63,12 @@ public:
     std::uint64_t digest() const { return digest_; }
     std::size_t count() const { return all_.size() - horizons_.size(); }
 
+    // The records of a former CA stay in force, but no other router takes them. This finds them
+    // among the next few statements after `cursor`, which it advances. Returns false at the end.
+    bool check_signatures(base::Bytes& cursor);
+    std::size_t former_count() const;
+    std::uint64_t digest_without_former() const;
+
     // Obeys the latest horizon that the clock has reached. Returns true if that is another one now.
     bool expire(std::int64_t unix_seconds);
     // The horizon that is obeyed, and the latest one that is known. Both are 0 if there is none.
@@ -77,6 +83,7 @@ private:
 
     Verify verify_;
     All all_;
+    std::map<base::Bytes, std::uint64_t> former_;  // each statement with its part of the digest
     std::multimap<std::string, const envelope::Revocation*> by_key_;
     std::multimap<std::string, const envelope::Revocation*> by_machine_;  // in lower case
     std::multiset<std::int64_t> horizons_;

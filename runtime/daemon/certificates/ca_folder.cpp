@@ -83,6 +83,11 @@ base::Result<std::string> CaFolder::ca_text() const {
 base::Result<io::Issuer> CaFolder::issuer() const {
     const base::Result<std::string> key = io::read_regular_file(path("ca.key"), ca_file_bytes_max);
     const base::Result<std::string> pem = ca_text();
+    if (!key && key.error().code == "ENOENT" && !io::is_missing(path("ca.key.former"))) {
+        return base::Error{
+            "ENOENT", "this machine was replaced or revoked as the issuer, so it no longer has " +
+                          path("ca.key")};
+    }
     if (!key || !pem) {
         return key ? pem.error() : key.error();
     }

@@ -7,6 +7,7 @@
 //   outlasting.crt       of the certificates that were replaced by shorter ones, the last to expire
 //   appointment          the newest Appointment, for the commands of this machine
 //   addresses/MACHINE    where tokens reach a standby, also after its promotion
+//   generation           shows a standby that this folder is from a backup: see folder_copy.h
 //   standby-consent      this machine may become a standby, at the addresses in the file
 //   standby/             a standby's copy of all this: see folder_copy.h
 #pragma once

@@ -16,13 +16,15 @@
 namespace jetway::daemon {
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(CopyMessage, digests, files, revocations, unix_ms,
-                                                addresses)
+                                                addresses, trusted_revocations, generation,
+                                                is_recovery)
 
 namespace {
 
 constexpr std::size_t copy_groups = 64;
 constexpr std::size_t copy_batch_bytes = std::size_t{256} << 10U;
 constexpr std::size_t copied_file_bytes_max = std::size_t{4} << 20U;
+constexpr std::size_t recovery_bytes_max = std::size_t{48} << 20U;
 constexpr base::Duration copy_lock_timeout = std::chrono::seconds(10);
 constexpr std::string_view invitations_prefix = "invitations/";
 constexpr std::string_view renewals_prefix = "renewed/";
@@ -41,7 +43,7 @@ bool is_copied(const std::filesystem::path& file) {
 
 std::vector<std::string> copied_files(const CaFolder& folder) {
     std::vector<std::string> names;
-    for (const char* inner : {"", "invitations/", "mesh-versions/", "addresses/"}) {
+    for (const char* inner : {"", "invitations/", "addresses/", "mesh-versions/"}) {
         for (const std::filesystem::path& file : files_in(folder.path(inner))) {
             if (std::string name = inner + file.filename().string(); is_copied(name)) {
                 names.push_back(std::move(name));
@@ -137,7 +139,79 @@ base::Result<void> change_invitations(const CaFolder& folder, const Change& chan
     return done;
 }
 
+base::Result<void> store_generation(const CaFolder& folder, std::uint64_t generation) {
+    return write_if_changed(folder, "generation", std::to_string(generation));
+}
+
+base::Result<void> recover_invitation(const CaFolder& folder, const std::string& name,
+                                      const std::string& text) {
+    const auto theirs = enrollment::parse_invitation(text);
+    const auto own = folder.invitation_of(name.substr(invitations_prefix.size()));
+    if (!theirs || (!own && own.error().code != "forbidden")) {
+        return {};
+    }
+    const enrollment::Invitation next =
+        enrollment::recovered_at_issuer(own ? std::optional(*own) : std::nullopt, *theirs);
+    const std::string draft = name + ".recovered";
+    const base::Result<void> written =
+        write_if_changed(folder, draft, enrollment::invitation_text(next));
+    std::error_code failed;
+    if (written && next.is_restored) {  // CaFolder tells that from the file's time
+        const auto time = std::filesystem::last_write_time(folder.path("ca.key"), failed);
+        if (!failed) {
+            std::filesystem::last_write_time(folder.path(draft), time, failed);
+        }
+    }
+    if (failed) {
+        return base::Error{"EIO", "can't date " + folder.path(draft) + ": " + failed.message()};
+    }
+    return written ? io::rename_file(folder.path(draft), folder.path(name)) : written;
+}
+
+// The issuer may have worked since its restore, so the standby's file isn't always the newer one.
+base::Result<void> recover_file(const CaFolder& folder, const std::string& name,
+                                const std::string& text) {
+    if (!is_copied(name) || name == "ca.key" || name == "ca.pem" || has_text(folder, name, text)) {
+        return {};
+    }
+    if (name.starts_with(invitations_prefix)) {
+        return recover_invitation(folder, name, text);
+    }
+    if (io::is_missing(folder.path(name)) || name == "mesh-versions.list") {
+        return write_if_changed(folder, name, text);
+    }
+    const auto theirs = io::parse_certificate(text);
+    const auto own = theirs ? io::read_certificate(folder.path(name)) : theirs.error();
+    if (!own) {
+        return {};
+    }
+    if (!name.ends_with(".pem")) {
+        return theirs->not_after > own->not_after ? write_if_changed(folder, name, text)
+                                                  : base::Result<void>();
+    }
+    const std::string machine = std::filesystem::path(name).stem();
+    const bool is_newer = std::pair(theirs->not_before, theirs->not_after) >
+                          std::pair(own->not_before, own->not_after);
+    const bool fits_key = theirs->key == own->key || io::is_missing(folder.path(machine + ".key"));
+    return is_newer && fits_key ? folder.store_certificate(machine, text) : base::Result<void>();
+}
+
+// The generation comes last, so that a crash repeats the recovery.
+base::Result<void> recover_folder(const CaFolder& folder, const CopyMessage& report) {
+    base::Result<void> done;
+    for (const auto& [name, text] : report.files) {
+        done = done ? recover_file(folder, name, text) : done;
+    }
+    return done ? store_generation(folder, report.generation) : done;
+}
+
 }  // namespace
+
+std::uint64_t generation_of(const CaFolder& folder) {
+    const std::vector<std::string> words = folder.words_of("generation");
+    const base::Result<std::uint64_t> count = base::parse_count(words.empty() ? "" : words.front());
+    return count ? *count : 0;
+}
 
 std::string pack_copy_message(const CopyMessage& message) {
     std::string bytes;
@@ -155,7 +229,7 @@ base::Result<CopyMessage> read_copy_message(const std::string& bytes) {
     }
 }
 
-base::Result<FileTexts> files_to_report(const CaFolder& copy) {
+base::Result<FileTexts> files_to_report(const CaFolder& copy, bool is_recovery) {
     if (copy.words_of("id").empty()) {
         base::Result<void> made = io::make_private_folder(io::folder_of(copy.path("id")));
         made = made ? write_if_changed(copy, "id", base::to_hex(io::random_secret(8))) : made;
@@ -182,6 +256,18 @@ base::Result<FileTexts> files_to_report(const CaFolder& copy) {
             files[name] = *text;
         }
     }
+    std::size_t bytes = 0;
+    for (const std::string& name : is_recovery ? copied_files(copy) : std::vector<std::string>()) {
+        const base::Result<std::string> text = read_copied(copy, name);
+        if (!text) {
+            return text.error();
+        }
+        bytes += text->size();
+        if (name != "ca.key" &&
+            (bytes <= recovery_bytes_max || !name.starts_with("mesh-versions/"))) {
+            files.try_emplace(name, *text);
+        }
+    }
     return files;
 }
 
@@ -191,7 +277,7 @@ base::Result<void> store_update(const CaFolder& copy, const CopyMessage& report,
     if (!lock && lock.error().code != "ENOENT") {
         return lock.error();
     }
-    base::Result<void> done;
+    base::Result<void> done = store_generation(copy, update.generation);
     for (const auto& [name, text] : update.files) {
         done = done ? store_copied(copy, name, update.files, report.files.at("id")) : done;
     }
@@ -211,7 +297,7 @@ base::Result<void> store_update(const CaFolder& copy, const CopyMessage& report,
                    ? io::remove_file(copy.path(name))
                    : done;
     }
-    return done && update.revocations == report.revocations
+    return done && update.has_revocations_of(report)
                ? write_if_changed(copy, "copied-at", std::to_string(update.unix_ms / 1'000))
                : done;
 }
@@ -242,6 +328,7 @@ base::Result<void> adopt_copy(const CaFolder& folder, const std::string& own_nam
     done = done
                ? write_if_changed(folder, "revocations.json", config::revocations_text(revocations))
                : done;
+    done = done ? store_generation(folder, generation_of(copy)) : done;
     return done ? io::rename_file(copy.path("ca.key"), folder.path("ca.key")) : done;
 }
 
@@ -250,7 +337,14 @@ base::Result<void> take_report(const CaFolder& folder, const std::string& standb
     const base::Result<io::FileLock> lock = report.files.contains("id")
                                                 ? folder.lock(copy_lock_timeout)
                                                 : base::Error{"bad-frame", "`copy` lacks its ID"};
-    base::Result<void> done = lock ? take_renewals(folder, report.files) : lock.error();
+    base::Result<void> done = lock ? base::Result<void>() : lock.error();
+    if (done && report.generation > generation_of(folder)) {
+        if (!report.is_recovery) {
+            return {};
+        }
+        done = recover_folder(folder, report);
+    }
+    done = done ? take_renewals(folder, report.files) : done;
     std::string addresses;
     for (const std::string& address : report.addresses) {
         addresses += address + "\n";
@@ -267,7 +361,11 @@ base::Result<void> take_report(const CaFolder& folder, const std::string& standb
 
 base::Result<CopyMessage> make_update(const CaFolder& folder, const CopyMessage& report) {
     CopyMessage update{.digests = std::vector<std::uint64_t>(copy_groups, 1),
-                       .unix_ms = static_cast<std::int64_t>(io::wall_clock_ms())};
+                       .unix_ms = static_cast<std::int64_t>(io::wall_clock_ms()),
+                       .generation = generation_of(folder)};
+    if (report.generation > update.generation) {
+        return CopyMessage{.is_recovery = true};
+    }
     std::vector<std::vector<std::string>> groups(copy_groups);
     for (std::string& name : copied_files(folder)) {
         if (struct stat file{}; ::stat(folder.path(name).c_str(), &file) == 0) {
@@ -280,6 +378,14 @@ base::Result<CopyMessage> make_update(const CaFolder& folder, const CopyMessage&
     }
     if (const base::Result<std::string> key = read_copied(folder, "ca.key"); !key) {
         return key.error();  // a failing disk must not empty the copy
+    }
+    if (update.digests != report.digests) {
+        const base::Result<io::Issuer> ca =
+            folder.issuer();  // a damaged key must not replace the standby's
+        if (const auto stored = ca ? store_generation(folder, ++update.generation) : ca.error();
+            !stored) {
+            return stored.error();
+        }
     }
     std::size_t bytes = 0;
     for (std::size_t group = 0; group < copy_groups; ++group) {

@@ -7,6 +7,9 @@
 //   id                    see Invitation::Share
 //   copied-at             the issuer's time of the last complete update
 //   renewed/MACHINE.pem   the standby's renewals, until the issuer has heard of them
+//
+// Both folders have the file `generation`, which grows with each update. An issuer with a lower one
+// than its standby is from a backup. It asks for the whole copy, and merges it before it sends anything.
 #pragma once
 
 #include <map>
@@ -26,13 +29,23 @@ struct CopyMessage {
     std::uint64_t revocations = 0;  // the digest of those that the sender's router has
     std::int64_t unix_ms = 0;  // the issuer's time of a complete update; the standby repeats it
     std::vector<std::string> addresses{};  // of the standby
+    // Release 0.4.0 lacks the following fields.
+    std::uint64_t trusted_revocations = 0;  // the digest without those of a former CA
+    std::uint64_t generation = 0;
+    bool is_recovery = false;  // the issuer asks for the whole copy, or `files` has it
+
+    bool has_revocations_of(const CopyMessage& other) const {
+        return revocations == other.revocations ||
+               (trusted_revocations != 0 && trusted_revocations == other.trusted_revocations);
+    }
 };
 
 std::string pack_copy_message(const CopyMessage& message);
 base::Result<CopyMessage> read_copy_message(const std::string& bytes);
+std::uint64_t generation_of(const CaFolder& folder);
 
 // At the standby.
-base::Result<FileTexts> files_to_report(const CaFolder& copy);
+base::Result<FileTexts> files_to_report(const CaFolder& copy, bool is_recovery = false);
 base::Result<void> store_update(const CaFolder& copy, const CopyMessage& report,
                                 const CopyMessage& update);
 std::optional<std::int64_t> copied_at(const CaFolder& copy);

@@ -5,6 +5,10 @@
 
 namespace jetway::daemon {
 
+namespace {
+constexpr const char* revoked_problem = "this machine is revoked, so it issues no certificates";
+}  // namespace
+
 void IssuerRole::configure(const config::MachineConfig& machine, CaFolder folder,
                            router::PeerCertificate own) {
     folder_ = std::move(folder);
@@ -26,6 +30,14 @@ void IssuerRole::configure(const config::MachineConfig& machine, CaFolder folder
     is_outdated_ = true;
     review();
     timer_.set(carriers_.loop().now());  // at a start, the stored revocations come later
+    signatures_cursor_.clear();
+    signatures_timer_.set(appointment_.issuer.empty() ? base::never : carriers_.loop().now());
+}
+
+void IssuerRole::check_signatures() {
+    if (carriers_.router().records(carriers_.loop().now()).check_signatures(signatures_cursor_)) {
+        signatures_timer_.set(carriers_.loop().fresh_now() + std::chrono::milliseconds(10));
+    }
 }
 
 void IssuerRole::on_records() {
@@ -36,6 +48,9 @@ void IssuerRole::on_records() {
 
 IssuerRole::Role IssuerRole::wanted_role() const {
     const std::string& self = carriers_.router().options().machine;
+    if (is_revoked_) {
+        return Role::member;
+    }
     if (appointment_.issuer == self) {
         return Role::issuer;
     }
@@ -48,6 +63,7 @@ void IssuerRole::review() {
     const router::Revocations& revocations = carriers_.router().revocations();
     if (std::exchange(revocations_digest_, revocations.digest()) != revocations.digest() &&
         !appointment_.issuer.empty()) {
+        is_revoked_ = carriers_.router().records().is_self_revoked();
         for (const auto& [statement, record] : revocations.all()) {
             const std::optional<enrollment::Appointment> read =
                 enrollment::read_appointment(record);
@@ -78,10 +94,15 @@ void IssuerRole::take_role() {
     const base::Result<void> prepared = prepare_folder(wanted);
     problem_ = prepared ? "" : prepared.error().detail;
     is_outdated_ = !prepared;
+    if (is_revoked_ && role_ != Role::member) {
+        carriers_.report(
+            {base::Report::Level::error, "can't issue certificates", {{"why", revoked_problem}}});
+    }
+    carriers_.router().records(carriers_.loop().now()).set_holds_ca_key(wanted != Role::member);
     const Role before = std::exchange(role_, prepared || wanted == role_ ? wanted : Role::member);
     since_unix_ms_ = static_cast<std::int64_t>(io::wall_clock_ms());
     if (role_ == Role::issuer && !appointment_.standby.empty()) {
-        source_.emplace(carriers_, folder_, appointment_.standby);
+        source_.emplace(carriers_, folder_, appointment_.standby, [this] { configure_issuing(); });
     }
     if (role_ == Role::standby) {
         follower_.emplace(carriers_, end_to_end_, folder_, appointment_.issuer,
@@ -91,6 +112,7 @@ void IssuerRole::take_role() {
                               }
                               if (is_current) {
                                   issuing_.on_copy_updated();
+                                  announce_consent(true);
                               }
                           });
     }
@@ -105,17 +127,32 @@ void IssuerRole::take_role() {
 }
 
 base::Result<void> IssuerRole::prepare_folder(Role role) {
-    if (appointment_.serial == 0 || own_.claims.is_ephemeral) {
+    if ((appointment_.serial == 0 && !is_revoked_) || own_.claims.is_ephemeral) {
         return {};
     }
+    // Giving up a key comes first, because it works on a full disk, too.
     base::Result<void> done;
-    if (record_ && folder_.appointment() != appointment_) {
+    const bool has_key = !io::is_missing(folder_.path("ca.key"));
+    if (role != Role::issuer && has_key && (appointment_.promotions > 0 || is_revoked_)) {
+        done = io::rename_file(folder_.path("ca.key"), folder_.path("ca.key.former"));
+    }
+    if (role == Role::member && !is_revoked_ &&
+        appointment_.is_standby(carriers_.router().options().machine, own_.key)) {
+        announce_consent(false);
+    }
+    const auto sample =
+        role == Role::standby ? folder_.standby_copy().sign(appointment_) : base::Error{};
+    const bool is_of_former_ca = sample && !carriers_.router().revocations().is_signed(*sample);
+    std::error_code failed;
+    if (role == Role::member || is_of_former_ca) {
+        std::filesystem::remove_all(folder_.path("standby"), failed);
+    }
+    if (failed && is_of_former_ca) {
+        return base::Error{"EIO", "can't delete the copy of a former CA: " + failed.message()};
+    }
+    if (done && record_ && folder_.appointment() != appointment_) {
         done = io::write_file(folder_.path("appointment"),
                               envelope::base64(envelope::pack_revocation(*record_)) + "\n", 0644);
-    }
-    const bool has_key = !io::is_missing(folder_.path("ca.key"));
-    if (done && role != Role::issuer && has_key && appointment_.promotions > 0) {
-        done = io::rename_file(folder_.path("ca.key"), folder_.path("ca.key.former"));
     }
     if (done && role == Role::issuer && !io::is_missing(folder_.standby_copy().path("ca.key"))) {
         std::vector<envelope::Revocation> all;
@@ -125,9 +162,8 @@ base::Result<void> IssuerRole::prepare_folder(Role role) {
         done = record_ ? adopt_copy(folder_, appointment_.issuer, all)
                        : base::Error{"no-route", "it waits for the revocations"};
     }
-    if (done && role != Role::standby) {
-        std::error_code ignored;
-        std::filesystem::remove_all(folder_.path("standby"), ignored);
+    if (done && role == Role::issuer) {
+        std::filesystem::remove_all(folder_.path("standby"), failed);
     }
     return done;
 }
@@ -167,6 +203,29 @@ void IssuerRole::sign_again() {
     on_records();
 }
 
+std::uint64_t IssuerRole::consent_notices() const {
+    std::uint64_t count = 0;
+    while (carriers_.router().revocations().all().contains(
+        enrollment::consent_notice(appointment_, count + 1).statement)) {
+        ++count;
+    }
+    return count;
+}
+
+// The issuer may be off, so the standby itself tells the members whether they can count on it.
+void IssuerRole::announce_consent(bool consents) {
+    const std::uint64_t count = consent_notices();
+    if (consents == (count % 2 == 0)) {
+        return;
+    }
+    envelope::Revocation notice = enrollment::consent_notice(appointment_, count + 1);
+    const base::Result<io::Issuer> ca = folder_.standby_copy().issuer();
+    if (const auto signature = ca ? ca->sign(notice.statement) : ca.error()) {
+        notice.signature = *signature;
+        static_cast<void>(carriers_.router().revoke(notice, carriers_.loop().now()));
+    }
+}
+
 void IssuerRole::accept(std::unique_ptr<io::Stream> stream) {
     const io::Certificate& peer = *stream->peer_certificate();
     if (source_ && appointment_.is_standby(peer.subject(), peer.key) &&
@@ -192,11 +251,17 @@ std::vector<std::string> IssuerRole::reachable_issuers() const {
 }
 
 router::ProcessFigures::IssuerState IssuerRole::state() const {
+    const auto can_renew_at = [this](const std::string& machine) {
+        return machine == appointment_.issuer || consent_notices() % 2 == 0;
+    };
     router::ProcessFigures::IssuerState state{
         .standby = appointment_.standby,
-        .can_renew = !reachable_issuers().empty(),
+        .can_renew = std::ranges::any_of(reachable_issuers(), can_renew_at),
         .is_issuing = issuing_.is_on(),
         .problem = follower_ && problem_.empty() ? follower_->problem() : problem_};
+    if (is_revoked_ || state.problem.empty()) {
+        state.problem = is_revoked_ ? revoked_problem : issuing_.problem();
+    }
     state.accepts_standby = !own_.claims.is_ephemeral && !io::is_missing(folder_.consent_path());
     if (source_) {
         state.copied_unix_ms = source_->current_unix_ms();

@@ -1,5 +1,5 @@
 // IssuerRole: makes this router the issuer, its standby or neither, as the newest Appointment says.
-// Without an appointment, `security.issuer` decides (docs/standby.md).
+// Without an appointment, `security.issuer` decides (docs/standby.md). A revoked machine is neither.
 //
 // Only the issuer has `ca.key` in its folder, so the commands of any release follow the role, too.
 #pragma once
@@ -22,7 +22,8 @@ public:
           end_to_end_(end_to_end),
           issuing_(issuing),
           on_change_(std::move(on_change)),
-          timer_(carriers.loop(), [this] { review(); }) {}
+          timer_(carriers.loop(), [this] { review(); }),
+          signatures_timer_(carriers.loop(), [this] { check_signatures(); }) {}
 
     void configure(const config::MachineConfig& machine, CaFolder folder,
                    router::PeerCertificate own);
@@ -46,6 +47,9 @@ private:
     base::Result<void> prepare_folder(Role role);
     void configure_issuing();
     void sign_again();
+    void check_signatures();
+    std::uint64_t consent_notices() const;
+    void announce_consent(bool consents);
 
     Carriers& carriers_;
     EndToEnd& end_to_end_;
@@ -59,11 +63,14 @@ private:
     std::uint64_t revocations_digest_ = 0;
     Role role_ = Role::member;
     bool is_outdated_ = false;  // the role must be taken again
+    bool is_revoked_ = false;
     std::string problem_;
     std::int64_t since_unix_ms_ = 0;
     std::optional<CopySource> source_;
     std::optional<CopyFollower> follower_;
     io::Timer timer_;
+    base::Bytes signatures_cursor_;
+    io::Timer signatures_timer_;
 };
 
 }  // namespace jetway::daemon

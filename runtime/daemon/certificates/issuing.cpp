@@ -62,6 +62,17 @@ std::vector<router::ProcessFigures::FleetToken> Issuing::fleet_tokens() const {
                       : std::vector<router::ProcessFigures::FleetToken>();
 }
 
+std::string Issuing::problem() const {
+    constexpr base::Duration failure_ttl = std::chrono::minutes(5);
+    if (!registrar_) {
+        return {};
+    }
+    if (const base::Result<io::Issuer> ca = registrar_->members().folder().issuer(); !ca) {
+        return ca.error().detail;
+    }
+    return carriers_.loop().now() < storage_failed_at_ + failure_ttl ? storage_failure_ : "";
+}
+
 void Issuing::accept(std::unique_ptr<io::Stream> stream) {
     const std::string& peer = stream->peer_name();
     const auto session =
@@ -111,7 +122,10 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
         const auto machine =
             check_certificate(message.certificate, carriers_.router().revocations());
         if (machine) {
-            session.channel->finish({.machine = *machine});
+            const auto invited = message.secret.empty()
+                                     ? base::Error{}
+                                     : registrar_->members().folder().invitation(message.secret);
+            session.channel->finish({.machine = *machine, .host = invited ? invited->name : ""});
             return false;
         }
         why = machine.error();
@@ -201,6 +215,10 @@ void Issuing::on_stored(const Grant& grant, base::Instant began_at,
     const enrollment::Member& member = grant.verdict.member;
     storing_.reset();
     last_stored_at_ = carriers_.loop().now();
+    if (grant.verdict.invitation || !member.claims.is_ephemeral) {  // the others write nothing
+        storage_failure_ = stored ? "" : stored.error().detail;
+        storage_failed_at_ = last_stored_at_;
+    }
     // The pause lets a command such as `revoke` get the folder's lock, for which it polls.
     timer_.set(last_stored_at_ + (last_stored_at_ - began_at) / 20);
     if (registrar_) {

@@ -50,6 +50,8 @@ public:
     void on_copy_updated();
     std::vector<router::ProcessFigures::FleetToken> fleet_tokens() const;
     bool is_on() const { return registrar_ != nullptr; }
+    // Why it can't issue although it is on, or empty.
+    std::string problem() const;
 
     // A connection with TLS, whose peer may have shown a certificate.
     void accept(std::unique_ptr<io::Stream> stream);
@@ -87,6 +89,8 @@ private:
     std::unique_ptr<io::Background<void>> storing_;
     bool has_last_served_member_ = false;
     base::Instant last_stored_at_{};
+    std::string storage_failure_;
+    base::Instant storage_failed_at_{};
     io::Timer timer_;
 };
 

@@ -167,6 +167,7 @@ enrollment::Facts Registrar::facts() {
         known.standby_heard_at = partner_.standby_heard_at();
     }
     known.is_indexed = is_indexed_;
+    known.is_self_revoked = carriers_.router().records().is_self_revoked();
     known.is_restored = members_.folder().is_restored();
     known.is_settling = carriers_.loop().now() < settled_at_;
     known.settled_seconds = (carriers_.loop().now() - settled_at_) / std::chrono::seconds(1);

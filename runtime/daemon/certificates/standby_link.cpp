@@ -10,6 +10,11 @@ constexpr base::Duration copy_hold_time = std::chrono::seconds(30);
 constexpr base::Duration copy_poll_interval = std::chrono::milliseconds(500);
 constexpr base::Duration copy_pause = std::chrono::milliseconds(200);
 constexpr base::Duration copy_retry_delay = std::chrono::seconds(1);
+
+void note_revocations(CopyMessage& message, const router::Revocations& revocations) {
+    message.revocations = revocations.digest();
+    message.trusted_revocations = revocations.digest_without_former();
+}
 }  // namespace
 
 void CopySource::accept(std::unique_ptr<io::Stream> stream) {
@@ -52,9 +57,17 @@ void CopySource::look(bool is_new_report) {
                 channel_->refuse(update.error());
                 return channel_.reset();
             }
-            heard_at_ = is_new_report ? unix_seconds() - enrollment::clock_skew_max : heard_at_;
-            update->revocations = carriers_.router().revocations().digest();
-            if (update->digests == report_.digests && update->revocations == report_.revocations &&
+            if (is_new_report && report_.is_recovery) {
+                carriers_.report({base::Report::Level::info,
+                                  "files recovered from the standby",
+                                  {{"standby", standby_}}});
+                on_recovered_();
+            }
+            heard_at_ = is_new_report && !update->is_recovery
+                            ? unix_seconds() - enrollment::clock_skew_max
+                            : heard_at_;
+            note_revocations(*update, carriers_.router().revocations());
+            if (update->digests == report_.digests && update->has_revocations_of(report_) &&
                 carriers_.loop().now() < answer_at_) {
                 current_unix_ms_ = update->unix_ms;
                 return timer_.set(carriers_.loop().now() + copy_poll_interval);
@@ -79,12 +92,15 @@ void CopyFollower::begin() {
     if (carriers_.router().gossip().selected(issuer_) == nullptr) {
         return finish(base::Error{"no-route", issuer_ + " can't be reached"});
     }
-    const auto read = [folder = folder_]() -> base::Result<CopyMessage> {
-        const base::Result<FileTexts> files = files_to_report(folder.standby_copy());
+    const auto read = [folder = folder_,
+                       is_recovery = report_.is_recovery]() -> base::Result<CopyMessage> {
+        const base::Result<FileTexts> files = files_to_report(folder.standby_copy(), is_recovery);
         if (!files) {
             return files.error();
         }
-        return CopyMessage{.files = *files, .addresses = folder.words_of("standby-consent")};
+        return CopyMessage{.files = *files,
+                           .addresses = folder.words_of("standby-consent"),
+                           .generation = generation_of(folder.standby_copy())};
     };
     reading_.emplace(carriers_.loop(), read, [this](base::Result<CopyMessage> own) {
         reading_.reset();
@@ -96,6 +112,7 @@ void CopyFollower::begin() {
             report_ = {};
         }
         report_.files = std::move(own->files);
+        report_.generation = own->generation;
         report_.addresses = own->addresses.empty()
                                 ? router.gossip().find(router.options().machine)->catalog->addresses
                                 : own->addresses;
@@ -118,7 +135,7 @@ void CopyFollower::send(EndToEnd::Connected stream) {
             store(answer ? read_copy_message(answer->copy) : answer.error());
         });
     channel_->expect_copy();
-    report_.revocations = carriers_.router().revocations().digest();
+    note_revocations(report_, carriers_.router().revocations());
     channel_->send({.request = "copy", .copy = pack_copy_message(report_)});
 }
 
@@ -127,15 +144,20 @@ void CopyFollower::store(const base::Result<CopyMessage>& update) {
     if (!update) {
         return finish(update.error());
     }
-    report_.revocations = carriers_.router().revocations().digest();
+    report_.is_recovery = update->is_recovery;
+    if (report_.is_recovery) {
+        report_.unix_ms = 0;
+        return finish({});
+    }
+    note_revocations(report_, carriers_.router().revocations());
     storing_.emplace(
         carriers_.loop(),
         [copy = folder_.standby_copy(), report = report_, news = *update] {
             return store_update(copy, report, news);
         },
         [this, digests = update->digests,
-         unix_ms = update->revocations == report_.revocations ? update->unix_ms : 0](
-            const base::Result<void>& stored) {
+         unix_ms = update->has_revocations_of(report_) ? update->unix_ms
+                                                       : 0](const base::Result<void>& stored) {
             if (stored) {
                 report_.digests = digests;
                 report_.unix_ms = unix_ms;

@@ -15,11 +15,13 @@ namespace jetway::daemon {
 // At the issuer.
 class CopySource {
 public:
-    // `carriers` is borrowed.
-    CopySource(Carriers& carriers, CaFolder folder, std::string standby)
+    // `carriers` is borrowed. `on_recovered` is called when files have come back from the standby.
+    CopySource(Carriers& carriers, CaFolder folder, std::string standby,
+               std::function<void()> on_recovered)
         : carriers_(carriers),
           folder_(std::move(folder)),
           standby_(std::move(standby)),
+          on_recovered_(std::move(on_recovered)),
           timer_(carriers.loop(), [this] { look(false); }) {}
 
     // The caller has checked that the peer is the standby.
@@ -35,6 +37,7 @@ private:
     Carriers& carriers_;
     CaFolder folder_;
     std::string standby_;
+    std::function<void()> on_recovered_;
     std::unique_ptr<EnrollChannel> channel_;
     CopyMessage report_;
     base::Instant answer_at_{};

@@ -296,6 +296,9 @@ void Discovery::probe(const discovery::Probe& probe) {
                     : met.error().code == "ETIMEDOUT" && slot->second->has_connected()) {
                 carriers_.note_slow(target);
             }
+            if (const std::string& record = slot->second->revocation(); !record.empty()) {
+                carriers_.router().records(carriers_.loop().now()).take_own_revocation(record);
+            }
             on_met(probe, met, slot->second->has_connected());
             probes_.erase(slot);
         },

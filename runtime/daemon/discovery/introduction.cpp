@@ -62,6 +62,7 @@ void Introduction::on_read(base::ByteView bytes, const std::shared_ptr<base::Byt
                 }
             } else if (frame.kind == envelope::Kind::goodbye) {
                 const envelope::Goodbye goodbye = envelope::read_goodbye(frame.body);
+                revocation_ = goodbye.revocation;
                 result.emplace(base::Error{goodbye.code, goodbye.message, goodbye.cause});
             }
             return !result;

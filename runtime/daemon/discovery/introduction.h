@@ -35,6 +35,8 @@ public:
 
     // True if the address has accepted the connection, and nothing has failed but by a timeout.
     bool has_connected() const { return stream_ != nullptr || dialler_.has_connected(); }
+    // See envelope::Goodbye.
+    const std::string& revocation() const { return revocation_; }
 
 private:
     void on_dialled(base::Result<std::unique_ptr<io::Stream>>& stream);
@@ -48,6 +50,7 @@ private:
     const envelope::Hello ours_;
     const base::Duration timeout_;
     Done on_done_;
+    std::string revocation_;
     envelope::FrameReader reader_;
     std::unique_ptr<io::Stream> stream_;
     transport::Dialler dialler_;

@@ -21,6 +21,9 @@ struct Node {
     std::map<std::string, Member> renewed{};
     std::map<std::string, std::int64_t> revoked_before{};
     std::int64_t synced_at = 0;
+    bool is_full = false;
+    bool is_revoked = false;
+    std::map<std::string, std::uint64_t> unheard_uses{};  // by token; the other machine lacks them
 
     std::optional<Invitation> find(const std::string& token) const {
         return invitations.contains(token) ? std::optional(invitations.at(token)) : std::nullopt;
@@ -38,6 +41,7 @@ struct Pair {
 
     Facts facts(Node& node) {
         Facts known{.now = now, .lifetime = std::chrono::seconds(600)};
+        known.is_self_revoked = node.is_revoked;
         known.member_named = [&node](const std::string& name) {
             return node.members.contains(name) ? std::optional(node.members[name]) : std::nullopt;
         };
@@ -53,12 +57,16 @@ struct Pair {
 
     // The issuer's answer can be lost.
     void sync(bool is_answered) {
+        if (issuer.is_full) {
+            return;
+        }
+        standby.unheard_uses.clear();
         for (auto& [token, own] : issuer.invitations) {
             own = settled_at_issuer(own, standby.find(token), standby.copy_id);
         }
         take_renewals(issuer);
         issuer.synced_at = now;
-        if (!is_answered) {
+        if (!is_answered || standby.is_full) {
             return;
         }
         for (const auto& [token, theirs] : issuer.invitations) {
@@ -69,6 +77,7 @@ struct Pair {
         standby.revoked_before = issuer.revoked_before;
         standby.renewed.clear();
         standby.synced_at = now;
+        issuer.unheard_uses.clear();
         unheard.clear();
     }
 
@@ -82,9 +91,11 @@ struct Pair {
     }
 
     bool store(Node& node, const base::Result<Verdict>& verdict) {
-        if (!verdict) {
+        if (!verdict ||
+            (node.is_full && (verdict->invitation || !verdict->member.claims.is_ephemeral))) {
             return false;
         }
+        CHECK_FALSE(node.is_revoked);
         const Member& member = verdict->member;
         if (verdict->invitation) {
             node.invitations[member.claims.token] =
@@ -115,7 +126,8 @@ struct Pair {
                                                          .key = std::to_string(random.next())},
                                                         facts(node)));
         used[token] += has_joined ? 1 : 0;
-        CHECK(used[token] <= token_uses);
+        node.unheard_uses[token] += has_joined ? 1 : 0;
+        CHECK(used[token] <= token_uses + forgotten_uses[token]);
         CHECK_FALSE((has_joined && cancelled.contains(token)));
         return has_joined;
     }
@@ -133,11 +145,62 @@ struct Pair {
         take_renewals(standby);
         lost.merge(unheard);
         std::erase_if(revoked, [this](const auto& one) { return one.second > standby.synced_at; });
+        former_issuer = issuer;
+        former_issuer.is_revoked = true;
+        standby.is_full = false;
+        backups.reset();
         issuer = std::exchange(standby, {.copy_id = std::to_string(now)});
         for (auto& [token, own] : issuer.invitations) {
             own = without_share(own);
         }
         sync(true);
+    }
+
+    // A use counts twice only if it was lost with the disk before the other machine had heard of it.
+    void restore(Node& node) {
+        const Node copy = standby;
+        const Node& backup = &node == &issuer ? backups->first : backups->second;
+        for (const auto& [token, count] : std::exchange(node.unheard_uses, {})) {
+            forgotten_uses[token] += count;
+        }
+        node.invitations = backup.invitations;
+        if (&node == &issuer) {
+            lost.merge(unheard);
+            issuer.members = copy.members;
+            for (const auto& [token, theirs] : copy.invitations) {
+                issuer.invitations[token] = recovered_at_issuer(issuer.find(token), theirs);
+            }
+        }
+        sync(true);
+        for (const auto& [token, theirs] : copy.invitations) {
+            CHECK(issuer.invitations.contains(token));
+        }
+        ++restores;
+    }
+
+    bool can_sync() const { return !is_partitioned && !issuer.is_full && !standby.is_full; }
+
+    void draw_fault(Node& node, const std::string& token) {
+        const std::uint64_t fault = random.below(6);
+        if (fault == 0) {
+            backups.emplace(issuer, standby);
+        } else if (fault == 1 && backups && can_sync()) {
+            restore(node);
+        } else if (fault == 2) {
+            join(former_issuer, token);
+            if (!holders.empty()) {
+                use_member(former_issuer, false);
+            }
+        } else {
+            node.is_full = random.below(6) == 0;
+        }
+        const std::optional<Invitation> share = standby.find(token);
+        if (issuer.is_full && !standby.is_full && share && share->uses_left > 0 &&
+            !share->is_cancelled) {
+            CHECK_FALSE(join(issuer, token));
+            CHECK(join(standby, token));
+            ++takeovers;
+        }
     }
 
     void use_member(Node& node, bool revokes) {
@@ -159,12 +222,14 @@ struct Pair {
         now += static_cast<std::int64_t>(1 + random.below(20));
         Node& node = random.below(2) == 0 ? issuer : standby;
         const std::string token = std::to_string(random.below(tokens));
-        const std::uint64_t action = random.below(100);
-        if (action < 2) {
+        const std::uint64_t action = random.below(115);
+        if (action >= 100) {
+            draw_fault(node, token);
+        } else if (action < 2) {
             is_partitioned = !is_partitioned;
         } else if (action < 3) {
             random.below(2) == 0 ? promote() : invite();
-        } else if (action < 4 && !is_partitioned && issuer.invitations.contains(token)) {
+        } else if (action < 4 && can_sync() && issuer.invitations.contains(token)) {
             issuer.invitations[token].is_cancelled = true;
             sync(true);
             cancelled.insert(token);
@@ -186,6 +251,11 @@ struct Pair {
     std::int64_t now = 1'000'000;
     Node issuer;
     Node standby{.copy_id = "first"};
+    Node former_issuer{.is_revoked = true};
+    std::optional<std::pair<Node, Node>> backups;  // of the issuer and of the standby
+    int restores = 0;
+    int takeovers = 0;
+    std::map<std::string, std::uint64_t> forgotten_uses;
     bool is_partitioned = false;
     std::uint64_t tokens = 0;
     int renewals = 0;  // by a standby
@@ -199,19 +269,26 @@ struct Pair {
 
 TEST_SUITE("enrollment.standby") {
     TEST_CASE(
-        "partitions, restarts and promotions overuse no token, give no name twice, and undo no "
+        "partitions, restarts, promotions, restores, full disks and revoked issuers overuse no "
+        "token, give no name twice, and undo no "
         "revocation") {
         int renewals = 0;
+        int restores = 0;
+        int takeovers = 0;
         for (std::uint64_t seed = 1; seed <= 200; ++seed) {
             CAPTURE(seed);
             Pair pair(seed);
             pair.sync(true);
-            for (int i = 0; i < 400; ++i) {
+            for (int i = 0; i < 460; ++i) {
                 pair.step();
             }
             renewals += pair.renewals;
+            restores += pair.restores;
+            takeovers += pair.takeovers;
         }
         CHECK(renewals > 1'000);
+        CHECK(restores > 100);
+        CHECK(takeovers > 100);
     }
 
     TEST_CASE("the issuer gets all uses back, and a standby alone has half of them") {

@@ -164,6 +164,33 @@ TEST_SUITE("router.mesh_records") {
         CHECK(roster.missing(mesh.now + seconds(5)).empty());
     }
 
+    TEST_CASE_FIXTURE(RouterWithNeighbour,
+                      "an issuer believes a GOODBYE only if the CA has signed its revocation") {
+        mesh["a"].set_keys({.own = {.names = {"a"}}}, mesh.now);
+        mesh["a"].records(mesh.now).set_holds_ca_key(true);
+        mesh["a"].set_revocation_check(
+            [](const envelope::Revocation& one) { return one.signature == Bytes{1}; });
+        envelope::Revocation record{.machine = "a", .issued_until = 1, .signature = {1}};
+        bool is_believed = false;
+        SUBCASE("signed") {
+            is_believed = true;
+        }
+        SUBCASE("forged") {
+            record.signature = {2};
+        }
+        SUBCASE("of another machine") {
+            record.machine = "c";
+        }
+        record.statement = envelope::revocation_statement(record);
+        Bytes body;
+        envelope::append_goodbye(
+            body, {"forbidden", "", {}, envelope::base64(envelope::pack_revocation(record))});
+        neighbour->say(Kind::goodbye, body);
+        mesh.run();
+        CHECK(mesh["a"].records().is_self_revoked() == is_believed);
+        CHECK(mesh["a"].revocations().all().empty() != is_believed);
+    }
+
     TEST_CASE("a full roster takes no more members") {
         const Revocations none;
         Roster roster(none);
