@@ -3,9 +3,13 @@
 // It takes the place of std::vector in structs that embedding programs use, so it has the same
 // methods, and converts both ways. Every access that isn't const counts as a change. Don't write
 // through a reference or an iterator that is older than a copy of the list.
+//
+// Lists of strings and addresses are the exception: see below.
 #pragma once
 
 #include <memory>
+#include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -48,6 +52,11 @@ public:
     auto insert(Iterator at, T item) {
         return edit().insert(at, std::move(item));
     }
+    template <typename Iterator>
+    auto insert(Iterator at, std::initializer_list<T> items) {
+        return edit().insert(at, items);
+    }
+    void assign(std::initializer_list<T> items) { edit().assign(items); }
 
 #define JETWAY_FORWARD(method)                                       \
     template <typename... Arguments>                                 \
@@ -82,6 +91,26 @@ public:
 
 private:
     std::shared_ptr<Vector> items_;
+};
+
+struct Address;
+
+// Programs of 0.3.0 pass these lists of MachineConfig to templates that take only a real vector,
+// and programs of 0.4.0 know them by this name. So they are vectors, and their copies share nothing.
+template <typename T>
+concept UnsharedItem = std::is_same_v<T, std::string> || std::is_same_v<T, Address>;
+
+template <UnsharedItem T>
+class SharedList<T> : public std::vector<T> {
+public:
+    using Vector = std::vector<T>;
+    using Vector::Vector;
+
+    SharedList() = default;
+    SharedList(Vector items) : Vector(std::move(items)) {}
+
+    const Vector& get() const { return *this; }
+    Vector& edit() { return *this; }
 };
 
 }  // namespace jetway::base

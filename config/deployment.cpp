@@ -7,6 +7,7 @@
 
 #include "base/near_miss.h"
 #include "config/access.h"
+#include "config/inherited_lists.h"
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/start_warnings.h"
@@ -279,15 +280,11 @@ private:
     void infer_reverse_proxies() {
         using Scheme = Address::Scheme;
         std::set<std::pair<std::string, Scheme>> dialled;
-        std::set<const std::vector<Address>*> seed_lists;  // most machines share one
         for (const MachineDraft& machine : machines_) {
             for (const LinkConfig& link : machine.config.links) {
                 dialled.emplace(link.peer, link.address.scheme);
             }
-            seed_lists.insert(&machine.config.seeds.get());
-        }
-        for (const std::vector<Address>* seeds : seed_lists) {
-            for (const Address& seed : *seeds) {
+            for (const Address& seed : machine.config.seeds) {
                 dialled.emplace(any_machine, seed.scheme);
             }
         }
@@ -358,14 +355,14 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
         problems.add(node.place, "machines: expected at least one machine");
     }
     const RuleIndex default_rules(defaults.router.access.rules);
-    const base::SharedList<Address> default_tls_seeds = seeds_with_tls(default_seeds);
+    InheritedLists lists(defaults, seeds_with_tls(default_seeds), node.keys.size());
     machines.reserve(node.keys.size());
     for (std::size_t i = 0; i < node.keys.size(); ++i) {
         const YamlNode& name = node.keys[i];
         if (name.text != any_machine) {
             check_name(name.text, name.place, "a machine", problems);
         }
-        machines.push_back(read_machine(name, node.items[i], defaults, problems));
+        machines.push_back(read_machine(name, node.items[i], lists.defaults(), problems));
         MachineConfig& machine = machines.back().config;
         if (node.items[i].find("access") != nullptr) {
             check_access(machine, RuleIndex(machine.router.access.rules.get()), problems);
@@ -374,8 +371,9 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
         }
         if (machine.security.network_tls && problems.empty()) {
             const YamlNode* seeds = node.items[i].find("seeds");
-            machine.seeds = seeds != nullptr ? seeds_with_tls(seeds) : default_tls_seeds;
+            machine.seeds = seeds != nullptr ? seeds_with_tls(seeds) : lists.tls_seeds();
         }
+        lists.mark(node.items[i], machine);
     }
     return machines;
 }
@@ -393,7 +391,7 @@ const MachineConfig* Deployment::find(std::string_view name) const {
 
 std::optional<MachineConfig> Deployment::machine(const std::string& name) const {
     if (const MachineConfig* listed = find(name)) {
-        return *listed;
+        return with_whole_lists(*listed, machines);
     }
     std::optional<MachineConfig> other = others;
     if (other) {

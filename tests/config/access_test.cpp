@@ -96,7 +96,27 @@ access:
               stored->front().statement);
     }
 
-    TEST_CASE("machines share the lists at the top of their file") {
+    TEST_CASE("a huge file copies its lists only for the machine that is asked for") {
+        std::string seeds = "'h:1'";
+        std::string machines = "'*': {}, own: {seeds: 'x:1'}";
+        for (int i = 2; i <= 1'100; ++i) {
+            seeds += ",\n 'h:" + std::to_string(i) + "'";
+            machines += ",\n m" + std::to_string(i) + ": {}";
+        }
+        const Checked checked =
+            parse_deployment("no_proxy: [a, b]\nseeds: [" + seeds + "]\nmachines: {" + machines +
+                             ", safe: {security: {certificates: c, network: tls}}}");
+        REQUIRE(checked.deployment);
+        CHECK(checked.deployment->find("m9")->seeds.size() == 1);
+        for (const std::string name : {"own", "m2", "m9", "safe", "unlisted"}) {
+            const MachineConfig machine = *checked.deployment->machine(name);
+            CHECK(machine.seeds.size() == (name == "own" ? 1U : 1'100U));
+            CHECK(machine.seeds.back().is_encrypted() == (name == "safe"));
+            CHECK(machine.no_proxy.size() == 2);
+        }
+    }
+
+    TEST_CASE("machines get the lists at the top of their file, and share its rules") {
         const Checked checked = parse_deployment(
             "{security: {certificates: c, network: tls}, access: {db: {call: [a]}}, seeds: 'h:1',"
             " admin: {remote: [a]}, no_proxy: [h], machines: {a: {services: [db]}, b: {}}}");
@@ -104,9 +124,9 @@ access:
         const MachineConfig& a = checked.deployment->machines[0];
         const MachineConfig& b = checked.deployment->machines[1];
         CHECK(&a.router.access.rules.at(0) == &b.router.access.rules.at(0));
-        CHECK(&a.router.control.remote.at(0) == &b.router.control.remote.at(0));
-        CHECK(&a.seeds.at(0) == &b.seeds.at(0));
-        CHECK(&a.no_proxy.at(0) == &b.no_proxy.at(0));
+        CHECK(a.router.control.remote.at(0) == b.router.control.remote.at(0));
+        CHECK(a.seeds.at(0).text() == b.seeds.at(0).text());
+        CHECK(a.no_proxy.at(0) == b.no_proxy.at(0));
     }
 }
 
