@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "cli/agent/script_defaults.h"
 #include "cli/output.h"
 #include "runtime/io/files/file.h"
 
@@ -41,7 +42,13 @@ void supply_python_library(const std::string& folder, const std::vector<std::str
     if (const char* paths = std::getenv("PYTHONPATH"); paths != nullptr && *paths != '\0') {
         ::setenv("PYTHONPATH", (paths + (":" + zip)).c_str(), 1);
     } else if (std::ranges::none_of(command, expands_python_path)) {
-        ::setenv("PYTHONPATH", zip.c_str(), 1);
+        const std::optional<std::string> own = default_python_path(command);
+        if (!own && std::ranges::count(command, "PYTHONPATH") == 0) {
+            complain(
+                "warning: a script's default for PYTHONPATH won't apply. If the command needs it, "
+                "begin the command with `env -u PYTHONPATH`");
+        }
+        ::setenv("PYTHONPATH", (own && !own->empty() ? *own + ":" + zip : zip).c_str(), 1);
     }
 }
 

@@ -1,4 +1,4 @@
-# Writes OUTPUT, the definition of python_zip(). The zip has LOADER as jetway.py, and the packages of FILES in lib/.
+# Writes OUTPUT, the definition of python_zip(). The zip has LOADER as jetway.py and msgpack.py, and the packages of FILES in lib/.
 set(work ${OUTPUT}.files)
 file(REMOVE_RECURSE ${work})
 foreach(file ${FILES})
@@ -7,7 +7,8 @@ foreach(file ${FILES})
   file(COPY ${file} DESTINATION ${work}/lib/${package})
 endforeach()
 file(COPY_FILE ${LOADER} ${work}/jetway.py)
-execute_process(COMMAND ${CMAKE_COMMAND} -E tar cf python.zip --format=zip jetway.py lib
+file(COPY_FILE ${LOADER} ${work}/msgpack.py)
+execute_process(COMMAND ${CMAKE_COMMAND} -E tar cf python.zip --format=zip jetway.py msgpack.py lib
   WORKING_DIRECTORY ${work} COMMAND_ERROR_IS_FATAL ANY)
 file(READ ${work}/python.zip digits HEX)
 string(REGEX REPLACE "(..)" "\\\\x\\1" escaped "${digits}")

@@ -51,3 +51,30 @@ class SuppliedLibrary(AgentMesh):
         script = self.world.write("start.sh", 'test -s "$JETWAY_PYTHONPATH" && echo "${PYTHONPATH:-/app}"')
         self.assertEqual(self.output("sh", script), "/app")
         self.assertRegex(self.output("sh", script, variables=["PYTHONPATH=/own"]), r"^/own:/.*/python\.zip$")
+
+    def test_msgpack_can_be_imported_first(self):
+        self.assertIn(".zip", self.output(*BARE_PYTHON, "-c", "from msgpack import ext; import jetway; print(jetway)"))
+        (self.world.folder / "site").mkdir()
+        self.world.write("site/jetway.py", "")
+        program = "import msgpack, sys; sys.path.append('site'); import jetway; print(jetway, msgpack)"
+        self.assertNotIn(".zip", self.output(sys.executable, "-c", program))
+
+    def test_a_nested_script_keeps_its_default_as_in_0_3_and_gets_the_library_as_in_0_4(self):
+        (self.world.folder / "bin").mkdir()
+        self.world.write("bin/entry", '#!/bin/sh\n. "$(dirname "$0")/env.sh"\necho "$PYTHONPATH"').chmod(0o755)
+        for line, path in {
+            'PYTHONPATH="${PYTHONPATH:-/app}"': "/app:ZIP",
+            'if [ -z "$PYTHONPATH" ]; then PYTHONPATH=/app; fi': "/app:ZIP",
+            'at=/app; : "${PYTHONPATH:=$at}"': "ZIP",
+            "# ${PYTHONPATH:-/old}\nPYTHONPATH=/app:${PYTHONPATH:-}": "/app:ZIP",
+        }.items():
+            with self.subTest(line):
+                self.world.write("bin/env.sh", line)
+                printed = self.output("entry", variables=[f"PATH={self.world.folder}/bin:/usr/bin:/bin"])
+                self.assertRegex(printed, "^" + path.replace("ZIP", "[^:]*python.zip") + "$")
+
+    def test_a_makefiles_default_counts_only_for_make(self):
+        self.world.write("Makefile", "export PYTHONPATH ?= app\n")
+        self.world.write("make", "#!/bin/sh\nprintenv PYTHONPATH").chmod(0o755)
+        self.assertRegex(self.output("./make"), "^app:[^:]*zip$")
+        self.assertRegex(self.output("printenv", "PYTHONPATH"), "^[^:]*zip$")
