@@ -185,7 +185,7 @@ void warn_if_refused(client::Client& router, const std::string& destination, std
     if (destination.empty() || ::isatty(STDERR_FILENO) == 0) {
         return;
     }
-    const envelope::Json arguments = {{"destination", destination}};
+    const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
     const auto answer =
         client::control(router, {"explain", arguments, {}}, std::chrono::seconds(1));
     if (answer && console::text_at(*answer, "code") == code) {

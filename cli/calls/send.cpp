@@ -19,6 +19,7 @@
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
+#include "faces/console/checks.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "runtime/client/client.h"
@@ -50,14 +51,14 @@ struct SendOptions {
     bool is_paced = false;
 };
 
-// A terminal's rules can forbid the question. Warns of a pool without workers.
+// Before 0.5.0, a terminal's rules could forbid the question. Warns of a pool without workers.
 bool may_be_pool(client::Client& client, const OutgoingEnvelope& what, base::Duration timeout) {
-    envelope::Json arguments = {{"destination", what.destination}};
+    envelope::Json arguments = {{"destination", what.destination}, {"partial", true}};
     for (std::size_t next = 0;; ++next) {
         const auto answer = client::control(client, {"explain", arguments, {}}, timeout);
         const std::string policy = answer ? console::text_at(*answer, "policy") : "pool";
         if (policy.starts_with("pool") || next == what.headers.size()) {
-            if (answer && policy.starts_with("pool") &&
+            if (answer && policy.starts_with("pool") && answer->contains("candidates") &&
                 console::list_at(*answer, "candidates").empty()) {
                 complain("warning: no worker of " + what.destination +
                          " is known, so the job runs only if one appears in time");
@@ -142,7 +143,11 @@ void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
         ->check(destination_check());
     verb.add_option("--reply-to", what.reply_to, "where the answer goes")
         ->type_name("ADDRESS")
-        ->check(destination_check());
+        ->check([](const std::string& text) {
+            return envelope::valid_address(text)
+                       ? std::string()
+                       : console::check_one_machine(text, "an answer").error().detail;
+        });
     add_headers(verb, what.headers);
     verb.add_option("--count", what.count, "how many times to send it; a failure stops it")
         ->type_name("N")
@@ -179,6 +184,7 @@ struct RequestOptions {
     bool json = false;
     bool stream = false;
     bool no_newline = false;
+    bool newline = false;
 };
 
 // A script that reads lines has a pipe, or appends to a file.
@@ -291,6 +297,9 @@ private:
     // collect several of them in one file.
     bool is_exact(base::ByteView data) const {
         constexpr std::size_t max_line_size = 256;
+        if (options_.newline) {
+            return false;
+        }
         std::string_view text;
         if (options_.no_newline || !envelope::Cursor(data).read_text(text) ||
             text.find('\0') != std::string_view::npos) {
@@ -397,6 +406,8 @@ void add_request(CLI::App& verb, Context& context) {
         ->excludes("--json");
     verb.add_flag("--stream", options->stream, "make a streamed call")
         ->excludes("--json", "--reply-to", "--count");
+    verb.add_flag("--newline", options->newline, "always end a string with a newline")
+        ->excludes("--no-newline", "--stream");
     verb.callback([options, &context] { context.exit_code = run_request(*options, context); });
 }
 

@@ -16,8 +16,8 @@ base::Result<void> check_destination(const std::string& text) {
 }
 
 base::Result<void> check_one_machine(const std::string& text, const std::string& verb) {
-    if (const base::Result<void> valid = check_destination(text); !valid) {
-        return valid;
+    if (!envelope::valid_address(text)) {
+        return usage("expected service or service@machine, not " + escaped(text));
     }
     return envelope::split_address(text).everywhere()
                ? usage(verb + " goes to one machine: name it, or leave @* out")

@@ -363,7 +363,7 @@ base::Result<ControlRequest> read_control_request(base::ByteView data) {
             }
             request.name = name;
         } else if (key == "args") {
-            if (!read_args(cursor, request)) {
+            if (!cursor.read_nil() && !read_args(cursor, request)) {
                 return bad("`args` must be a map with str keys, and at most " +
                            std::to_string(most_args) + " of them");
             }

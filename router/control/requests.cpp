@@ -1,8 +1,10 @@
 #include "router/control/requests.h"
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "envelope/address.h"
+#include "envelope/json.h"
 #include "router/services/registrations.h"
 
 namespace jetway::router {
@@ -12,6 +14,16 @@ using base::Error;
 namespace {
 
 constexpr std::uint64_t longest_wait = 30'000;  // ms
+
+// Reduces an answer of `explain` to whether the destination is a pool.
+Answer partial_explanation(const Answer& whole) {
+    const auto read = envelope::to_json(whole ? base::ByteView(*whole) : base::ByteView());
+    const bool is_pool = read && read->is_object() && read->value("policy", "").starts_with("pool");
+    base::Bytes part;
+    envelope::append_json(part,
+                          {{"schema", "jetway.explain/1"}, {"policy", is_pool ? "pool" : ""}});
+    return part;
+}
 
 }  // namespace
 
@@ -87,6 +99,19 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
             {"forbidden",
              std::string(machine.substr(0, envelope::max_name)) +
                  " may not read the state of other routers (state_readers, in mesh.yml)"});
+    }
+    if (request->name == "explain" && request->flag("partial")) {
+        const Connection* from = state_.connections.find(transit.from);
+        const auto allows = [&](std::string_view to) {
+            return from != nullptr &&
+                   (from->rules == nullptr || may_send(*from->rules, to, state_.options.machine));
+        };
+        if (!allows(envelope.destination)) {
+            return [this, asked = *request,
+                    may_know = allows(request->text("destination"))](const AnswerTo&) {
+                return partial_explanation(may_know ? respond(asked) : Answer(base::Bytes()));
+            };
+        }
     }
     const RequestKind* kind = find_request(request->name);
     const RequestKind::Answer how = kind != nullptr ? kind->answer : RequestKind::Answer::direct;

@@ -16,6 +16,17 @@ bool is_router(std::string_view address) {
     return address.starts_with("router") && envelope::split_address(address).service == "router";
 }
 
+// Every terminal may ask this of its own router. Requests::begin limits the answer.
+bool is_partial_explain(const envelope::EnvelopeView& view, std::string_view home) {
+    if (!is_router(view.destination) ||
+        view.destination != envelope::make_address("router", home) || view.is_answer() ||
+        view.data.size() > longest_request) {
+        return false;
+    }
+    const base::Result<ControlRequest> asked = read_control_request(view.data);
+    return asked && asked->name == "explain" && asked->flag("partial");
+}
+
 // Adds a key to the envelope, whose new body is in `body`.
 std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
                                            base::ByteView entry) {
@@ -91,6 +102,10 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_destination(Connection& f
     const envelope::EnvelopeView& view = transit.view;
     if (!from.rules->send || (!from.forwarding.allowed_destination.empty() &&
                               view.destination == from.forwarding.allowed_destination)) {
+        return std::nullopt;
+    }
+    if (is_partial_explain(view, options_.machine) &&
+        (view.reply_to.empty() || view.reply_to == from.address)) {
         return std::nullopt;
     }
     const bool reflected = envelope::split_address(view.destination).service == "echo";

@@ -137,6 +137,31 @@ class Terminals(Rights):
         with self.refuses("timeout"):
             web.receive(timeout=0.1)
 
+    def test_send_learns_of_a_pool_and_nothing_else_where_it_may_not_ask_the_router(self):
+        apps = f"tcp://{self.host}:{self.services}"
+        terminal = f"{{name: apps, type: local, address: '{apps}', allow: {{send: [log, work]}}}}"
+        file = self.world.write("apps.yml", f"machines: {{a: {{terminals: [{terminal}]}}}}")
+        router, = self.world.routers(file, ["a"])
+        for pool in ("work", "secret"):
+            self.assertEqual(run_jetway("policy", pool, "pool", "wait=1h", socket=router.socket).returncode, 0)
+        log = self.client(router.socket, "log")
+        for service in ("log", "work"):
+            done = run_jetway("send", service, "x", socket=apps)
+            self.assertEqual((done.returncode, done.stderr), (0, ""))
+        self.assertFalse(log.receive().reply_to)
+        self.assertEqual(self.client(router.socket, "work").receive().data, "x")
+        self.assertEqual(router.refused("forbidden"), 0)
+
+        def ask(to="router@a", request="explain", **changes):
+            args = {"destination": "work", "partial": True, **changes}
+            return self.client((self.host, self.services)).request(to, {"request": request, "args": args}).data
+
+        self.assertEqual(ask(), {"schema": "jetway.explain/1", "policy": "pool"})
+        self.assertEqual(ask(destination="secret"), {"schema": "jetway.explain/1", "policy": ""})
+        for change in ({"to": "router@b"}, {"request": "status"}, {"partial": False}):
+            with self.refuses("forbidden"):
+                ask(**change)
+
     def test_a_reload_holds_at_once_and_leaves_the_attached(self):
         self.start()
         for kind, where in self.terminals().items():
