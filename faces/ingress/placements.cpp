@@ -121,7 +121,7 @@ std::optional<ChoiceRules> choice_of(const Placement& placement,
                                      const services::Policy* policy = nullptr) {
     // Only a user with an ID keeps its instance. A limit needs the counter that would track the load.
     if (policy != nullptr && policy->kind == services::Policy::Kind::least_conn &&
-        policy->split.empty()) {
+        policy->split.empty() && !placement.is_always_sticky) {
         return ChoiceRules{.session_key = "req.fhdr(x-user-id)",
                            .order = has_table(placement) ? ChoiceRules::Order::in_turn
                                                          : ChoiceRules::Order::least_loaded};

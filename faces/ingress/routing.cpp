@@ -193,8 +193,9 @@ void read_canary(const Section& section, Placement& placement) {
 Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dead_rules) {
     const Section section(node, "a placement, a map with `endpoints`", problems);
     section.check_keys({"kind", "endpoints", "check", "rules", "canary", "limit", "breaker",
-                        "retries", "retry_on", "timeout", "policy_from"});
+                        "retries", "retry_on", "timeout", "policy_from", "always_sticky"});
     Placement placement;
+    placement.is_always_sticky = section.read_bool("always_sticky").value_or(false);
     placement.kind = static_cast<Placement::Kind>(
         section.read_choice("kind", {"dedicated", "tier"})
             .value_or(static_cast<std::size_t>(Placement::Kind::tier)));

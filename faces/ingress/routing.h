@@ -75,7 +75,8 @@ struct Placement {
     bool has_timeout = false;
     std::optional<services::Retry::On> retry_on;
     bool retries_timeouts = false;
-    std::string policy_from;  // one of `services`, whose policy applies to all endpoints
+    std::string policy_from;        // one of `services`, whose policy applies to all endpoints
+    bool is_always_sticky = false;  // also under `least-conn`
 
     friend bool operator==(const Placement&, const Placement&) = default;
 };

@@ -43,6 +43,16 @@ class Policies(Proxied):
             self.assertEqual(self.get("ingress", "/", f"X-User-Id: {user}")[0], 200)
         self.assertEqual(re.findall(r"hold in (\w+).*`policy_from: web`", self.ingress.text()), ["plain"])
 
+    def test_always_sticky_keeps_a_client_at_one_instance_under_least_conn(self) -> None:
+        self.start_router({"name": "web", "address": [self.server("a"), self.server("b")], "policy": "least-conn"})
+        self.start_ingress("--socket", self.router.socket, routes=[{"path": "/kept", "to": "kept"}, {"to": "mesh:web"}],
+                           placements={"kept": {"endpoints": ["mesh:web"], "always_sticky": True}})
+
+        def instances(path: str) -> int:
+            return len({self.get("ingress", path)[1]["name"] for _ in range(20)})
+        until(lambda: instances("/") == 2, what="both instances")
+        self.assertEqual(instances("/kept"), 1)
+
     def test_policy_from_must_name_an_endpoint(self) -> None:
         text = 'default: p\nplacements: {p: {endpoints: ["mesh:web"], policy_from: wbe}}\n'
         done = run_jetway("check", self.world.write("routing.yml", text))
