@@ -41,7 +41,7 @@ InheritedLists::InheritedLists(const MachineConfig& top, std::vector<Address> se
     std::size_t entries = 0;
     for_each_inherited_list(given_, top,
                             [&](auto, auto, auto& list, auto&) { entries += list.size(); });
-    gives_samples_ = entries * machines > copied_entries_max;
+    gives_samples_ = allows_samples && entries * machines > copied_entries_max;
     if (gives_samples_) {
         for_each_inherited_list(given_, top,
                                 [](auto, auto, auto& list, auto&) { cut_to_sample(list); });

@@ -1,8 +1,9 @@
 // InheritedLists: bounds the memory for the lists that machines inherit from the top of their file.
 //
-// Usually each machine gets whole copies. If those would have more than a million entries in all,
-// only `*` and the first heir of a list do. The others get a sample, which is enough for the file's
-// checks, and a mark in `written`. Deployment::machine() completes them.
+// Each machine gets whole copies, unless the program allows samples and the copies would have more
+// than a million entries in all. Then only `*` and the first heir of a list do. The others get a
+// sample, which is enough for the file's checks, and a mark in `written`.
+// Deployment::machine() completes them.
 #pragma once
 
 #include "config/deployment.h"
@@ -12,6 +13,10 @@ namespace jetway::config {
 
 class InheritedLists {
 public:
+    // Only for a program that reads these lists through Deployment::machine(). An embedded router
+    // may also read them from `machines`.
+    static inline bool allows_samples = false;
+
     InheritedLists(const MachineConfig& top, std::vector<Address> seeds_with_tls,
                    std::size_t machines);
 

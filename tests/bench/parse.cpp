@@ -304,6 +304,7 @@ int main(int argc, char** argv) {
         std::cerr << "usage: jetway-parse PARSER FILE...\n";
         return 2;
     }
+    jetway::config::InheritedLists::allows_samples = true;
     // Otherwise only the larger input would pay for new pages in each run.
     ::mallopt(M_MMAP_MAX, 0);
     ::mallopt(M_TRIM_THRESHOLD, -1);

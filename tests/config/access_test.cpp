@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "config/deployment.h"
+#include "config/inherited_lists.h"
 #include "config/state_files.h"
 
 namespace jetway::config {
@@ -103,9 +104,12 @@ access:
             seeds += ",\n 'h:" + std::to_string(i) + "'";
             machines += ",\n m" + std::to_string(i) + ": {}";
         }
-        const Checked checked =
-            parse_deployment("no_proxy: [a, b]\nseeds: [" + seeds + "]\nmachines: {" + machines +
-                             ", safe: {security: {certificates: c, network: tls}}}");
+        const std::string text = "no_proxy: [a, b]\nseeds: [" + seeds + "]\nmachines: {" +
+                                 machines + ", safe: {security: {certificates: c, network: tls}}}";
+        CHECK(parse_deployment(text).deployment->find("m9")->seeds.size() == 1'100);
+        InheritedLists::allows_samples = true;
+        const Checked checked = parse_deployment(text);
+        InheritedLists::allows_samples = false;
         REQUIRE(checked.deployment);
         CHECK(checked.deployment->find("m9")->seeds.size() == 1);
         for (const std::string name : {"own", "m2", "m9", "safe", "unlisted"}) {
