@@ -13,6 +13,7 @@
 
 #include "base/plain_text.h"
 #include "base/units.h"
+#include "config/inherited_lists.h"
 #include "config/shared_config.h"
 #include "config/state_files.h"
 #include "envelope/announce.h"
