@@ -81,6 +81,8 @@ public:
     SharedText signing_request;
     SharedText new_certificate;
     std::atomic<bool> has_new_certificate{false};
+    // Counts the checks in a row that have found another CA. The router resets it when it has a link.
+    std::atomic<std::uint32_t> checks_with_other_ca{0};
 
     // The router writes these.
     SharedText issuer_addresses;  // where the issuer or its standby may be, separated by blanks

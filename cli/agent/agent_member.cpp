@@ -187,7 +187,8 @@ base::Result<JoinOutcome> check_in_memory(const enrollment::Token& token, AgentB
         board.new_certificate.set(answer->certificate);
         board.has_new_certificate = true;
     }
-    return JoinOutcome{.certificate = *own};
+    return JoinOutcome{.certificate = *own,
+                       .why_unconfirmed = answer ? std::nullopt : std::optional(answer.error())};
 }
 
 // The folder is a copy of that of a member which runs elsewhere.
@@ -271,6 +272,16 @@ int AgentMember::check() const {
         is_ephemeral ? check_in_memory(token_with_learnt(*this), board)
         : entered    ? join_as_agent(*this, JoinRequest::Rejoin::never, true)
                      : entered.error();
+    // While ca.pem has both CAs, the link can still return. These checks span about 15 seconds.
+    constexpr std::uint32_t checks_with_other_ca_max = 4;
+    const base::Error why =
+        joined ? joined->why_unconfirmed.value_or(base::Error()) : joined.error();
+    if (why.detail.find(issuer_has_other_ca) == std::string::npos) {
+        board.checks_with_other_ca = 0;
+    } else if (++board.checks_with_other_ca >= checks_with_other_ca_max) {
+        complain("the issuer has another CA now, so the agent stops. Start it with a new token");
+        return exit_not_permitted;
+    }
     if (joined) {
         return joined->journal ? agent_exit_renewed : exit_yes;
     }

@@ -63,6 +63,7 @@ void AgentWatch::look() {
         on_name_taken();
     }
     if (check_at_ == base::never || (has_link && !has_expired())) {
+        member_.board.checks_with_other_ca = 0;
         check_delay_ = interval_max;
         check_at_ = now + 2 * interval_max;
     } else if (now >= check_at_) {

@@ -11,6 +11,7 @@
 #include "cli/membership/join_client.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/membership/token_warnings.h"
+#include "cli/mesh_facts.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
@@ -101,6 +102,13 @@ base::Result<std::vector<base::Address>> token_addresses(const InviteOptions& op
     for (const std::string& text : folder.words_of("addresses/" + standby)) {
         add(text, enrollment::Token::addresses_max);
     }
+    // mesh.yml announces the new address of an issuer that moves.
+    if (options.addresses.empty()) {
+        const auto combined = daemon::with_stored_mesh_file(machine, io::folder_of(options.file));
+        for (const base::Address& seed : combined.seeds) {
+            add(seed.text(), enrollment::Token::addresses_max);
+        }
+    }
     if (texts.empty()) {
         return base::Error{"usage", options.file +
                                         " has no `seeds` with TLS: say with --address "
@@ -149,6 +157,8 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
                                   .secret = io::random_secret(secret_bytes)};
     const std::int64_t now = daemon::unix_seconds();
     folder.remove_invitations_expired_before(now - enrollment::kept_after_expiry);
+    std::vector<std::string> texts;
+    std::ranges::transform(*addresses, std::back_inserter(texts), &base::Address::text);
     const base::Result<void> stored = folder.store_invitation(
         base::to_hex(token.secret),
         {.name = options.name,
@@ -162,13 +172,40 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
          .limits =
              options.limits == envelope::Limits{} ? std::nullopt : std::optional(options.limits),
          .lifetime = options.lifetime / std::chrono::seconds(1),
-         .made = now});
+         .made = now,
+         .ca_hash = token.ca_hash,
+         .addresses = texts,
+         .has_seeds = options.addresses.empty()});
     return stored ? base::Result<enrollment::Token>(token) : stored.error();
+}
+
+// A DNS name follows a machine that moves, but an IP address doesn't.
+void warn_if_moved(const enrollment::Token& token, const daemon::CaFolder& folder,
+                   const std::string& file) {
+    const std::vector<std::string> of_standby = folder.words_of(
+        "addresses/" + folder.appointment().value_or(enrollment::Appointment()).standby);
+    std::vector<std::string> silent;
+    for (const base::Address& address : token.addresses) {
+        if (std::ranges::count(of_standby, address.text()) > 0) {
+            continue;
+        }
+        const auto answered = io::canonical_ip(address.host).empty() ? base::Result<void>()
+                                                                     : probe_issuer(token, address);
+        if (answered || answered.error().code == "overloaded") {
+            return;
+        }
+        silent.push_back(address.text());
+    }
+    complain(
+        "warning: this machine doesn't reach its own router at " + name_list(silent) +
+        ". If it has moved, correct `seeds` in " + file +
+        ", and invite again. Behind NAT, the token may still work, and --address skips this check");
 }
 
 // A token can be made before the router starts, so these are warnings.
 void warn_if_unusable(const enrollment::Token& token, const config::MachineConfig& machine,
-                      const std::string& file) {
+                      const InviteOptions& options) {
+    const std::string& file = options.file;
     const std::string folder = ca_folder_of(machine, file);
     struct stat found {};
     if (::stat(folder.c_str(), &found) == 0 && found.st_uid == 0 && has_packaged_unit(file)) {
@@ -191,6 +228,9 @@ void warn_if_unusable(const enrollment::Token& token, const config::MachineConfi
         complain("warning: the token works only while the router of " + token.issuer +
                  " runs with this file (" + answered.error().detail + "): start it with `" +
                  start_command(file) + "`");
+    } else if (options.addresses.empty() && token.addresses.front().text() != address.text()) {
+        const AsOwnerOf owner(folder);
+        warn_if_moved(token, daemon::CaFolder(folder), file);
     }
 }
 
@@ -207,6 +247,14 @@ void warn_of_rights(const enrollment::Token& token, const config::MachineConfig&
     for (const std::string& warning :
          token_warnings({{id, *invitation}}, combined.router.access.rules)) {
         complain("warning: " + warning);
+    }
+    const auto former = daemon::CaFolder(ca_folder_of(machine, file)).certificate(invitation->name);
+    const envelope::Claims had = former ? envelope::read_claims(former->uris) : envelope::Claims();
+    if ((had.limits && !invitation->limits) || (!had.roles.empty() && invitation->roles.empty())) {
+        complain(
+            "warning: the last certificate of " + invitation->name +
+            " had roles or limits that this token lacks. To keep them, cancel it, and invite with" +
+            invite_options_of(had));
     }
     owner.reset();
     if (const std::string warning = reach_warning(*invitation, combined); !warning.empty()) {
@@ -235,7 +283,7 @@ int invite_machine(const InviteOptions& options) {
     if (!token) {
         return fail_setup(token.error());
     }
-    warn_if_unusable(*token, machine, options.file);
+    warn_if_unusable(*token, machine, options);
     warn_of_rights(*token, machine, options.file);
     if (options.is_ephemeral) {
         complain(

@@ -81,8 +81,23 @@ int join_mesh(const JoinOptions& options) {
         !ignored.empty()) {
         complain("warning: " + ignored);
     }
+    // A boot script that repeats its token must not undo an edit of the seeds.
+    const bool is_new_token =
+        joined->journal
+            ? joined->has_kept_file
+            : envelope::read_claims(joined->certificate.uris).token != id_of_token(*token);
+    const base::Result<std::string> seeds = is_new_token && !joined->why_unconfirmed
+                                                ? follow_moved_issuer(file, *token)
+                                                : std::string();
+    const bool has_moved = seeds && !seeds->empty();
+    if (!seeds) {
+        complain("warning: " + seeds.error().detail);
+    } else if (has_moved) {
+        print("The issuer answers at no seed of " + file + ". Added " + *seeds + ".\n");
+    }
     if (!joined->journal) {
-        print("This machine has already joined as " + name + ". Nothing has changed.\n");
+        print("This machine has already joined as " + name +
+              (has_moved ? ". Reload its router.\n" : ". Nothing has changed.\n"));
         return exit_yes;
     }
     print((joined->has_kept_file ? "Kept " : "Wrote ") + file + ". This machine has joined as " +
@@ -103,7 +118,7 @@ void add_join(CLI::App& verb, Context& context) {
         "Gets a certificate, writes the deployment file, and restarts the packaged router.\n"
         "The key never leaves this machine. A machine whose certificate has expired or is\n"
         "revoked joins again with a new token, and keeps its deployment file. On a member, the\n"
-        "command changes nothing.\n\n"
+        "command only adds the address of an issuer that has moved.\n\n"
         "JETWAY_JOIN_TOKEN can hold the token. JETWAY_MACHINE takes the place of the host name.\n\n"
         "Examples:\n"
         "  sudo jetway join jetway1-kbZ0bHM6…\n"

@@ -8,6 +8,7 @@
 
 #include "base/hex.h"
 #include "base/plain_text.h"
+#include "base/spelling.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_client.h"
 #include "cli/mesh_facts.h"
@@ -140,6 +141,12 @@ base::Result<std::vector<NewMachine::File>> files_of_answer(const enrollment::Me
     return files;
 }
 
+base::Result<void> rewrite_kept_file(const std::string& file, const std::string& text) {
+    std::error_code ignored;
+    const auto mode = std::filesystem::status(file, ignored).permissions();
+    return io::write_file(file, text, static_cast<unsigned>(mode) & 0666U);
+}
+
 // The issuer chooses the name of an ephemeral member, so a file that is kept can need another one.
 base::Result<void> rename_own_machine(const std::string& file, const std::string& name) {
     const base::Result<std::string> old = io::read_regular_file(file, join_file_bytes_max);
@@ -155,9 +162,7 @@ base::Result<void> rename_own_machine(const std::string& file, const std::string
         return base::Error{"config",
                            "this machine has joined as " + name + ": give it that name in " + file};
     }
-    std::error_code ignored;
-    const auto mode = std::filesystem::status(file, ignored).permissions();
-    return io::write_file(file, text, static_cast<unsigned>(mode) & 0666U);
+    return rewrite_kept_file(file, text);
 }
 
 // One run of join_machine().
@@ -204,10 +209,18 @@ public:
         }
         token_ = with_addresses(
             token_, daemon::with_stored_mesh_file(*former_, io::folder_of(options_.file)).seeds);
-        const base::Result<enrollment::Message> standing = ask_to_join(
-            token_, {.request = "check", .certificate = identity_->pem.certificate}, file_proxy_);
+        const base::Result<enrollment::Message> standing =
+            ask_to_join(token_,
+                        {.request = "check",
+                         .secret = may_be_copy() ? base::to_hex(token_.secret) : "",
+                         .certificate = identity_->pem.certificate},
+                        file_proxy_);
         if (!standing && standing.error().cause.code == base::cause::revoked) {
             return may_rejoin() ? enroll() : standing.error();
+        }
+        if (standing && may_be_copy() &&
+            base::lower_case(standing->host) == base::lower_case(own_machine_name({}))) {
+            return other_name_error();
         }
         if (!is_valid) {
             return enroll();
@@ -243,16 +256,25 @@ private:
                                                    : machine_.listen_host();
     }
 
+    // The copy of a member's disk has another host name, and gets a token for that name.
+    bool may_be_copy() const {
+        return request_.rejoin == JoinRequest::Rejoin::always && !has_same_token() &&
+               options_.machine.empty() &&
+               base::lower_case(own_machine_name({})) != base::lower_case(former_->name);
+    }
+    base::Error other_name_error() const {
+        return {"usage",
+                options_.file + " says that this machine is " + former_->name +
+                    ". To join under another name, stop the router, and move that file and " +
+                    journal_->folder() + " away"};
+    }
+
     base::Result<void> check_kept_file() const {
         if (!former_) {
             return {};
         }
         if (!options_.machine.empty() && options_.machine != asked_name()) {
-            return base::Error{
-                "usage",
-                options_.file + " says that this machine is " + former_->name +
-                    ". To join under another name, stop the router, and move that file and " +
-                    journal_->folder() + " away"};
+            return other_name_error();
         }
         if (former_->router.relays && !request_.relays) {
             return base::Error{"usage",
@@ -413,10 +435,16 @@ std::string ignored_part_of(const enrollment::Token& token, const std::string& a
     if (claims.token == id_of_token(token) || outcome.journal) {
         return {};
     }
-    return "the token was not used, so its name and roles don't apply. This machine stays " + name +
-           ", with " + (claims.roles.empty() ? "no role" : "the roles " + name_list(claims.roles)) +
-           ". At the issuer, `jetway roles " + name +
-           "` changes its roles, and after `jetway revoke " + name + "` it can join again";
+    return "the token was not used, so its name, roles and limits don't apply. This machine "
+           "stays " +
+           name + ", with " +
+           (claims.roles.empty() ? "no role" : "the roles " + name_list(claims.roles)) +
+           (claims.limits ? ", and it " + claims.limits->text() : ", and it is NOT confined") +
+           ". If it is a copy of another machine's disk, stop it, move its deployment file and "
+           "certificates (or an agent's folder) away, and join again. Only if no other machine "
+           "is " +
+           name + ": at the issuer, `jetway roles " + name +
+           "` changes its roles, and revoking it lets it join with other limits";
 }
 
 base::Result<JoinOutcome> join_machine(const JoinRequest& request) {
@@ -424,6 +452,40 @@ base::Result<JoinOutcome> join_machine(const JoinRequest& request) {
     // The same command may have written the file while this one waited for its turn.
     return !outcome && outcome.error().code == "EEXIST" ? MachineJoin(request).run()
                                                         : std::move(outcome);
+}
+
+base::Result<std::string> follow_moved_issuer(const std::string& file,
+                                              const enrollment::Token& token) {
+    const std::optional<config::MachineConfig> member = former_member(file, token);
+    const auto identity = member ? identity_of(*member, file) : std::nullopt;
+    if (!identity) {
+        return std::string();
+    }
+    enrollment::Token known = token;
+    known.addresses.clear();
+    known =
+        with_addresses(known, daemon::with_stored_mesh_file(*member, io::folder_of(file)).seeds);
+    std::string added;
+    for (const base::Address& address : token.addresses) {
+        if (std::ranges::count(known.addresses, address.text(), &base::Address::text) == 0) {
+            added += (added.empty() ? "\"" : ", \"") + address.text() + "\"";
+        }
+    }
+    if (added.empty() || known.addresses.empty() ||
+        ask_to_join(known, {.request = "check", .certificate = identity->pem.certificate},
+                    proxy_of(*member))) {
+        return std::string();
+    }
+    constexpr std::string_view list_start = "\nseeds: [";
+    base::Result<std::string> text = io::read_regular_file(file, join_file_bytes_max);
+    const std::size_t at = text ? text->find(list_start) : std::string::npos;
+    if (at == std::string::npos ||
+        !config::parse_deployment(text->insert(at + list_start.size(), added + ", ")).deployment ||
+        !rewrite_kept_file(file, *text)) {
+        return base::Error{"config", "the issuer answers at no seed of this machine: add " + added +
+                                         " to `seeds` in " + file + ", and reload the router"};
+    }
+    return added;
 }
 
 enrollment::Token with_addresses(enrollment::Token token, const std::vector<base::Address>& more) {

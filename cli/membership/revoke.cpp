@@ -7,6 +7,7 @@
 #include "cli/membership/machine_setup.h"
 #include "cli/membership/revoking.h"
 #include "cli/membership/standby.h"
+#include "cli/membership/token_warnings.h"
 #include "cli/mesh_facts.h"
 #include "cli/verbs.h"
 #include "envelope/claims.h"
@@ -107,12 +108,12 @@ base::Result<RevocationOrder> order_of(const RevokeOptions& options, const CaPla
     return order_by_name(std::move(order), place.folder, options.force);
 }
 
-std::string role_options(const RevocationOrder& order) {
+std::string replacement_options(const RevocationOrder& order) {
     std::string options;
     for (const io::Certificate& certificate : order.covered) {
-        const envelope::Claims claims = envelope::read_claims(certificate.uris);
-        for (const std::string& role : claims.roles) {
-            options += " --role " + role;
+        options += invite_options_of(envelope::read_claims(certificate.uris));
+        for (const std::string& host : certificate.hosts) {
+            options += " --host " + host;
         }
     }
     return options;
@@ -155,15 +156,14 @@ int revoke_machine(const RevokeOptions& options) {
         return exit_negative;
     }
     print(machine + " is revoked. `jetway members` shows who has heard of it.\n");
-    const std::string roles = role_options(*order);
+    const std::string same = replacement_options(*order);
     if (order->covers_ephemeral) {
         print(
-            "With its token, it can join under another name. `jetway tokens` cancels the token.\n");
-    } else if (!roles.empty()) {
-        print(
-            console::printable(
-                "Its certificate had roles. If a replacement needs them, invite it with" + roles) +
-            "\n");
+            "With its token, it can join under another name. `jetway tokens --cancel ID` cancels "
+            "the token, also for the rest of its fleet.\n");
+    } else if (!same.empty() && !ca->issuer.empty()) {
+        print(console::printable("To give a replacement the same rights, invite it with" + same) +
+              "\n");
     }
     const base::Result<void> settled =
         before ? settle_decisions(

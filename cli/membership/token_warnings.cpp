@@ -41,6 +41,21 @@ std::string short_token_id(const std::string& token) {
     return token.substr(0, digits);
 }
 
+std::string invite_options_of(const envelope::Claims& claims) {
+    std::string options;
+    const auto add = [&options](const char* option, const std::vector<std::string>& values) {
+        for (const std::string& value : values) {
+            options += option + (value.find('*') == std::string::npos ? value : "'" + value + "'");
+        }
+    };
+    add(" --role ", claims.roles);
+    if (claims.limits) {
+        add(" --offer ", claims.limits->offer);
+        add(" --call ", claims.limits->call);
+    }
+    return options;
+}
+
 std::vector<std::string> token_warnings(
     const std::map<std::string, enrollment::Invitation>& invitations,
     const std::vector<envelope::AccessRule>& rules) {

@@ -14,6 +14,9 @@ namespace jetway::cli {
 // The beginning of a token's ID, as commands show it.
 std::string short_token_id(const std::string& token);
 
+// The options of `invite` that give these roles and limits, each after a blank, and quoted for a shell.
+std::string invite_options_of(const envelope::Claims& claims);
+
 // `invitations` are by the ID of their token.
 std::vector<std::string> token_warnings(
     const std::map<std::string, enrollment::Invitation>& invitations,

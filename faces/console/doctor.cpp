@@ -221,7 +221,14 @@ private:
         if (code == "ECONNREFUSED" || code == "ETIMEDOUT" || failure.empty()) {
             what += where_it_listens(peer, address);
         }
-        add(Severity::error, machine, std::move(what), at("neighbours", machine),
+        // An agent can't drop an address of its token, such as that of a former issuer.
+        const RouterAnswers& here = *find(routers_, machine);
+        const bool is_gone =
+            !here.member.is_null() && routers_.size() > 1 && find(routers_, peer) == nullptr;
+        const bool is_agent = here.status.contains("agent");
+        what += is_gone && !is_agent ? " (if it is gone for good, remove it from `seeds`)" : "";
+        add(is_gone && is_agent ? Severity::note : Severity::error, machine, std::move(what),
+            at("neighbours", machine),
             "link " + peer + " " + address + " " + code + " " + text_at(failure, "why"));
     }
 
@@ -378,8 +385,11 @@ private:
                 " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                 format_age(number_at(row, "lastMs")) + " ago)";
             const bool by_access_rule = cause_at(row).code == base::cause::access_rule;
-            if (by_rule && (what.find("(its token: ") != std::string::npos ||
-                            what.find(" is confined, ") != std::string::npos)) {
+            const bool by_token = by_rule && (what.find("(its token: ") != std::string::npos ||
+                                              what.find(" is confined, ") != std::string::npos);
+            // Commands such as `pools` ask every router, also when they run at a confined member.
+            const bool is_question = by_token && text_at(row, "why").ends_with("ask other routers");
+            if (by_token) {
                 what += "; only another token changes what a confined machine may do";
             } else if (by_rule) {
                 const bool is_shared =
@@ -392,13 +402,15 @@ private:
             const bool is_harmless = text_at(row, "why") == "that connection is gone" ||
                                      text_at(row, "why") == "its caller has cancelled it" ||
                                      text_at(row, "why") == "its caller has ended";
-            add(by_rule || code == "overloaded" ? Severity::error
-                : is_harmless                   ? Severity::note
-                                                : Severity::warning,
+            add((by_rule && !is_question) || code == "overloaded" ? Severity::error
+                : is_harmless || is_question                      ? Severity::note
+                                                                  : Severity::warning,
                 router.machine, std::move(what),
                 at(by_rule && !by_access_rule ? "terminals" : "refusals", router.machine),
                 "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));
-            found_.back().is_denied_call = by_access_rule;
+            found_.back().is_denied_call =
+                by_access_rule || is_question ||
+                (by_token && found_.back().what.find("(its token: ") != std::string::npos);
         }
     }
 
@@ -489,7 +501,7 @@ private:
         }
         const std::uint64_t most = count.expected();
         for (const RouterAnswers& router : routers_) {
-            const std::uint64_t known = number_at(router.status, "revocations");
+            const std::uint64_t known = count.known(router.status);
             if (router.status.is_object() && known < most) {
                 add(Severity::error, router.machine,
                     "it lacks " + format_plural(most - known, "revocation") +

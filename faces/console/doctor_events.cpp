@@ -48,6 +48,23 @@ bool has_refusal(const RouterAnswers& router, const Json& fields) {
     });
 }
 
+// True if anybody who reaches a port can cause the event, or a machine that is meant to stay out.
+bool is_caused_by_outsider(const Json& event) {
+    const std::string name = text_at(event, "event");
+    const Json& fields = object_at(event, "fields");
+    const std::string why = text_at(fields, "why");
+    const auto says = [&why](const char* words) { return why.find(words) != std::string::npos; };
+    if (name == base::event::handshake_refused) {
+        const bool is_of_member = why.starts_with("certificate of ") && !says("not made by our CA");
+        const bool is_overload = text_at(fields, "code") == "handshakes" ||
+                                 (says("gave up") && cause_at(fields).code != base::cause::hang_up);
+        return !is_of_member && !is_overload;
+    }
+    return name == base::event::limit_reached && text_at(fields, "limit") == "joins" &&
+           (says("doesn't know this token") || says("unexpected request") ||
+            says("needs a certificate") || says("was cancelled") || says(" revoked"));
+}
+
 // Warnings that the other checks don't report.
 void find_other_warnings(const RouterAnswers& router, const NormalTrouble& normal,
                          std::vector<Finding>& found) {
@@ -85,7 +102,9 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                     ? text_at(fields, "limit") + " " + text_at(fields, "who")
                                     : text_at(fields, "why");
         const base::Cause cause = cause_at(fields);
-        const Kind kind = {name, code, why, cause.code, cause.machine};
+        const Kind kind = is_caused_by_outsider(event)
+                              ? Kind{name, code, cause.code}
+                              : Kind{name, code, why, cause.code, cause.machine};
         first_age_ms.try_emplace(kind, number_at(event, "ageMs"));
         auto& [count, last] = kinds[kind];
         ++count;
@@ -119,8 +138,8 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
         what += " (" + format_times(counted.first) + ", last " +
                 format_age(number_at(event, "ageMs")) + " ago)";
         found.push_back({text_at(event, "level") == "error" || code == "version" ? Severity::error
-                         : locks_out                                             ? Severity::note
-                                     : Severity::warning,
+                         : locks_out || is_caused_by_outsider(event)             ? Severity::note
+                                                                     : Severity::warning,
                          router.machine, std::move(what),
                          "jetway events --level info --at " + router.machine, sentence});
         found.back().is_denied_call = cause.code == base::cause::access_rule;
@@ -128,8 +147,8 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
     if (is_revoked) {
         found.push_back(
             {Severity::error, router.machine,
-             "it is revoked, so the other machines refuse it: to let it in, invite it again, "
-             "and join",
+             "it is revoked, so the other machines refuse it: to let it in, invite it again "
+             "with its roles and limits, and join",
              "jetway join --help"});
     }
 }

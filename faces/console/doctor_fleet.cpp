@@ -26,6 +26,44 @@ bool is_job_of_departed(const envelope::Json& event) {
            is_at_ephemeral(text_at(object_at(event, "fields"), "worker"));
 }
 
+void find_outdated_tokens(const RouterAnswers& issuer, const std::vector<RouterAnswers>& routers,
+                          std::vector<Finding>& found) {
+    constexpr std::size_t id_digits = 12;
+    for (const envelope::Json& token :
+         list_at(object_at(issuer.status, "certificate"), "outdatedTokens")) {
+        const std::string id = text_at(token, "id");
+        const bool has_successor = flag_at(token, "hasSuccessor");
+        const bool is_in_use = std::ranges::any_of(routers, [&id](const RouterAnswers& one) {
+            return !one.pattern.empty() && text_at(object_at(one.status, "agent"), "token") == id;
+        });
+        if (!has_successor || is_in_use) {
+            found.push_back({Finding::Severity::warning, issuer.machine,
+                             "the token " + id.substr(0, id_digits) + " for " +
+                                 text_at(token, "pattern") + " " + text_at(token, "why") +
+                                 (has_successor ? ": restart its agents with the newer token"
+                                                : ": give its machines a new one with the same "
+                                                  "roles and limits, or cancel it"),
+                             "jetway tokens"});
+        }
+    }
+}
+
+// Says what keeps this router from issuing or renewing. The text is empty if nothing does.
+std::string issuing_trouble(const RouterAnswers& router, bool is_issuer_gone) {
+    const envelope::Json& certificate = object_at(router.status, "certificate");
+    const std::string issuer = text_at(certificate, "issuer");
+    if (issuer == router.machine && certificate.contains("problem")) {
+        return "the issuer has a problem: " + text_at(certificate, "problem");
+    }
+    if (text_at(certificate, "standby") == router.machine &&
+        !flag_at(certificate, "acceptsStandby")) {
+        return "it has withdrawn as the standby: run `jetway standby --remove` at " + issuer;
+    }
+    return is_issuer_gone && certificate.contains("canRenew") && !flag_at(certificate, "canRenew")
+               ? "its issuer " + issuer + " is not in the mesh, so no certificate is renewed"
+               : "";
+}
+
 }  // namespace
 
 bool is_coming_or_going(const RouterAnswers& router) {
@@ -152,6 +190,13 @@ void find_issuer_risks(const std::vector<RouterAnswers>& routers, std::vector<Fi
         }
         const auto issuer =
             std::ranges::find(routers, text_at(certificate, "issuer"), &RouterAnswers::machine);
+        if (std::string what =
+                issuing_trouble(router, issuer == routers.end() && routers.size() > 1);
+            !what.empty()) {
+            found.push_back(
+                {Finding::Severity::warning, router.machine, std::move(what), "jetway standby"});
+        }
+        find_outdated_tokens(router, routers, found);
         if (issuer != routers.end() && issuer->reachable && &*issuer != &router) {
             continue;  // a standby's share matters only without the issuer
         }
@@ -167,7 +212,7 @@ void find_issuer_risks(const std::vector<RouterAnswers>& routers, std::vector<Fi
                      "the token for " + pattern +
                          (has_ended ? " has expired or run out, so no such machine can be replaced"
                                     : " will soon expire or run out") +
-                         ": make a new one, or cancel it",
+                         ": make a new one with the same roles and limits, or cancel it",
                      "jetway tokens"});
             }
         }

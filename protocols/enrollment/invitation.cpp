@@ -12,6 +12,7 @@
 #include "envelope/json.h"
 #include "envelope/pattern.h"
 #include "protocols/enrollment/ephemeral.h"
+#include "protocols/enrollment/token.h"
 
 namespace jetway::enrollment {
 
@@ -74,10 +75,34 @@ bool read_fields(envelope::Json& fields, Invitation& to) {
            optional("uses", to.uses) && optional("salt", to.salt) &&
            optional("cancelled", to.is_cancelled) && optional("lastRenewal", to.last_renewal) &&
            optional("recentUses", to.recent_uses) && optional("lifetime", to.lifetime) &&
-           optional("made", to.made) && optional("share", to.share);
+           optional("made", to.made) && optional("share", to.share) &&
+           optional("caHash", to.ca_hash) && optional("addresses", to.addresses) &&
+           optional("hasSeeds", to.has_seeds);
 }
 
 }  // namespace
+
+std::string why_outdated(const Invitation& invitation, const TokenNeeds& needs) {
+    if (!invitation.ca_hash.empty() && !Token{.ca_hash = invitation.ca_hash}.is_for_ca(needs.ca)) {
+        return "is for an earlier ca.pem, so no machine can join with it";
+    }
+    bool has_issuer = !invitation.has_seeds;
+    bool has_standby = invitation.addresses.empty() && invitation.made >= needs.standby_since;
+    for (const std::string& address : invitation.addresses) {
+        if (std::ranges::count(needs.of_standby, address) > 0) {
+            has_standby = true;
+        } else if (std::ranges::count(needs.of_issuer, address) > 0) {
+            has_issuer = true;
+        }
+    }
+    if (!has_issuer) {
+        return "has none of the issuer's present addresses";
+    }
+    return has_standby || needs.of_standby.empty() || !invitation.is_ephemeral
+               ? ""
+               : "lacks the standby's address, so no machine can join with it while the issuer is "
+                 "off";
+}
 
 std::string token_id(std::string_view secret) {
     return envelope::sha256_hex(base::as_bytes(secret));
@@ -106,6 +131,11 @@ std::string invitation_text(const Invitation& invitation) {
                           {base::written_by_key, JETWAY_VERSION}};
     fields["lifetime"] = invitation.lifetime;
     fields["made"] = invitation.made;
+    if (!invitation.addresses.empty()) {
+        fields["caHash"] = invitation.ca_hash;
+        fields["addresses"] = invitation.addresses;
+        fields["hasSeeds"] = invitation.has_seeds;
+    }
     if (const Invitation::Share& share = invitation.share; !share.copy_id.empty()) {
         fields["share"] = {share.copy_id, share.given, share.taken, share.left_there};
     }
@@ -154,9 +184,9 @@ base::Result<void> check_limits(const envelope::Limits& limits) {
         }
         for (const std::string& pattern : *list) {
             if (!envelope::valid_name_pattern(pattern) || envelope::reserved_name(pattern)) {
-                return base::Error{"usage",
-                                   base::in_quotes(pattern) +
-                                       ": expected one service, or a pattern such as 'render-*'"};
+                return base::Error{"usage", base::in_quotes(pattern) +
+                                                ": expected one service, or a pattern such as "
+                                                "'render-*'. For several, repeat the option"};
             }
         }
     }

@@ -49,12 +49,26 @@ struct Invitation {
     std::int64_t lifetime = 0;  // of its certificates, in seconds; 0 for the default
     std::int64_t made = 0;      // 0 if a release before 0.4.0 has written the file
     Share share{};
+    // These are the token's. They are empty if a release up to 0.4.0 has written the file.
+    std::string ca_hash{};
+    std::vector<std::string> addresses{};
+    bool has_seeds = false;  // the addresses are not from --address
 
     std::uint64_t all_uses_left() const { return uses_left + share.left_there; }
     bool is_pattern() const { return name.find('*') != std::string::npos; }
 
     friend bool operator==(const Invitation&, const Invitation&) = default;
 };
+
+// What a token must have to work in the mesh as it is now.
+struct TokenNeeds {
+    std::string ca{};                       // the text of `ca.pem`
+    std::vector<std::string> of_issuer{};   // addresses; they can include the standby's
+    std::vector<std::string> of_standby{};  // addresses
+    std::int64_t standby_since = 0;         // when those last changed
+};
+// Returns the end of a sentence about the token, or an empty text if the token fits.
+std::string why_outdated(const Invitation& invitation, const TokenNeeds& needs);
 
 // The ID of the token with this secret. Both are in hexadecimal.
 std::string token_id(std::string_view secret);

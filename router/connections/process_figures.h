@@ -57,6 +57,13 @@ struct ProcessFigures {
         std::vector<FleetToken> tokens{};
     };
     std::function<IssuerState()> issuer_state{};
+    struct OutdatedToken {
+        std::string id{};
+        std::string pattern{};
+        std::string why{};
+        bool has_successor = false;  // another token for the pattern is open, and fits
+    };
+    std::function<std::vector<OutdatedToken>()> outdated_tokens{};  // only at the issuer
     struct Issued {
         std::int64_t expires_unix_ms = 0;
         bool is_from_former_ca = false;  // not from the last CA in the issuer's file

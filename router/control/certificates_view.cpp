@@ -40,6 +40,14 @@ nlohmann::ordered_json certificate_json(const ProcessFigures& figures) {
                                     {"ended", token.has_ended},
                                     {"endsSoon", token.ends_soon}});
     }
+    if (figures.outdated_tokens) {
+        for (const ProcessFigures::OutdatedToken& token : figures.outdated_tokens()) {
+            answer["outdatedTokens"].push_back({{"id", token.id},
+                                                {"pattern", token.pattern},
+                                                {"why", token.why},
+                                                {"hasSuccessor", token.has_successor}});
+        }
+    }
     return answer;
 }
 

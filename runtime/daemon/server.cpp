@@ -331,6 +331,12 @@ router::ProcessFigures Server::figures() {
         figures.issuer_state = [this] { return issuer_role_.state(); };
         figures.issued = [this] { return issuing_.issued(); };
     }
+    if (tls_ && issuer_role_.is_issuer()) {
+        figures.outdated_tokens = [this] {
+            const std::string ca = certificate_files(options_.machine, options_.folder).ca;
+            return token_review_.outdated(CaFolder(io::folder_of(ca)), appointment(), seeds());
+        };
+    }
     figures.mesh_config = mesh_config_.state();
     figures.settings = [this] { return mesh_config_.in_force().sources(own_config_); };
     const transport::Admission::Counters& handshakes = admission_.counters();

@@ -23,6 +23,7 @@
 #include "runtime/daemon/certificates/issuing.h"
 #include "runtime/daemon/certificates/mesh_config_keeper.h"
 #include "runtime/daemon/certificates/renewal.h"
+#include "runtime/daemon/certificates/token_review.h"
 #include "runtime/daemon/discovery/containers.h"
 #include "runtime/daemon/discovery/direct_dials.h"
 #include "runtime/daemon/discovery/discovery.h"
@@ -150,6 +151,7 @@ private:
     Issuing issuing_;
     EndToEnd end_to_end_;
     IssuerRole issuer_role_;
+    mutable TokenReview token_review_;
     Renewal renewal_;
     MeshConfigKeeper mesh_config_;
     StoredState state_;
@@ -161,7 +163,7 @@ private:
     io::Timer shutdown_timer_;
     io::Timer services_timer_;
     std::optional<StoredFile> expected_file_;  // only with a Unix socket
-    std::uint64_t kept_version_ = 0;              // of the services, in their file
+    std::uint64_t kept_version_ = 0;           // of the services, in their file
     HeapTrimmer trimmer_;
     std::optional<router::Shutdown> shutdown_;
     base::Instant goodbye_over_ = base::never;

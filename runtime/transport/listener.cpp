@@ -141,9 +141,16 @@ void Listener::finish(Handshake& handshake, base::Result<std::unique_ptr<io::Str
 
 void Listener::refuse(const std::string& peer, const base::Error& why) {
     shared_.admission.count_refused(why.code);
+    // Monitors and port scanners do this all day, from any address.
+    const bool is_probe = why.cause.code == base::cause::hang_up || why.code == "EOF" ||
+                          why.code == "ECONNRESET" || why.code == "EPIPE";
+    // The text of a socket's error has the peer's port.
+    const std::string kind =
+        why.code + ' ' + (why.code.starts_with('E') ? "" : why.detail) + why.cause.code;
     const auto report = failures_.note(
-        peer.substr(0, peer.rfind(':')) + ' ' + why.code + ' ' + why.detail + why.cause.code,
-        {base::Report::Level::warning, base::event::handshake_refused,
+        is_probe ? kind : peer.substr(0, peer.rfind(':')) + ' ' + kind,
+        {is_probe ? base::Report::Level::info : base::Report::Level::warning,
+         base::event::handshake_refused,
          why.cause.after(
              {{"at", at_.text()}, {"peer", peer}, {"code", why.code}, {"why", why.detail}})},
         loop_.now());

@@ -77,7 +77,7 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
                                          ", and a common name doesn't count");
             }
             return certificate_error("certificate is for " + list(shown) + ", but " + expected +
-                                     " was expected there: is the address right?",
+                                         " was expected there: is the address right?",
                                      base::Cause::of(base::cause::wrong_certificate,
                                                      shown.names.empty() ? "" : shown.names[0]));
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -88,7 +88,9 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
         case X509_V_ERR_CERT_SIGNATURE_FAILURE:
             return certificate_error(
                 whose +
-                " was not made by our CA: make those of all machines with "
+                " was not made by our CA: if the machine is yours, `jetway invite` it. Without an "
+                "issuer, make "
+                "those of all machines with "
                 "the same `jetway certs`, or add the intermediate CAs to its file");
         case X509_V_ERR_INVALID_PURPOSE:
             return certificate_error(
@@ -105,7 +107,8 @@ base::Error tls_failure(unsigned long error, const std::optional<Certificate>& o
     switch (ERR_GET_REASON(error)) {
         case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
             return certificate_error(
-                "it showed no certificate: a neighbour needs one that `jetway certs` has made");
+                "it showed no certificate: a neighbour needs one from `jetway join` or `jetway "
+                "certs`");
         case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
             return own_certificate_refused(" as expired: " + facts);
         case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:

@@ -42,6 +42,14 @@ TEST_SUITE("console.doctor_fleet") {
         CHECK(findings("render") == 1);
     }
 
+    TEST_CASE("an agent's link to a machine that has left the mesh is only a note") {
+        RouterAnswers agent{.machine = worker(1), .member = envelope::Json::object()};
+        agent.neighbours["neighbours"][0] = {{"machineId", "hub"}, {"state", "down"}};
+        CHECK(examine({agent, {.machine = "second"}}).at(0).severity == Finding::Severity::error);
+        agent.status["agent"]["host"] = "rented";
+        CHECK(examine({agent, {.machine = "second"}}).at(0).severity == Finding::Severity::note);
+    }
+
     TEST_CASE("a broken-off handshake is no finding where ephemeral members link") {
         const auto findings = [](unsigned links, const char* cause) {
             RouterAnswers hub{.machine = "hub"};

@@ -1,0 +1,138 @@
+"""Does what the messages and the procedures of docs/joining.md say, and checks when `doctor` raises an alarm."""
+
+import contextlib
+import json
+import os
+import shlex
+import shutil
+import socket
+import ssl
+import struct
+import unittest
+
+from tests.fixtures.certificates import openssl
+from tests.fixtures.harness import BINARY, run_jetway, until
+from tests.fixtures.meshes.standby_mesh import StandbyMesh
+
+
+class Advice(StandbyMesh):
+    def setUp(self):
+        super().setUp()
+        self.init()
+
+    def alarms(self, *options):
+        findings = json.loads(self.at("hub", "doctor", "--json", *options).stdout)["findings"]
+        return "\n".join(one["what"] for one in findings if one["severity"] != "note")
+
+    def fleet_token(self):
+        return self.invite("w-*", "--ephemeral", "--uses", 9, "--offer", "job*")
+
+    def agent(self, token, service):
+        agent = self.world.process(service, "env", f"JETWAY_JOIN_TOKEN={token}", BINARY, "agent", "--state",
+                                   self.world.folder / service, "--", BINARY, "serve", service, "--echo")
+        self.await_answer(service)
+        return agent
+
+    def await_answer(self, service):
+        until(lambda: self.at("hub", "request", service, "x").returncode == 0, 60, service, every=0.2)
+
+    def test_a_clone_joins_under_its_own_name(self):
+        self.succeeds(self.join("web1", self.invite("web1")))
+        shutil.copytree(self.file("web1").parent, self.file("web2").parent)
+        token = self.invite("web2", "--offer", "site")
+        command = ["join", token, "--file", self.file("web2")]
+        self.fails(run_jetway(*command), 0, "NOT confined. If it is a copy")
+        self.fails(run_jetway(*command, inside=["env", "JETWAY_MACHINE=web2"]), 2, "certs away")
+        self.file("web2").unlink()
+        shutil.rmtree(self.certs("web2"))
+        self.assertIn("has joined as web2", self.succeeds(self.join("web2", token)))
+
+    def test_a_replacement_gets_the_same_rights(self):
+        options = "--role shop --offer 'till-*' --call db --host kiosk.example"
+        self.succeeds(self.join("kiosk", self.invite("kiosk", *shlex.split(options))))
+        self.assertIn(f"invite it with {options}\n", self.succeeds(self.at_issuer("revoke", "kiosk")))
+        self.fails(self.at_issuer("invite", "kiosk"), 0, "invite with --role shop --offer 'till-*' --call db")
+
+    def test_the_issuer_moves(self):
+        self.succeeds(self.join("off", self.invite("off")))
+        self.fleet_token()
+        new, file = self.free_address(), self.file("hub")
+        self.stop("hub")
+        file.write_text(new.join(file.read_text().rsplit(self.hub_address, 1)))
+        self.start("hub")
+        self.fails(self.at_issuer("invite", "early"), 0, "If it has moved")
+        self.succeeds(self.apply(f'seeds: ["{new}"]'))
+        self.succeeds(self.join("late", self.invite("late")))
+        file.write_text(file.read_text().replace(self.hub_address, new))
+        self.reload("hub")
+        self.assertIn("none of the issuer's present addresses", self.alarms())
+        self.assertIn(new, self.succeeds(run_jetway("join", self.fleet_token(), "--file", self.file("off"))))
+        self.assertNotIn("token", self.alarms())
+        self.start("off")
+        self.await_settled()
+
+    def test_a_token_without_the_standby_is_an_alarm_while_it_is_in_use(self):
+        agent = self.agent(self.fleet_token(), "job")
+        self._mesh.join("second")
+        self.await_answer("echo@second")
+        self.appoint()
+        self.assertIn("lacks the standby's address", self.alarms())
+        self.fleet_token()
+        until(lambda: "restart its agents" in self.alarms(), 30, every=0.2)
+        self.assertIsNone(agent.end())
+        until(lambda: "token" not in self.alarms(), 30, every=0.2)
+        self.succeeds(self.on("second", "standby", "--remove"))
+        self.assertIn("has withdrawn", self.alarms())
+
+    def test_strangers_raise_no_alarm(self):
+        host, port = self.hub_address.rsplit(":", 1)
+        for sent in (b"", b"GET / HTTP/1.0\r\n\r\n") * 5:
+            with socket.create_connection((host, port)) as peer:
+                peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", not sent, 0))
+                peer.sendall(sent)
+        with socket.create_connection((host, port)) as peer, contextlib.suppress(ssl.SSLError):
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(peer, server_hostname=host)
+        token = self.invite("stranger")
+        shutil.rmtree(self.certs("hub") / "invitations")
+        self.fails(self.join("stranger", token), 6, "doesn't know this token")
+        self.assertEqual(self.alarms(), "")
+
+    def test_a_confined_member_raises_no_alarm_by_looking_around(self):
+        self.enter(self.invite("kiosk", "--offer", "till"))
+        self.at("kiosk", "pools")
+        self.at("kiosk", "doctor")
+        self.assertEqual(self.alarms(), "")
+        self.at("kiosk", "request", "db", "x")
+        self.assertIn("its token", self.alarms())
+        self.assertEqual(self.alarms("--ignore-denied"), "")
+
+    @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "renewals take a minute")
+    def test_the_ca_is_replaced_under_agents_and_a_standby(self):
+        self.add("second")
+        self.appoint()
+        forgotten = self.agent(self.fleet_token(), "job0")
+        forgotten.wanted, forgotten.expected = True, (6,)
+        new = self.world.folder / "new-ca"
+        self.succeeds(run_jetway("certs", self.file("hub"), "--out", new))
+
+        def trust(text):
+            for name in self.routers:
+                (self.certs(name) / "ca.pem").write_text(text)
+                self.reload(name)
+
+        def have_renewed():
+            files = [*self.world.folder.glob("job1/**/w-*.pem"), self.certs("second") / "second.pem"]
+            said = openssl("verify", "-ignore_critical", "-CAfile", new / "ca.pem", *files, check=False)
+            return said.text.count(": OK") == 2
+        trust((self.certs("hub") / "ca.pem").read_text() + (new / "ca.pem").read_text())
+        self.assertIn("is for an earlier ca.pem", self.alarms())
+        self.agent(self.fleet_token(), "job1")
+        shutil.copy(new / "ca.key", self.certs("hub"))
+        self.reload("hub")
+        until(have_renewed, 150, every=1)
+        trust((new / "ca.pem").read_text())
+        self.assertEqual(forgotten.wait(90), 6)
+        self.assertIn("Start it with a new token", forgotten.text())
+        self.await_answer("job1")
+        self.agent(self.fleet_token(), "job2")
+        self.await_copy()
