@@ -1,6 +1,7 @@
 #include "envelope/call.h"
 
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "envelope/envelope.h"
 #include "envelope/packer.h"
 
@@ -31,11 +32,18 @@ std::optional<Ticket> read_ticket(std::string_view text) {
 // Its keys are those of the request.
 std::optional<Cancel> read_cancel_of_client(base::ByteView body) {
     constexpr std::size_t size_max = 1'024;
-    EnvelopeView view;
-    if (body.size() > size_max || read_envelope(body, view) != nullptr || view.id.empty()) {
+    if (body.size() > size_max) {
         return std::nullopt;
     }
-    return Cancel{view.destination, view.id};
+    const base::Bytes shorter = without_nil_keys(body);
+    EnvelopeView view;
+    if (read_envelope(shorter.empty() ? body : base::ByteView(shorter), view) != nullptr ||
+        view.id.empty()) {
+        return std::nullopt;
+    }
+    std::string_view destination;  // it has to point into `body`
+    Cursor(find_value(body, "destination")).read_text(destination);
+    return Cancel{destination, find_id(body)};
 }
 
 void append_cancel_for_service(base::Bytes& to, const Cancel& cancel) {

@@ -43,7 +43,7 @@ bool is_call_id(std::string_view text) {
 
 std::string call_id(base::ByteView body, const EnvelopeView& view) {
     const base::ByteView own = find_call_key(body, view);
-    const base::ByteView raw = own.empty() ? view.id : own;
+    const base::ByteView raw = own.empty() || Cursor(own).read_nil() ? view.id : own;
     std::string id(view.source);
     if (std::uint64_t number = 0; Cursor(raw).read_unsigned(number) && number != 0) {
         id.append("-").append(std::to_string(number));

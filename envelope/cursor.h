@@ -50,6 +50,7 @@ public:
     // Any integer that isn't negative, however it is encoded.
     bool read_unsigned(std::uint64_t& value);
     bool read_boolean(bool& value);
+    bool read_nil() { return type() == Type::nil && skip(); }
 
     // Skips one whole value of any type.
     bool skip();

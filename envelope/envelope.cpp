@@ -177,6 +177,63 @@ const char* read_envelope(base::ByteView body, EnvelopeView& view) {
     return ends_in_data || cursor.at_end() ? nullptr : "bytes follow the envelope";
 }
 
+base::Bytes without_nil_keys(base::ByteView body) {
+    constexpr std::array<std::string_view, 7> optional_keys = {
+        "source", "replyTo", "id", "inReplyTo", "headers", "timeoutMs", "error"};
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    cursor.read_map(keys);
+    std::vector<base::ByteView> kept;  // the bytes before each removed key
+    std::size_t from = cursor.offset();
+    for (std::uint32_t left = keys; left > 0 && kept.size() < optional_keys.size(); --left) {
+        const std::size_t entry = cursor.offset();
+        std::string_view key;
+        if (!cursor.read_text(key)) {
+            return {};
+        }
+        if (std::ranges::count(optional_keys, key) > 0 && cursor.read_nil()) {
+            kept.push_back(body.subspan(from, entry - from));
+            from = cursor.offset();
+        } else if (left > 1 && !cursor.skip()) {
+            return {};
+        }
+    }
+    base::Bytes shorter;
+    if (!kept.empty()) {
+        shorter.reserve(body.size());
+        Packer(shorter).map(keys - kept.size());
+        for (const base::ByteView part : kept) {
+            base::append(shorter, part);
+        }
+        base::append(shorter, body.subspan(from));
+    }
+    return shorter;
+}
+
+base::ByteView find_value(base::ByteView body, std::string_view key) {
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    std::string_view name;
+    base::ByteView value;
+    for (cursor.read_map(keys); keys > 0 && cursor.read_text(name) && cursor.read_raw(value);
+         --keys) {
+        if (name == key && !Cursor(value).read_nil()) {
+            return value;
+        }
+    }
+    return {};
+}
+
+base::ByteView find_id(base::ByteView body) {
+    const base::ByteView id = find_value(body, "id");
+    Cursor cursor(id);
+    std::uint64_t number = 0;
+    return cursor.type() == Cursor::Type::text || cursor.type() == Cursor::Type::binary ||
+                   cursor.read_unsigned(number)
+               ? id
+               : base::ByteView();
+}
+
 void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by) {
     if (view.timeout_at == 0 || by <= base::Duration{}) {
         return;

@@ -46,6 +46,14 @@ struct EnvelopeView {
 // addresses may be malformed.
 const char* read_envelope(base::ByteView body, EnvelopeView& view);
 
+// Returns `body` without the optional keys that are nil, or nothing if it has none. read_envelope()
+// refuses those keys, as older routers do, so an envelope's first router removes them.
+base::Bytes without_nil_keys(base::ByteView body);
+
+// Both also work for a body that read_envelope() refuses. They return raw msgpack, or nothing.
+base::ByteView find_value(base::ByteView body, std::string_view key);
+base::ByteView find_id(base::ByteView body);
+
 // Lowers the envelope's `timeoutMs`, in place. `view` must have been read from `body`. Without this
 // key, nothing happens.
 void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by);

@@ -38,7 +38,7 @@ bool read_limits(Cursor& cursor, Hello& hello) {
         if (!cursor.read_text(key)) {
             return false;
         }
-        if (key == "maxFrame") {
+        if (key == "maxFrame" && cursor.type() != Cursor::Type::nil) {
             std::uint64_t value = 0;
             if (!cursor.read_unsigned(value) || value > UINT32_MAX) {
                 return false;
@@ -237,6 +237,9 @@ Result<Hello> read_hello(base::ByteView body, std::size_t max_services) {
         if (seen.again(key)) {
             return bad_hello("HELLO's `" + std::string(key) + "` comes twice");
         }
+        if (key != "protocol" && cursor.read_nil()) {
+            continue;
+        }
         if (key == "services") {
             Result<std::vector<ServiceEntry>> services = read_services(cursor, max_services);
             if (!services) {
@@ -282,6 +285,8 @@ Goodbye read_goodbye(base::ByteView body) {
                 goodbye.cause.code = value;
             } else if (key == base::Cause::machine_key && valid_name(value)) {
                 goodbye.cause.machine = value;
+            } else if (key == "revocation" && value.size() <= 8 * max_short_text) {
+                goodbye.revocation = value;
             }
         } else if (!cursor.skip()) {
             break;
@@ -392,7 +397,10 @@ void append_hello(base::Bytes& to, const Hello& hello) {
 }
 
 void append_goodbye(base::Bytes& to, const Goodbye& goodbye) {
-    const auto fields = goodbye.cause.after({{"code", goodbye.code}, {"message", goodbye.message}});
+    auto fields = goodbye.cause.after({{"code", goodbye.code}, {"message", goodbye.message}});
+    if (!goodbye.revocation.empty()) {
+        fields.emplace_back("revocation", goodbye.revocation);
+    }
     Packer packer(to);
     packer.map(fields.size());
     for (const auto& [key, value] : fields) {

@@ -54,7 +54,11 @@ Result<ServiceEntry> read_service(Cursor& cursor, bool sends_defaults) {
         for (std::uint32_t i = 0; i < keys; ++i) {
             std::string_view key;
             bool known = false;
-            if (!cursor.read_text(key) || !read_service_key(cursor, key, entry, known) ||
+            const bool has_key = cursor.read_text(key);
+            if (has_key && key != "name" && cursor.read_nil()) {
+                continue;
+            }
+            if (!has_key || !read_service_key(cursor, key, entry, known) ||
                 (!known && !read_local_key(cursor, key, entry))) {
                 return bad("a service's `" + std::string(key.substr(0, max_name)) +
                            "` is of the wrong type or out of its range");

@@ -19,7 +19,7 @@ bool read_keys(Cursor& cursor, const ReadValue& read_value) {
         return false;
     }
     for (std::string_view key; keys > 0; --keys) {
-        if (!cursor.read_text(key) || !read_value(key)) {
+        if (!cursor.read_text(key) || !(cursor.read_nil() || read_value(key))) {
             return false;
         }
     }

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "envelope/address.h"
 #include "protocols/names/message.h"
 #include "protocols/names/service_index.h"
 
@@ -43,6 +44,10 @@ public:
     }
     // True if the destination has ever got such an address.
     virtual bool has_had_door(const std::string& /*destination*/) const { return false; }
+    // True if only confined members list the service, so one of them may have chosen its name.
+    virtual bool is_confined(std::string_view /*service*/) const { return false; }
+    // True if the mesh has, or recently had, both the service and the machine.
+    virtual bool has_heard_of(const envelope::Address& /*instance*/) const { return false; }
 };
 
 }  // namespace jetway::names

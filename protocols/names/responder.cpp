@@ -107,17 +107,44 @@ std::optional<Responder::Subject> Responder::subject_for(const std::string& serv
 std::optional<Responder::Subject> Responder::find(std::string_view name) const {
     const bool only_srv = without_srv_labels(name) != name;
     name = without_srv_labels(name);
+    std::optional<Subject> subject;
     if (const std::optional<ProtectedNames::Owner> owner = protected_.owner_of(name)) {
-        auto subject = owner->exists ? subject_for(owner->service, owner->machine) : std::nullopt;
-        if (subject) {
-            subject->only_srv = only_srv;
+        subject = owner->exists ? subject_for(owner->service, owner->machine) : std::nullopt;
+        if (subject && owner->rule->service != owner->service && must_yield(*subject, name)) {
+            return std::nullopt;
         }
-        return subject;
+    } else {
+        subject = find_service(name);
+        if (!subject || must_yield(*subject, name)) {
+            subject = find_instance(name);
+        }
     }
-    if (auto subject = find_service(name)) {
+    if (subject) {
         subject->only_srv = only_srv;
-        return subject;
     }
+    return subject;
+}
+
+// A member that may offer `render-*` can call its service `render-1.db`. Since resolvers append
+// their search domains, `render-1.db.mesh.internal` would get the connections of `db`, too.
+bool Responder::must_yield(const Subject& subject, std::string_view name) const {
+    if (!subject.machine.empty() || !directory_->is_confined(subject.service)) {
+        return false;
+    }
+    for (std::size_t dot = name.find('.'); dot != std::string_view::npos;
+         dot = name.find('.', dot + 1)) {
+        const envelope::Address other{name.substr(dot + 1), name.substr(0, dot)};
+        if (std::ranges::count(subject.instances, other.machine, &Instance::machine) == 0 &&
+            (directory_->has_heard_of(other) ||
+             directory_->has_had_door(envelope::make_address(other.service, other.machine)))) {
+            return true;
+        }
+    }
+    return find_instance(name) ||
+           (owns(name) && protected_.service_of_domain(name) != subject.service);
+}
+
+std::optional<Responder::Subject> Responder::find_instance(std::string_view name) const {
     for (std::size_t dot = name.find('.'); dot != std::string_view::npos;
          dot = name.find('.', dot + 1)) {
         const std::string_view machine = name.substr(0, dot);
@@ -134,7 +161,6 @@ std::optional<Responder::Subject> Responder::find(std::string_view name) const {
         std::erase_if(instances,
                       [&](const Instance& one) { return one.machine != subject->machine; });
         if (!instances.empty()) {
-            subject->only_srv = only_srv;
             return subject;
         }
     }
@@ -146,6 +172,13 @@ std::optional<Responder::Subject> Responder::find_service(std::string_view name)
     if (!instances) {
         name = directory_->index().with_capitals(name);
         instances = name.empty() ? std::nullopt : directory_->find(name);
+    }
+    if (instances && directory_->is_confined(name)) {
+        for (const std::string& other : directory_->index().all_with_capitals(lower_case(name))) {
+            if (!directory_->is_confined(other)) {
+                return subject_for(other, {});
+            }
+        }
     }
     if (!instances) {
         return std::nullopt;

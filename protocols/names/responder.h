@@ -12,7 +12,8 @@
 //
 // Promises: a service that exists is never called unknown, even if it has no healthy instance.
 // While the mesh is not known yet, nothing is called unknown. A name of a protected service leads
-// to that service, or nowhere (protected_names.h).
+// to that service, or nowhere (protected_names.h). A service of confined members gets no name that
+// also means another service.
 #pragma once
 
 #include <cstdint>
@@ -65,6 +66,8 @@ private:
     bool in_our_domain(std::string_view name) const;
     std::optional<Subject> subject_of(std::string_view name) const;
     std::optional<Subject> find(std::string_view name) const;
+    std::optional<Subject> find_instance(std::string_view name) const;
+    bool must_yield(const Subject& subject, std::string_view name) const;
     std::optional<Subject> find_service(std::string_view name) const;
     std::optional<Subject> subject_for(const std::string& service,
                                        const std::string& machine) const;

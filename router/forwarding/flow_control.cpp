@@ -285,6 +285,19 @@ HeldDestination* FlowControl::find_held(std::string_view machine, std::string_vi
     return found == at->second.end() ? nullptr : &found->second;
 }
 
+// A confined member gets half of the bytes that the other machines have left.
+bool FlowControl::has_used_its_bytes(std::string_view machine) const {
+    const MachineEntry* entry = destinations_.table().machine(machine);
+    if (entry == nullptr || !entry->is_confined) {
+        return false;
+    }
+    std::size_t own = 0;
+    for (const auto& [service, held] : held_.find(machine)->second) {
+        own += held.waiting.bytes();
+    }
+    return waiting_bytes() + own > options_.held;
+}
+
 FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
     if (transit.was_held || transit.redirected || transit.dry() ||
         held_.find(transit.pin) == held_.end()) {
@@ -309,7 +322,7 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
             : options_.queue + std::max(is_paused_late ? options_.queue : 0,
                                         options_.large_frame_room(transit.body.size()));
     if ((most > 0 && held->waiting.size() >= most) ||
-        waiting_bytes() + transit.body.size() > options_.held ||
+        waiting_bytes() + transit.body.size() > options_.held || has_used_its_bytes(transit.pin) ||
         !held->waiting.add(transit, bytes_max, now)) {
         return Keeping::no_room;
     }
@@ -346,7 +359,11 @@ void FlowControl::on_hold(const Neighbour& by, std::string_view destination, bas
     HeldDestination* held = find_held(address.machine, address.service);
     const bool is_new = held == nullptr || held->ending;
     if (held == nullptr) {
-        if (destinations() >= most_destinations) {
+        const auto own = held_.find(address.machine);
+        if (destinations() + (own != held_.end() ? own->second.size() : 0) >= most_destinations) {
+            if (Connection* link = connections_.find(by.terminal)) {
+                ++link->terminal.counters().skipped;
+            }
             return;
         }
         held = &held_[std::string(address.machine)][std::string(address.service)];

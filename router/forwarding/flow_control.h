@@ -65,7 +65,8 @@ struct HeldDestination {
 class FlowControl {
 public:
     static constexpr std::size_t most_addresses = HeldSenders::addresses_max;
-    static constexpr std::size_t most_destinations = 4096;  // that are held at the same time
+    // So many are held at the same time. A machine gets half of what the others have left.
+    static constexpr std::size_t most_destinations = 4096;
 
     static constexpr base::Duration stall_timeout = std::chrono::seconds(3);
 
@@ -222,6 +223,7 @@ private:
     void hold_for_link(const Neighbour& to, Transit& transit, base::Instant now);
     bool delays_other_listeners(Transit& transit, LinkId link) const;
     HeldDestination* find_held(std::string_view machine, std::string_view service);
+    bool has_used_its_bytes(std::string_view machine) const;
     base::Instant due_at(const HeldDestination& held) const;
     void review_route(const std::string& machine, HeldDestination& held, base::Instant now);
     std::deque<WaitingQueue::Entry> take_allowed(HeldDestination& held, base::Instant now);

@@ -124,6 +124,18 @@ void Forwarder::replace_answer(Connection& from, const Transit& answer, base::In
 // envelope is sent or delivered.
 bool Forwarder::parse(Transit& transit, base::Instant now) {
     const char* wrong = transit.parse();
+    return wrong == nullptr || repair_or_refuse(transit, wrong, now);
+}
+
+[[gnu::cold, gnu::noinline]] bool Forwarder::repair_or_refuse(Transit& transit, const char* wrong,
+                                                              base::Instant now) {
+    if (transit.origin == Origin::service) {
+        if (base::Bytes body = envelope::without_nil_keys(transit.body); !body.empty()) {
+            repaired_body_ = std::make_shared<base::Bytes>(std::move(body));
+            transit.set_body(repaired_body_);
+            wrong = transit.parse();
+        }
+    }
     if (wrong != nullptr) {
         refuser_.refuse(transit, Refusal::bad_envelope, wrong, now);
     }

@@ -163,6 +163,7 @@ private:
     void from_service(Connection& from, Transit& transit, base::Instant now);
     bool pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong, base::Instant now);
     bool parse(Transit& transit, base::Instant now);
+    bool repair_or_refuse(Transit& transit, const char* wrong, base::Instant now);
     void from_router(Transit& transit, base::Instant now);
     void from_tunnel(const Connection& from, Transit& transit, bool is_protected,
                      base::Instant now);
@@ -300,6 +301,7 @@ private:
     AccessCheck access_;
     Confinement confinement_{options_};
     Refuser refuser_;
+    std::shared_ptr<base::Bytes> repaired_body_;  // of the last envelope that had nil keys
     Backlogs backlogs_{options_.terminal, connections_};
     Discards discards_{options_, counters_, refuser_.record().log(), backlogs_, *this};
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to

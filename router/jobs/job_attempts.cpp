@@ -117,10 +117,27 @@ KeptAnswer JobAttempts::outcome_of(const JobAttempt& attempt) const {
 
 // --- The way of an attempt
 
+// Another machine gets half of the places that the others have left.
+bool JobAttempts::take_place(std::string_view owner, std::size_t places) {
+    if (attempts_.size() < size_max / 4 || attempts_.size() >= places ||
+        owner == peers_.options().machine) {
+        return attempts_.size() < places;
+    }
+    if (owner_counts_.empty()) {
+        for (const auto& [id, attempt] : attempts_) {
+            ++owner_counts_[std::string(attempt.request.owner())];
+        }
+    }
+    std::size_t& own = owner_counts_[std::string(owner)];
+    const bool has_room = attempts_.size() + own < places;
+    own += has_room ? 1 : 0;
+    return has_room;
+}
+
 bool JobAttempts::admit(Transit& job, const JobTicket& ticket, base::Instant now) {
     const bool is_repeated = (job.flags & envelope::flag::possible_duplicate) != 0;
     if (seen_.contains(ticket.attempt) || attempts_.contains(ticket.attempt) ||
-        attempts_.size() >= size_max ||
+        !take_place(envelope::split_address(job.view.source).machine, size_max) ||
         (is_repeated && !peers_.remembers(ticket.worker_incarnation))) {
         return false;
     }
@@ -333,7 +350,7 @@ void JobAttempts::expect_late_answer(const JobAttempt& attempt, base::Instant no
 void JobAttempts::on_search(const JobPeer& from, const JobNote& note, base::Instant now) {
     const auto& [ticket, request] = *note.searched;
     if (request.owner() != from.machine || ticket.attempt != note.id ||
-        attempts_.size() >= size_max / 2) {
+        !take_place(from.machine, size_max / 2)) {
         return;
     }
     JobAttempt& attempt = attempts_[note.id] = {.ticket = ticket, .request = request};
@@ -421,6 +438,9 @@ void JobAttempts::on_caller_absent(JobAttempt& attempt, base::Instant now) {
 
 void JobAttempts::review(bool is_beat, base::Instant now) {
     using Verb = JobNote::Verb;
+    if (is_beat) {
+        owner_counts_.clear();
+    }
     for (auto& [id, attempt] : attempts_) {
         const JobRequest& request = attempt.request;
         // A longer `lost_after` also counts for the jobs that run already.

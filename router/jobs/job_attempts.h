@@ -95,6 +95,7 @@ private:
     void report(const JobAttempt& attempt, base::Instant now);
     void cancel(JobAttempt& attempt, base::Instant now);
     void on_caller_absent(JobAttempt& attempt, base::Instant now);
+    bool take_place(std::string_view owner, std::size_t places);
     void on_search(const JobPeer& from, const JobNote& note, base::Instant now);
     bool adopts(JobAttempt& attempt, base::Instant now);
     void expect_late_answer(const JobAttempt& attempt, base::Instant now);
@@ -108,6 +109,8 @@ private:
     base::Instant signal_fails_until_ = base::Instant::min();
 
     std::map<JobId, JobAttempt> attempts_;
+    // The attempts of each owner. They are counted only in a crowded table, and anew at each beat.
+    std::map<std::string, std::size_t> owner_counts_;
     RecentIds seen_;
     std::deque<Unmatched> unclaimed_;
     std::deque<Unmatched> late_answers_;

@@ -78,6 +78,21 @@ bool is_excluded(const JobPeers& peers, const SentAttempt& attempt) {
            !peers.options().access.may_offer(attempt.request.service, attempt.machine);
 }
 
+// Every worker that has had the job knows its id, so the id doesn't prove who has its outcome.
+bool may_have_outcome(const JobPeer& peer, const JobRequest& request, const Options& options) {
+    if (request.is_protected && !peer.is_protected) {
+        return false;
+    }
+    const envelope::Address to = envelope::split_address(request.answer_to);
+    if (peer.machine == options.machine || peer.machine == to.machine) {
+        return true;
+    }
+    const envelope::Limits* limits = options.access.limits_of(peer.machine);
+    return (to.machine.empty() || to.everywhere()) &&
+           options.access.may_offer(to.service, peer.machine) &&
+           (limits == nullptr || limits->may_offer(to.service));
+}
+
 }  // namespace
 
 bool OwnedJobs::has_room(const ServiceEntry* pool) const {
@@ -156,7 +171,7 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     using enum JobNote::Verb;
     if (note.verb == concluded) {
         const auto job = jobs_.find(note.id);
-        if (job != jobs_.end() && (from.is_protected || !job->second.request.is_protected)) {
+        if (job != jobs_.end() && may_have_outcome(from, job->second.request, peers_.options())) {
             end(note.id, now);
         }
         return;
@@ -186,9 +201,13 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
         on_report(attempt, jobs_.at(attempt.ticket.job), note, now);
     } else if (note.verb != absent) {
         const JobId job = attempt.ticket.job;
+        // This router sees the outcome of a request itself, and needn't believe a confined worker.
+        const bool has_outcome =
+            note.verb == delivered && (attempt.request.is_hairpin() ||
+                                       peers_.options().access.limits_of(from.machine) == nullptr);
         post(attempt, forget, now);
         attempts_.erase(found);
-        if (note.verb == delivered) {
+        if (has_outcome) {
             end(job, now);
         }
     }

@@ -70,6 +70,9 @@ bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
     }
     Machine& machine = machines_[certificate.names.front()];
     has_new_key_ = has_new_key_ || machine.certificate.key != certificate.key;
+    const std::optional<envelope::Limits>& limits = machine.certificate.claims.limits;
+    has_ended_limits_ = has_ended_limits_ || (limits && limits != certificate.claims.limits);
+    machine.has_plain_catalog = false;
     machine.certificate = certificate;
     has_seen_limits_ = has_seen_limits_ || certificate.claims.limits;
     machine.is_absent = false;
@@ -78,8 +81,22 @@ bool RoleDirectory::on_certificate(const PeerCertificate& certificate) {
     return machine.roles != before;
 }
 
+// A machine without roles and limits sends no proof, so only its neighbours see its certificate.
+void RoleDirectory::review_limits(Machine& machine) {
+    if (machine.has_plain_catalog && machine.certificate.claims.limits &&
+        revocations_.find(machine.certificate) != nullptr) {
+        machine.certificate.claims.limits.reset();
+        has_ended_limits_ = true;
+    }
+}
+
 bool RoleDirectory::on_catalog(const envelope::Catalog& catalog) {
     if (catalog.role_proof.empty()) {
+        if (const auto known = machines_.find(catalog.machine_id);
+            known != machines_.end() && !catalog.confined) {
+            known->second.has_plain_catalog = true;
+            review_limits(known->second);
+        }
         return true;
     }
     const std::string& name = catalog.machine_id;
@@ -112,6 +129,7 @@ void RoleDirectory::review() {
         std::vector<std::string> roles = valid_roles(machine.certificate);
         has_changed_ = has_changed_ || roles != machine.roles;
         machine.roles = std::move(roles);
+        review_limits(machine);
     }
 }
 
@@ -127,8 +145,7 @@ void RoleDirectory::relearn(const std::function<void()>& learn) {
     // The older certificate of an open connection must not bring roles back.
     for (const auto& [name, machine] : before) {
         if (machine.roles.empty()) {
-            (machines_[name].certificate = machine.certificate).claims = {
-                .limits = machine.certificate.claims.limits};
+            (machines_[name].certificate = machine.certificate).claims.roles.clear();
         }
     }
     learn();

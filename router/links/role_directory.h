@@ -2,6 +2,7 @@
 //
 // A certificate comes from a TLS handshake, or from the proof in a catalog, which callers need to
 // find the instances before they connect. Its roles end when it expires, or by a revocation.
+// Its limits end when it is revoked, and a machine without limits has taken its name.
 #pragma once
 
 #include <functional>
@@ -48,6 +49,8 @@ public:
     bool take_changed() { return std::exchange(has_changed_, false); }
     // Returns true, once, if is_superseded() may have become true for a certificate.
     bool take_new_key() { return std::exchange(has_new_key_, false); }
+    // Returns true, once, if the limits of a name have ended or changed.
+    bool take_ended_limits() { return std::exchange(has_ended_limits_, false); }
 
 private:
     struct Machine {
@@ -55,8 +58,10 @@ private:
         std::vector<std::string> roles;
         std::uint64_t proof_digest = 0;  // of the last proof that was checked
         bool is_absent = false;
+        bool has_plain_catalog = false;  // one without a proof has come after the certificate
     };
 
+    void review_limits(Machine& machine);
     std::vector<std::string> valid_roles(const PeerCertificate& certificate) const;
 
     const RecordKeys& keys_;
@@ -66,6 +71,7 @@ private:
     bool has_changed_ = false;
     bool has_new_key_ = false;
     bool has_seen_limits_ = false;
+    bool has_ended_limits_ = false;
 };
 
 }  // namespace jetway::router

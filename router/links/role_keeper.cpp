@@ -113,6 +113,7 @@ bool RoleKeeper::turn(base::Instant now) {
     bool has_changed = directory_.take_changed();
     has_changed |= std::exchange(has_late_roles_, false);
     has_changed = has_changed && of_.options.access.names_roles();
+    has_changed |= directory_.take_ended_limits();
     version_ += has_changed ? 1 : 0;
     return std::exchange(has_new_certificate_, false) || has_changed;
 }

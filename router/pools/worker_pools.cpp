@@ -69,12 +69,13 @@ RequestNotice RequestNotice::returning(std::string_view code, const Transit& tra
             .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0};
 }
 
-WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key) {
+WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key, std::string_view opened_by) {
     has_news_ = true;
     const auto [found, is_new] = pools_.try_emplace(key.text());
     if (is_new) {
         const ServiceEntry* service = table().service(key.name);
         found->second.key = key;
+        found->second.opened_by = opened_by;
         found->second.policy_revision = service != nullptr ? service->policy_revision : 0;
     }
     return found->second;
@@ -398,12 +399,30 @@ bool WorkerPools::cancel(const envelope::Cancel& request, base::Instant now) {
     return drop_waiting(request, now);
 }
 
+// If a hairpin's workers and its receiver are all unreachable, this machine is probably offline. The
+// job stays, since its error couldn't be delivered any sooner.
+bool WorkerPools::awaits_network(Pool& pool, const WaitingQueue::Entry& job, base::Instant now) {
+    const std::string_view receiver = job.view().reply_to;
+    const auto known = pool.cut_off_at.find(receiver);
+    const bool was_cut_off = known != pool.cut_off_at.end();
+    if (!receiver.empty() && keeper_.peers().is_cut_off_from(receiver) &&
+        (was_cut_off ||
+         availability_.machines().unreachable_since(pool.key.name, pool.key.machine))) {
+        pool.cut_off_at[std::string(receiver)] = now;
+        return true;
+    }
+    // The workers may have been cut off, too, and need their time to come back.
+    return was_cut_off &&
+           now < known->second + availability_.loss_timeout(policy_of(pool.key.name));
+}
+
 void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     if (pool.bound.size() > 0 && std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
         return_all(pool.bound.take_all(), pool.key.name, now);
     }
     if (pool.unbound.size() == 0 || !workers.machines().empty()) {
         pool.empty_since = base::never;
+        pool.cut_off_at.clear();
         return;
     }
     pool.empty_since = std::min(pool.empty_since, now);
@@ -425,14 +444,26 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
     } else if (!workers.is_one_expected()) {
         const base::Duration wait = waiter.pool_wait;
         Entries jobs;
-        while (pool.unbound.size() > 0 && deadline_of(pool.unbound.entries().front()) <= now) {
+        const auto has_failed = [&](const WaitingQueue::Entry& job) {
+            return deadline_of(job) <= now && !awaits_network(pool, job, now);
+        };
+        while (pool.unbound.size() > 0 && has_failed(pool.unbound.entries().front())) {
             jobs.push_back(std::move(pool.unbound.take_some(1).front()));
+        }
+        if (jobs.empty()) {  // the first job awaits the network, but those behind it may not
+            if (now >= pool.review_cut_off_at) {
+                pool.review_cut_off_at = now + workers_review_interval;
+                jobs = pool.unbound.take_if(has_failed);
+            }
+            wake_at(pool.review_cut_off_at);
         }
         const std::string why =
             wait > base::Duration{}
                 ? "no worker has come within the pool's `wait` of " + base::format_duration(wait)
+            : availability_.machines().unreachable_since(pool.key.name, pool.key.machine)
+                ? "this machine can't reach its workers, and the pool has no `wait`"
                 : "its workers have ended or are drained";
-        has_news_ = true;
+        has_news_ = has_news_ || !jobs.empty();
         refuse_all(std::move(jobs), Refusal::no_instance,
                    availability_.machines().explain_address(why + "; the job has not started",
                                                             pool.key.name, now),

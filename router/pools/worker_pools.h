@@ -171,6 +171,7 @@ private:
     struct Pool {
         PoolKey key;
         std::uint64_t policy_revision = 0;  // that its jobs got their key by
+        std::string opened_by{};            // the machine whose notice has made it
         QueueHold hold{};
         std::unique_ptr<const PoolWorkers> workers{};  // valid only in dispatch()
         // As the callers' router.
@@ -186,6 +187,9 @@ private:
         std::set<std::string, std::less<>> forbidding{};  // machines that would refuse our jobs
         std::set<std::string, std::less<>> too_far{};     // their way back exceeds their hop limit
         base::Instant empty_since = base::never;          // since when it has no worker
+        // When this machine last seemed to be cut off from each receiver of its hairpins.
+        std::map<std::string, base::Instant, std::less<>> cut_off_at{};
+        base::Instant review_cut_off_at{};
 
         // As the workers' router.
         WaitingQueue arrived{};    // with a grant, in this turn
@@ -202,7 +206,7 @@ private:
     using Entries = std::deque<WaitingQueue::Entry>;
 
     // worker_pools.cpp
-    Pool& pool_of(const PoolKey& key);
+    Pool& pool_of(const PoolKey& key, std::string_view opened_by = {});
     void queue_again(WaitingQueue::Entry job);
     void follow_policies();
     void follow_workers(base::Instant now);
@@ -224,10 +228,12 @@ private:
               const Offer* worker, base::Instant now);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
+    bool awaits_network(Pool& pool, const WaitingQueue::Entry& job, base::Instant now);
     void refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
+    bool has_room_for(const SlotNotice& notice) const;
     void on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now);
     bool take_grant(std::string_view machine, const PoolKey& key, JobId attempt = 0);
     void renew_grant(const JobKeeper::Announced& job, base::Instant now);

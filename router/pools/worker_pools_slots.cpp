@@ -42,10 +42,19 @@ WantQueue::Place place_among(const PoolWorkers& workers) {
 
 }  // namespace
 
+// A machine may open half of the queues that the others have left.
+bool WorkerPools::has_room_for(const SlotNotice& notice) const {
+    if (pools_.size() < pools_max / 2 || pools_.contains(notice.pool)) {
+        return true;
+    }
+    const auto own = std::ranges::count_if(
+        pools_, [&](const auto& one) { return one.second.opened_by == notice.machine; });
+    return pools_.size() + static_cast<std::size_t>(own) < pools_max;
+}
+
 void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
     const std::optional<PoolKey> key = PoolKey::parse(notice.pool);
-    if (notice.machine == options_.machine || is_stopping_ || !key ||
-        (pools_.size() >= pools_max && !pools_.contains(notice.pool))) {
+    if (notice.machine == options_.machine || is_stopping_ || !key || !has_room_for(notice)) {
         return;
     }
     if (notice.code == SlotNotice::want_code || notice.code == SlotNotice::urge_code ||
@@ -57,7 +66,7 @@ void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
     if ((notice.code != SlotNotice::grant_code && !is_too_far) || machine == nullptr) {
         return;
     }
-    Pool& pool = pool_of(*key);
+    Pool& pool = pool_of(*key, notice.machine);
     pool.too_far.erase(machine->name);
     if (is_too_far) {
         pool.too_far.insert(machine->name);
@@ -93,8 +102,8 @@ void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::In
     if (notice.code == SlotNotice::decline_code) {
         take_grant(machine, key);
     }
-    pool_of(key).wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now,
-                           notice.waited);
+    pool_of(key, machine)
+        .wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now, notice.waited);
 }
 
 bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {

@@ -125,7 +125,7 @@ TEST_SUITE("envelope.hello") {
                 const auto& shown = key;  // clang 14 can't capture a structured binding
                 CAPTURE(shown);
                 CAPTURE(sample.type);
-                bool expected = false;
+                bool expected = std::string_view(sample.type) == "nil";
                 for (const std::string_view type : types) {
                     expected = expected || type == sample.type;
                 }
@@ -234,11 +234,15 @@ TEST_SUITE("envelope.hello") {
         CHECK(code_of(service("weight", hex("01"))).empty());
         CHECK(code_of(service("weight", hex("cd ffff"))).empty());
         CHECK(code_of(service("later", test::nested(10'000))).empty());
-        for (const char* bad : {"00", "ce 00010000", "ff", "ca 3f800000", "a1 31", "c0"}) {
+        for (const char* bad : {"00", "ce 00010000", "ff", "ca 3f800000", "a1 31"}) {
             CAPTURE(bad);
             CHECK(code_of(service("weight", hex(bad))) == "bad-hello");
         }
-        for (const char* bad : {"01", "c0", "90"}) {
+        for (const char* key : {"weight", "version", "capabilities", "concurrency"}) {
+            CHECK(code_of(service(key, hex("c0"))).empty());
+        }
+        CHECK(code_of(service("name", hex("c0"))) == "bad-hello");
+        for (const char* bad : {"01", "90"}) {
             CHECK(code_of(service("version", hex(bad))) == "bad-hello");
             CHECK(code_of(service("name", hex(bad))) == "bad-hello");
         }
@@ -253,7 +257,8 @@ TEST_SUITE("envelope.hello") {
 
     TEST_CASE("maxFrame is at most 32 bits") {
         CHECK(code_of(hello_with("limits", test::map_of("maxFrame", hex("ce ffffffff")))).empty());
-        for (const char* bad : {"cf 0000000100000000", "ff", "a1 61", "c0"}) {
+        CHECK(code_of(hello_with("limits", test::map_of("maxFrame", hex("c0")))).empty());
+        for (const char* bad : {"cf 0000000100000000", "ff", "a1 61"}) {
             CHECK(code_of(hello_with("limits", test::map_of("maxFrame", hex(bad)))) == "bad-hello");
         }
     }

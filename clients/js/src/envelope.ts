@@ -69,7 +69,8 @@ export function plainId(text: string): string {
   return /^[A-Za-z0-9][\w.@-]{0,254}$/.test(text) ? text : "";
 }
 
-export function callIdOf({ envelope: { source, id }, callKey: key = id }: Arrived): string {
+export function callIdOf({ envelope: { source, id }, callKey }: Arrived): string {
+  const key = callKey ?? id;
   const hex = (bytes: Uint8Array) => Array.from(bytes.subarray(0, 128), (byte) => byte.toString(16).padStart(2, "0")).join("");
   if (typeof key === "string" || key instanceof Uint8Array) {
     return plainId(typeof key === "string" ? `${source}-t${hex(new TextEncoder().encode(key))}` : `${source}-b${hex(key)}`);
@@ -178,7 +179,7 @@ function readFields(frame: Frame): Arrived {
   if (error != null) {
     const told = error as Record<string, unknown>;
     envelope.error = new JetwayError(String(told.code ?? "failed"), String(told.message ?? ""), String(told.at || source));
-    if (told.host !== undefined) {
+    if (told.host != null) {
       explained(envelope.error, told.host, told.detail ?? "");
     }
     if (told.begun === true) {

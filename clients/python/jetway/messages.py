@@ -300,7 +300,7 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
         error.begun = True
     elif fields.get("notRun") is True and source.startswith("router@"):
         not_run(error)
-    if "host" in fields:
+    if fields.get("host") is not None:
         explain(error, _text(fields["host"]), _text(fields.get("detail")))
     return error
 
@@ -323,7 +323,7 @@ def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
             context._ticket = ticket
         if type(attempt := get("attempt", 1)) is int and attempt > 1:
             context._attempt = attempt
-        if CALL_KEY in fields:
+        if CALL_KEY in fields and fields[CALL_KEY] is not None:
             context._call = fields[CALL_KEY]
     return envelope
 

@@ -92,7 +92,7 @@ void EndToEnd::accept(const std::shared_ptr<router::StreamEnd>& stream) {
                                                 : "its router uses no certificates"},
                              began);
     }
-    if (accepting_ >= accepted_handshakes_max) {
+    if (accepting_.size() + accepting_.count(machine) >= accepted_handshakes_max) {
         const std::string why = "too many handshakes of tunnels are unfinished";
         carriers_.router().note_limit("tunnels", "other machines", why, began);
         return stream->reset({"overloaded", why}, began);
@@ -101,10 +101,10 @@ void EndToEnd::accept(const std::shared_ptr<router::StreamEnd>& stream) {
     if (!socket) {
         return;
     }
-    ++accepting_;
+    accepting_.insert(machine);
     shake_hands(std::move(socket), false, [this, began, machine, purpose](Connected connected) {
         const base::Instant now = carriers_.loop().now();
-        --accepting_;
+        accepting_.erase(accepting_.find(machine));
         if (!connected) {
             carriers_.report_tls(machine, connected.error());
         } else if (purpose != for_tunnel) {

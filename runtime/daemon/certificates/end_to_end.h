@@ -7,6 +7,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "runtime/daemon/carriers.h"
@@ -20,7 +21,8 @@ public:
     static constexpr std::string_view for_tunnel = "tunnel";
     static constexpr std::string_view for_issuer = "issuer";
     static constexpr std::string_view for_standby = "standby";
-    // Until TLS is done, nothing is known about who asks.
+    // Until TLS is done, nothing is known about who asks. But a confined member can't claim another
+    // name, and each name gets half of what the others have left.
     static constexpr std::size_t accepted_handshakes_max = 1'024;
 
     using Connected = base::Result<std::unique_ptr<io::Stream>>;
@@ -51,7 +53,7 @@ private:
     std::function<void(std::unique_ptr<io::Stream>, bool is_standby)> on_issuer_client_;
     std::shared_ptr<const io::TlsContext> tls_;
     std::list<std::unique_ptr<Handshake>> handshakes_;
-    std::size_t accepting_ = 0;  // of `handshakes_`
+    std::multiset<std::string> accepting_;  // the machine of each accepted one of `handshakes_`
 };
 
 }  // namespace jetway::daemon

@@ -79,6 +79,8 @@ private:
         return doors_ && doors_->has_address(destination);
     }
     std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
+    bool is_confined(std::string_view name) const override;
+    bool has_heard_of(const envelope::Address& instance) const override;
     const names::ServiceIndex& index() override;
     std::optional<std::uint32_t> door(const std::string& destination) override;
     std::optional<names::Ipv6> ipv6_door(const std::string& destination) override;

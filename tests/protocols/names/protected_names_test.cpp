@@ -39,6 +39,7 @@ public:
 
     Responder responder{{}, *this};
     std::set<std::string> doors;
+    std::set<std::string, std::less<>> confined;
 
 private:
     void follow() {
@@ -52,6 +53,7 @@ private:
             return domains_.contains(holder.service);
         });
     }
+    bool is_confined(std::string_view name) const override { return confined.contains(name); }
     bool is_complete() const override { return true; }
     std::vector<std::string> claimants_of(std::string_view domain) const override {
         std::vector<std::string> claimants;
@@ -112,6 +114,33 @@ const std::vector<std::vector<AccessRule>> rule_sets = {
 }  // namespace
 
 TEST_SUITE("names.protected") {
+    TEST_CASE("a confined member's service gets no name that also means another service") {
+        GuardedMesh mesh({});
+        mesh.offer("db", "render-1", "render-books.internal");
+        mesh.offer("Render-Log", "store");
+        mesh.confined = {"render-1.db",           "render-1.DB", "render-1.db.mesh.internal",
+                         "render-books.internal", "render-log",  "render-3.1",
+                         "render-v2.db"};
+        for (const std::string& service : mesh.confined) {
+            mesh.offer(service, "rented");
+        }
+        CHECK(mesh.at("render-1.db.mesh.internal") == "db");
+        CHECK(mesh.at("render-log.mesh.internal") == "Render-Log");
+        CHECK(mesh.at("render-1.db.mesh.internal.mesh.internal").empty());
+        CHECK(mesh.at("render-books.internal.mesh.internal").empty());
+        CHECK(mesh.at("render-3.1.mesh.internal") == "render-3.1");
+        CHECK(mesh.at("render-v2.db.mesh.internal") == "render-v2.db");
+        mesh.doors.insert("db@render-1");
+        mesh.lose("db");
+        CHECK(mesh.at("render-1.db.mesh.internal").empty());
+
+        GuardedMesh with_rule({{.service = "render-*", .offer = Machines{"rented"}}});
+        with_rule.confined = mesh.confined;
+        with_rule.offer("db", "render-1");
+        with_rule.offer("render-1.db", "rented");
+        CHECK(with_rule.at("render-1.db.mesh.internal").empty());
+    }
+
     TEST_CASE("no domain takes a name of a protected service") {
         for (const std::vector<AccessRule>& rules : rule_sets) {
             for (const auto* names : {&names_of_db, &searched_names}) {

@@ -249,6 +249,14 @@ TEST_SUITE("router.flow_control") {
         CHECK(a.keep(sender, "far") == FlowControl::Keeping::no_room);
     }
 
+    TEST_CASE("one machine gets half of the held destinations") {
+        Machine a;
+        for (std::size_t i = 0; i < FlowControl::most_destinations; ++i) {
+            a.flow.on_hold(a.b, std::to_string(i) + "@b", a.now);
+        }
+        CHECK(a.flow.destinations() == FlowControl::most_destinations / 2);
+    }
+
     TEST_CASE("a HOLD from a neighbour that isn't on the way to the machine is ignored") {
         Machine a;
         for (const char* address : {"far@a", "far@nowhere", "far", "@", "far@*"}) {

@@ -41,6 +41,11 @@ struct Star : Mesh {
     }
     const JobKeeper& keeper(const std::string& at) { return (*this)[at].calls().jobs(); }
 
+    // For the notices that no honest router would send.
+    WorkerPools& pools(const std::string& at) {
+        return const_cast<WorkerPools&>((*this)[at].calls().pools());
+    }
+
     Peer* caller = nullptr;
 };
 
@@ -65,6 +70,94 @@ TEST_SUITE("router.jobs") {
         mesh.wait(seconds(50));
         CHECK(mesh.caller->error() == "no-instance");
         CHECK(std::ranges::equal(pool_worker(mesh, "c").only().view().id, number(3)));
+    }
+
+    TEST_CASE("queued hairpins wait while their machine is offline, and a request says why not") {
+        Star mesh("pool");
+        Peer& collector = mesh.service("d", {"collect"});
+        Peer& worker = pool_worker(mesh, "c");
+        mesh.hairpin("running");
+        mesh.hairpin("queued");
+        submit(*mesh.caller, 1);
+        mesh.unreachable("a", "b");
+        mesh.wait(seconds(90));
+        CHECK(mesh.caller->only().error().message.starts_with("this machine can't reach"));
+        mesh.answer(worker, worker.only());
+        CHECK(collector.only().data() == "running");
+        SUBCASE("the worker is still there") {
+            mesh.mend("a", "b");
+            mesh.wait(seconds(60));
+            mesh.answer(worker, worker.only());
+            CHECK(collector.only().data() == "queued");
+        }
+        SUBCASE("the worker has gone meanwhile") {
+            mesh.kill("c");
+            mesh.mend("a", "b");
+            mesh.wait(seconds(60));
+            CHECK(collector.error() == "no-instance");
+        }
+    }
+
+    TEST_CASE("a former worker can't conclude a job") {
+        Star mesh("pool reruns=1 wait=1m");
+        Peer& first = pool_worker(mesh, "c");
+        submit(*mesh.caller, 1);
+        first.hang_up();
+        mesh.wait(seconds(1));
+        OwnedJobs& owned = mesh.pools("a").keeper().owned();
+        REQUIRE(owned.jobs().size() == 1);
+        owned.on_note({"c", true}, {JobNote::Verb::concluded, owned.jobs().begin()->first},
+                      mesh.now);
+        CHECK(attempt_of(pool_worker(mesh, "d").only()) == 2);
+    }
+
+    TEST_CASE("one machine's wants leave room for the queues of others") {
+        Star mesh("pool");
+        Peer& worker = pool_worker(mesh, "c");
+        for (int i = 0; i < 4'096; ++i) {
+            mesh.pools("c").on_notice({SlotNotice::want_code, "d", std::to_string(i), 1}, mesh.now);
+        }
+        submit(*mesh.caller, 1);
+        CHECK(worker.envelopes().size() == 1);
+    }
+
+    TEST_CASE("one machine's searches leave room for the attempts of others") {
+        Star mesh("pool");
+        JobAttempts& attempts = mesh.pools("c").keeper().attempts();
+        const auto search = [&](const std::string& owner, JobId id) {
+            JobNote note{JobNote::Verb::search, id};
+            note.searched.emplace(JobTicket{.attempt = id}, JobRequest{.source = "x@" + owner});
+            attempts.on_note({owner}, note, mesh.now);
+            return attempts.all().contains(id);
+        };
+        JobId id = 1;
+        while (search("d", id)) {
+            ++id;
+        }
+        CHECK(search("a", id));
+    }
+
+    TEST_CASE("a client may write nil for optional keys, and no receiver sees them") {
+        Star mesh("pool");
+        Peer& worker = pool_worker(mesh, "c");
+        nlohmann::json job = {{"destination", "farm"}, {"id", 7}, {"data", nullptr}};
+        for (const char* key :
+             {"source", "replyTo", "inReplyTo", "headers", "timeoutMs", "error"}) {
+            job[key] = nullptr;
+        }
+        mesh.caller->say(Kind::envelope, nlohmann::json::to_msgpack(job));
+        const Got got = worker.only();
+        CHECK(envelope::without_nil_keys(got.body).empty());
+        CHECK(got.view().data.size() == 1);
+        CHECK(envelope::read_cancel_of_client(nlohmann::json::to_msgpack(job)).has_value());
+        CHECK(envelope::read_work(nlohmann::json::to_msgpack({{"jobs", nullptr}})).has_value());
+        CHECK(mesh.caller->ask("router", request("status", nullptr)).view().error.empty());
+
+        job["headers"] = 1;
+        mesh.caller->say(Kind::envelope, nlohmann::json::to_msgpack(job));
+        const Got refusal = mesh.caller->only();
+        CHECK(refusal.error().code == "bad-envelope");
+        CHECK(std::ranges::equal(refusal.view().in_reply_to, number(7)));
     }
 
     TEST_CASE("a pool outlasts the only machine whose file has its policy") {

@@ -216,6 +216,9 @@ private:
         const std::uint8_t* begin = reader.at();
         reader.skip();
         const auto size = static_cast<std::size_t>(reader.at() - begin);
+        if (*begin == 0xc0) {  // nil
+            return;
+        }
         try {
             call_suffix_ = size < 256 ? call_suffix(Unpacker(begin, size).value()) : "";
         } catch (const JetwayError&) {  // no router has checked it
