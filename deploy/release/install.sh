@@ -20,7 +20,14 @@ has() {
 
 download() {  # download URL FILE
     if has curl; then
-        curl -fsSLg --retry 3 --connect-timeout 30 --speed-time 60 --speed-limit 1 -o "$2" "$1"
+        # As a snap, curl may not write to the file. Its --retry can't rewind a pipe.
+        for pause in 0 1 2 4; do
+            sleep $pause
+            { curl -fsSLg --connect-timeout 30 --speed-time 60 --speed-limit 1 "$1" && : >"$2.done"; } |
+                cat >"$2" || return
+            [ ! -e "$2.done" ] || return 0
+        done
+        return 1
     elif has wget; then
         wget -q -O "$2" "$1"  # with its own timeout, since -T crashes some builds of BusyBox
     elif has python3; then
@@ -120,7 +127,7 @@ main() {
         esac
         shift
     done
-    [ -n "$release" ] || fail "name the release's URL, as in: curl -fsS URL/install.sh | sh -s URL" 2
+    [ -n "$release" ] || fail "name the release's URL, as in: curl -fsSL URL/install.sh | sh -s URL" 2
     [ -d "$release" ] || [ "${release#*://}" != "$release" ] || fail "$release is no folder, and no URL with https:// or http://" 2
     [ "$(uname -s)" = Linux ] || fail "the router needs Linux. The manual's page on platforms says how others can call."
     has sha256sum || fail "the check of the download needs sha256sum"
