@@ -198,7 +198,7 @@ void append_note(base::Bytes& to, const JobNote& note) {
     packer.array(5).number(static_cast<std::uint64_t>(note.verb)).number(note.id);
     packer.number(note.owner_incarnation).text(base::utf8_prefix(note.text, note_text_max));
     if (!note.searched) {
-        packer.nil();
+        note.running_ms ? packer.number(*note.running_ms) : packer.nil();
         return;
     }
     const auto& [ticket, request] = *note.searched;
@@ -220,6 +220,9 @@ std::vector<JobNote> read_notes(base::ByteView data) {
             verb <= static_cast<std::uint64_t>(JobNote::Verb::parked)) {
             note.verb = static_cast<JobNote::Verb>(verb);
             note.searched = unpack_searched(searched);
+            if (std::uint64_t ms = 0; envelope::Cursor(searched).read_unsigned(ms)) {
+                note.running_ms = ms;
+            }
             notes.push_back(std::move(note));
         }
     }

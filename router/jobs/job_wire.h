@@ -94,6 +94,7 @@ struct JobNote {
     std::uint64_t owner_incarnation = 0;                         // in replies
     std::string text{};                                          // a machine, or a reason
     std::optional<std::pair<JobTicket, JobRequest>> searched{};  // for `search`
+    std::optional<std::uint64_t> running_ms{};                   // not from routers before 0.5.0
 };
 
 // A tag makes an envelope longer by less than this.

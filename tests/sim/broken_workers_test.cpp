@@ -134,6 +134,21 @@ TEST_SUITE("sim.broken_workers") {
         }
     }
 
+    TEST_CASE("run_timeout spares a job whose last report a stall has delayed") {
+        Batch batch("run_timeout=7s");
+        batch.length = seconds(6);
+        batch.serve(first, 1);
+        batch.submit(1);
+        batch.pass(seconds(3));
+        const Topology& topology = batch.world.topology();
+        const std::size_t link = topology.link_between(0, first);
+        batch.world.stall(link, topology.links[link].a == 0, topology.links[link].b == 0);
+        batch.pass(seconds(8));
+        batch.world.mend(link);
+        batch.pass(seconds(10));
+        CHECK(batch.outcomes[""] == 1);
+    }
+
     TEST_CASE("run_timeout ends an attempt, spares the time in the queue, and frees no slot") {
         for (const bool has_reruns : {false, true}) {
             Batch batch(has_reruns ? "run_timeout=3s reruns=1" : "run_timeout=3s");
