@@ -60,7 +60,7 @@ struct Invitation {
     friend bool operator==(const Invitation&, const Invitation&) = default;
 };
 
-// What a token must have to work in the mesh as it is now.
+// A token works only if it fits these facts of the present mesh.
 struct TokenNeeds {
     std::string ca{};                       // the text of `ca.pem`
     std::vector<std::string> of_issuer{};   // addresses; they can include the standby's

@@ -17,7 +17,7 @@ struct Overlaps {
 
     std::uint64_t calls = 0;
     std::uint64_t failed = 0;
-    // By the kind of call and the error's code.
+    // The key is the kind of call and the error's code.
     std::map<std::pair<std::string, std::string>, Failures> failures;
 
     double failed_percent() const {
