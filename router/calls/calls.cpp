@@ -493,6 +493,7 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
     const envelope::ErrorFields error = envelope::read_error(view.error);
     const envelope::Address from = envelope::split_address(view.source);
     std::uint64_t jobs = 0;
+    bool has_room = true;
     if (error.code == RequestNotice::cancelled_code && !view.in_reply_to.empty()) {
         if (view.in_reply_to.size() <= InFlight::longest_id &&
             view.source.size() <= envelope::max_address) {
@@ -506,7 +507,7 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
             take_request_notice(transit, error, now);
         }
     } else if (error.code == JobNote::notice_code && from.service == "router") {
-        pools_.keeper().on_notes(transit, now);
+        has_room = pools_.keeper().on_notes(transit, now);
     } else if (from.service == "router" && envelope::Cursor(view.data).read_unsigned(jobs)) {
         SlotNotice notice{error.code, from.machine, error.destination, jobs};
         const std::string& text = error.message;
@@ -514,7 +515,13 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
             std::from_chars(text.data(), text.data() + text.size(), ms).ec == std::errc{}) {
             notice.waited = std::chrono::milliseconds(ms);
         }
-        pools_.on_notice(notice, now);
+        has_room = pools_.has_room_for(notice);
+        if (has_room) {
+            pools_.on_notice(notice, now);
+        }
+    }
+    if (Connection* link = has_room ? nullptr : connections_.find(transit.from)) {
+        ++link->terminal.counters().skipped;
     }
     return true;
 }

@@ -96,13 +96,18 @@ bool JobKeeper::on_carried(base::ByteView body, base::Instant now) {
            answers_.find(id) != nullptr;
 }
 
-void JobKeeper::on_notes(const Transit& notice, base::Instant now) {
+bool JobKeeper::on_notes(const Transit& notice, base::Instant now) {
+    bool has_taken_all = true;
     const JobPeer from{source_machine_of(notice.view), notice.trust == Trust::tunnel};
     if (envelope::valid_name(from.machine) && from.machine != peers_.options().machine) {
         for (const JobNote& note : read_notes(notice.view.data)) {
             on_note(from, note, now);
+            if (note.verb == JobNote::Verb::search && !attempts_.all().contains(note.id)) {
+                has_taken_all = false;
+            }
         }
     }
+    return has_taken_all;
 }
 
 bool JobKeeper::overrules(const envelope::EnvelopeView& answer) {

@@ -34,7 +34,8 @@ public:
     // For an envelope with a tag that has come to this machine. Returns true if it is a job that
     // shall go on to its pool. `body` then holds it without the tag.
     bool on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, base::Instant now);
-    void on_notes(const Transit& notice, base::Instant now);
+    // Returns false if it has ignored a search, as it does when the sender has its share of attempts.
+    bool on_notes(const Transit& notice, base::Instant now);
     // An envelope waits in a queue here. Returns false if it is a job or an answer of this router
     // that nobody wants any more.
     bool on_carried(base::ByteView body, base::Instant now);

@@ -100,6 +100,8 @@ public:
     std::vector<std::string> reserved_slots() const;
     // Queues a job, or refuses it. With `is_bound_here`, only workers of this machine get it.
     void add(Transit& job, const PoolKey& key, bool is_bound_here, base::Instant now);
+    // False if the sender has its share of the queues, so that on_notice() would ignore this.
+    bool has_room_for(const SlotNotice& notice) const;
     void on_notice(const SlotNotice& notice, base::Instant now);
     // Queues a returned job again. Returns false if its copy is gone. A protected job comes back only
     // if the notice `is_from_tunnel`.
@@ -233,7 +235,6 @@ private:
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
-    bool has_room_for(const SlotNotice& notice) const;
     void on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now);
     bool take_grant(std::string_view machine, const PoolKey& key, JobId attempt = 0);
     void renew_grant(const JobKeeper::Announced& job, base::Instant now);
