@@ -5,6 +5,7 @@
 
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_machine.h"
+#include "cli/membership/moved_issuer.h"
 #include "cli/verbs.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 

@@ -4,13 +4,12 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <filesystem>
 
 #include "base/hex.h"
-#include "base/plain_text.h"
 #include "base/spelling.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_client.h"
+#include "cli/membership/member_files.h"
 #include "cli/mesh_facts.h"
 #include "cli/names/names.h"
 #include "config/state_files.h"
@@ -28,44 +27,10 @@ namespace jetway::cli {
 
 namespace {
 
-constexpr std::size_t join_file_bytes_max = std::size_t{8} << 20U;
-
-// The machine of a deployment file that belongs to the token's mesh already. At most it needs a
-// new certificate, because the old one has expired, is revoked, or is of a CA that was replaced.
-std::optional<config::MachineConfig> former_member(const std::string& file,
-                                                   const enrollment::Token& token) {
-    const base::Result<std::string> text = io::read_regular_file(file, join_file_bytes_max);
-    const config::Checked checked = text ? config::parse_deployment(*text) : config::Checked();
-    if (!checked.deployment) {
-        return std::nullopt;
-    }
-    const config::MachineConfig machine = certified_machine_of(*checked.deployment, file);
-    const base::Result<std::string> ca = daemon::CaFolder(ca_folder_of(machine, file)).ca_text();
-    // After a promotion, tokens name another issuer.
-    const bool has_same_ca = ca && token.is_for_ca(*ca) && !machine.security.issuer.empty();
-    if ((machine.security.issuer != token.issuer && !has_same_ca) || machine.name == token.issuer) {
-        return std::nullopt;
-    }
-    const bool is_same_mesh = !ca || token.is_for_ca(*ca);
-    const bool has_same_seed = std::ranges::any_of(machine.seeds, [&](const base::Address& seed) {
-        return std::ranges::count(token.addresses, seed.text(), &base::Address::text) > 0;
-    });
-    return is_same_mesh || has_same_seed ? std::optional(machine) : std::nullopt;
-}
-
 std::uint16_t default_listen_port(const enrollment::Token& token) {
     constexpr std::uint16_t usual_port = 9001;
     const base::Address& first = token.addresses.front();
     return first.is_websocket() ? usual_port : first.port;
-}
-
-// The proxy that the machine's router uses. Without one in the file, that of the environment applies.
-transport::ProxySettings proxy_of(const config::MachineConfig& machine) {
-    transport::ProxySettings proxy{.url = machine.proxy};
-    for (const std::string& pattern : machine.no_proxy) {
-        proxy.bypass += pattern + ",";
-    }
-    return proxy;
 }
 
 // The key is on the disk before the issuer sees it. With the same token, the next run takes the same
@@ -83,37 +48,6 @@ base::Result<std::string> begin_join(const SetupJournal& journal, const enrollme
 bool is_join_refused(const base::Error& error) {
     return error.code == "forbidden" || error.code == "overloaded" || error.code == "no-router" ||
            error.code == "certificate";
-}
-
-// The key and the certificate that a member has.
-struct MemberIdentity {
-    io::TlsFiles files;
-    io::Issued pem;
-    io::Certificate certificate;
-    envelope::Claims claims;
-    std::string ca;
-};
-
-std::optional<MemberIdentity> identity_of(const config::MachineConfig& machine,
-                                          const std::string& file) {
-    const io::TlsFiles files = daemon::certificate_files(machine, io::folder_of(file));
-    const AsOwnerOf owner(io::folder_of(files.ca));
-    const auto pem = io::read_regular_file(files.certificate, join_file_bytes_max);
-    const auto key = io::read_regular_file(files.key, join_file_bytes_max);
-    const auto ca = io::read_regular_file(files.ca, join_file_bytes_max);
-    if (!pem || !key || !ca) {
-        return std::nullopt;
-    }
-    const auto tls = daemon::load_certificates(machine, io::folder_of(file));
-    if (!tls || !*tls) {
-        return std::nullopt;
-    }
-    const io::Certificate& own = *(*tls)->own();
-    return MemberIdentity{files,
-                          {base::plain_text(*pem), base::plain_text(*key)},
-                          own,
-                          envelope::read_claims(own.uris),
-                          *ca};
 }
 
 base::Result<std::vector<NewMachine::File>> files_of_answer(const enrollment::Message& answer,
@@ -139,12 +73,6 @@ base::Result<std::vector<NewMachine::File>> files_of_answer(const enrollment::Me
                      {daemon::mesh_copy_of_folder, config::mesh_document_text(*document)});
     }
     return files;
-}
-
-base::Result<void> rewrite_kept_file(const std::string& file, const std::string& text) {
-    std::error_code ignored;
-    const auto mode = std::filesystem::status(file, ignored).permissions();
-    return io::write_file(file, text, static_cast<unsigned>(mode) & 0666U);
 }
 
 // The issuer chooses the name of an ephemeral member, so a file that is kept can need another one.
@@ -452,40 +380,6 @@ base::Result<JoinOutcome> join_machine(const JoinRequest& request) {
     // The same command may have written the file while this one waited for its turn.
     return !outcome && outcome.error().code == "EEXIST" ? MachineJoin(request).run()
                                                         : std::move(outcome);
-}
-
-base::Result<std::string> follow_moved_issuer(const std::string& file,
-                                              const enrollment::Token& token) {
-    const std::optional<config::MachineConfig> member = former_member(file, token);
-    const auto identity = member ? identity_of(*member, file) : std::nullopt;
-    if (!identity) {
-        return std::string();
-    }
-    enrollment::Token known = token;
-    known.addresses.clear();
-    known =
-        with_addresses(known, daemon::with_stored_mesh_file(*member, io::folder_of(file)).seeds);
-    std::string added;
-    for (const base::Address& address : token.addresses) {
-        if (std::ranges::count(known.addresses, address.text(), &base::Address::text) == 0) {
-            added += (added.empty() ? "\"" : ", \"") + address.text() + "\"";
-        }
-    }
-    if (added.empty() || known.addresses.empty() ||
-        ask_to_join(known, {.request = "check", .certificate = identity->pem.certificate},
-                    proxy_of(*member))) {
-        return std::string();
-    }
-    constexpr std::string_view list_start = "\nseeds: [";
-    base::Result<std::string> text = io::read_regular_file(file, join_file_bytes_max);
-    const std::size_t at = text ? text->find(list_start) : std::string::npos;
-    if (at == std::string::npos ||
-        !config::parse_deployment(text->insert(at + list_start.size(), added + ", ")).deployment ||
-        !rewrite_kept_file(file, *text)) {
-        return base::Error{"config", "the issuer answers at no seed of this machine: add " + added +
-                                         " to `seeds` in " + file + ", and reload the router"};
-    }
-    return added;
 }
 
 enrollment::Token with_addresses(enrollment::Token token, const std::vector<base::Address>& more) {

@@ -50,11 +50,6 @@ std::string ignored_part_of(const enrollment::Token& token, const std::string& a
 
 base::Result<JoinOutcome> join_machine(const JoinRequest& request);
 
-// Adds the token's addresses to a member's file, if the issuer answers there and at none of the
-// member's seeds. Returns the addresses that it has added, as a text.
-base::Result<std::string> follow_moved_issuer(const std::string& file,
-                                              const enrollment::Token& token);
-
 // The token with further addresses at which the issuer or its standby may be.
 enrollment::Token with_addresses(enrollment::Token token, const std::vector<base::Address>& more);
 
