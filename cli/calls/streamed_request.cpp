@@ -5,10 +5,10 @@
 
 #include <csignal>
 #include <cstring>
-#include <set>
 
 #include "cli/calls/piping.h"
 #include "cli/output.h"
+#include "router/connections/counters.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/loop/descriptor.h"
 
@@ -40,6 +40,13 @@ public:
     bool is_sent_back = false;
 };
 
+// True for the codes of routers and of the client that sound as if no handler had got the call.
+bool suggests_not_run(std::string_view code) {
+    const router::Refusal refusal = router::refusal_of(code);
+    return (refusal != router::Refusal::link_lost && refusal != router::Refusal::timeout) ||
+           code == "no-router" || code == "closed";
+}
+
 }  // namespace
 
 CancelOnSignal::CancelOnSignal(client::Client& client, std::function<void()> also)
@@ -62,11 +69,8 @@ void CancelOnSignal::raise_pending_signal() const {
 }
 
 int fail_call(const std::string& about, const base::Error& error, bool may_have_run) {
-    static const std::set<std::string_view> refusals = {
-        "no-route",  "no-instance",  "no-router", "overloaded",  "forbidden", "forbidden-source",
-        "too-large", "bad-envelope", "hop-limit", "unsupported", "closed"};
     const int exit_code = fail(about, error);
-    if (may_have_run && refusals.contains(error.code)) {
+    if (may_have_run && suggests_not_run(error.code)) {
         complain("the handler may have run, so a retry can repeat its work");
     }
     return exit_code;
