@@ -117,6 +117,25 @@ class BehindAHostileRelay(AccessMesh):
         refusal, = until(lambda: c.ask("refusals")["refusals"])
         self.assertIn("only encrypted from end to end", refusal["why"])
 
+    def test_one_machine_gets_half_of_the_unfinished_handshakes(self):
+        a, c, _ = self.mesh()
+        self.world.serve(c, "db")
+        self.sees(a, "db")
+        request = msgpack.packb({"service": "router", "address": "tunnel", "from": "router"})
+        # No router has this name, so none resets the streams.
+        self.relay.forge("c", b"".join(frame(STREAM, struct.pack(">QQBB", 0, 1 + number, 1, 1) + b"z" + request,
+                                             hops=30, pin=b"c") for number in range(512 + 3)))
+        until(lambda: c.ask("status")["limitsReached"].get("tunnels") == 3)
+        self.assertEqual(a.client().request("db", "real").data, "real")
+
+    def test_pool_notices_beyond_a_machines_share_are_counted(self):
+        _, c, _ = self.mesh()
+        self.assertEqual(c.ask("status")["counters"]["skipped"], 0)
+        wants = ({"code": "pool-want", "message": "", "destination": f"pool-{number}"} for number in range(3000))
+        self.relay.forge("c", b"".join(forged("c", source="router@x", destination="router@c", error=want, data=1)
+                                       for want in wants))
+        until(lambda: c.ask("status")["counters"]["skipped"] > 0)
+
     def test_it_cannot_answer_for_the_service(self):
         a, c, _ = self.mesh()
         db = c.client("db")

@@ -26,6 +26,20 @@ class StandbyFaults(StandbyMesh):
         self.assertIn("revoked", self.on("hub", "invite", "other").stderr)
         self.assertIn("this machine is revoked", self.on("hub", "standby").stderr)
 
+    def test_a_revoked_standby_stops_issuing(self):
+        token = self.invite("gpu-*", "--ephemeral", "--uses", 4)
+        self.await_copy()
+        until(lambda: self.certificate("second")["issuing"], 60)
+        self.stop("second")  # so it misses the end of its role
+        self.succeeds(self.on("hub", "standby", "--remove"))
+        self.succeeds(self.on("hub", "revoke", "second"))
+        self.start("second")
+        until(lambda: "revoked" in self.certificate("second").get("problem", ""), 60)
+        self.assertFalse(self.certificate("second")["issuing"])
+        self.assertFalse((self.certs("second") / "standby" / "ca.key").exists())
+        self.stop("hub")
+        self.assertNotEqual(self.join("worker", token).returncode, 0)
+
     def test_the_standby_admits_while_the_issuers_key_is_damaged(self):
         token = self.invite("gpu-*", "--ephemeral", "--uses", 4)
         self.await_copy()
