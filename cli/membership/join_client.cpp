@@ -189,15 +189,21 @@ base::Error failure_of_all(const std::list<JoinAttempt>& attempts, const enrollm
     auto address = token.addresses.begin();
     for (const JoinAttempt& attempt : attempts) {
         base::Error why = attempt.result().value_or(failure).error();
-        if (why.code == "overloaded") {
+        if (why.code == "overloaded" && (attempts.size() == 1 || attempt.peer() == token.issuer)) {
             return why;
         }
-        if (why.code == "certificate" && (attempts.size() == 1 || why.detail != not_the_issuer)) {
+        if (why.code == "overloaded" ||
+            (why.code == "certificate" && failure.code != "overloaded" &&
+             (attempts.size() == 1 || why.detail != not_the_issuer))) {
             failure.code = why.code;
         }
         failure.detail += (address == token.addresses.begin() ? " at " : "; at ") +
                           address->text() + ": " + why.detail;
         ++address;
+    }
+    if (failure.code == "overloaded" &&
+        std::ranges::any_of(attempts, &JoinAttempt::has_sent_secret)) {
+        failure.detail += ". The issuer " + token.issuer + " has not answered";
     }
     return failure;
 }

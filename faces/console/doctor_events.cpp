@@ -62,7 +62,48 @@ bool is_caused_by_outsider(const Json& event) {
     }
     return name == base::event::limit_reached && text_at(fields, "limit") == "joins" &&
            (says("doesn't know this token") || says("unexpected request") ||
-            says("needs a certificate") || says("was cancelled") || says(" revoked"));
+            says("needs a certificate") || says("was cancelled") || says(" revoked") ||
+            says("token has expired") || says("been used") || says("this is the standby"));
+}
+
+// True if the router's present state, or a later event, shows that the trouble has ended.
+bool is_mended(const RouterAnswers& router, const Json& event) {
+    const std::string name = text_at(event, "event");
+    if (name == "reload refused, nothing changed") {
+        return std::ranges::any_of(list_at(router.events, "events"), [&event](const Json& other) {
+            return text_at(other, "event") == "reloaded" &&
+                   number_at(other, "number") > number_at(event, "number");
+        });
+    }
+    if (name == "can't issue certificates") {  // up to 0.4, the status doesn't show a missing key
+        const Json& certificate = object_at(router.status, "certificate");
+        return certificate.contains("issuing") && !certificate.contains("problem") &&
+               !text_at(router.status, "version").starts_with("0.4.");
+    }
+    // A machine that has links needs no particular other one.
+    return (name == base::event::machine_doesnt_answer ||
+            name == base::event::seed_doesnt_answer) &&
+           text_at(object_at(event, "fields"), "code").starts_with('E') &&
+           std::ranges::any_of(list_at(router.neighbours, "neighbours"),
+                               [](const Json& row) { return text_at(row, "state") == "up"; });
+}
+
+// A router that has said goodbye cuts off the handshakes that are under way.
+bool is_cut_off_by_shutdown(const RouterAnswers& router, const Json& event) {
+    constexpr std::uint64_t near_ms = 5'000;
+    const Json& fields = object_at(event, "fields");
+    const std::uint64_t age = number_at(event, "ageMs");
+    const auto is_its_goodbye = [&](const Json& other) {
+        const Json& link = object_at(other, "fields");
+        const std::uint64_t other_age = number_at(other, "ageMs");
+        return text_at(other, "event") == base::event::link_down &&
+               text_at(link, "code") == "shutdown" &&
+               text_at(link, "peer") == text_at(fields, "peer") && age < other_age + near_ms &&
+               other_age < age + near_ms;
+    };
+    return text_at(event, "event") == base::event::tls_failed &&
+           cause_at(fields).code == base::cause::hang_up &&
+           std::ranges::any_of(list_at(router.events, "events"), is_its_goodbye);
 }
 
 // Warnings that the other checks don't report.
@@ -93,8 +134,8 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                                   (code == "version" || code == "forbidden" || code == "bad-hello");
         if (number_at(event, "ageMs") > recent_ms || told_otherwise.contains(name) ||
             normal.is_misdial(router, event) || is_event_of_departure(router, event) ||
-            normal.is_dial_of_stopping_router(event) ||
-            (refused_peer && has_refusal(router, fields)) ||
+            normal.is_dial_of_stopping_router(event) || is_cut_off_by_shutdown(router, event) ||
+            is_mended(router, event) || (refused_peer && has_refusal(router, fields)) ||
             (level != "warning" && level != "error" && !refused_peer)) {
             continue;
         }

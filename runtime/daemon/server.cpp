@@ -13,6 +13,7 @@
 #include "runtime/daemon/handover_file.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/files/file.h"
+#include "runtime/io/sockets/interface_hosts.h"
 #include "runtime/io/tls/issuer.h"
 
 namespace jetway::daemon {
@@ -106,6 +107,36 @@ std::vector<std::string> excluded_instances(const router::Router& router) {
         }
     }
     return warnings;
+}
+
+// A seed with this machine's host, if no such seed has an open port. A NAT or a proxy may forward
+// another port, so it counts only if a reload has closed the port, or if the host is an interface's.
+std::optional<base::Address> seed_at_closed_port(
+    const config::MachineConfig& machine, const io::Certificate& own,
+    const std::vector<base::Address>& first_listeners) {
+    const bool is_behind_proxy = std::ranges::all_of(machine.listen, [](const base::Address& one) {
+        return one.is_websocket() || base::is_loopback_host(one.host);
+    });
+    std::optional<base::Address> closed;
+    for (const base::Address& seed : machine.seeds) {
+        const auto has_host = [&seed](const auto& hosts) {
+            return std::ranges::count(hosts, seed.host) > 0;
+        };
+        const auto has_port = [&seed](const std::vector<base::Address>& addresses) {
+            return std::ranges::count(addresses, seed.port, &base::Address::port) > 0;
+        };
+        const bool is_local = !is_behind_proxy && has_host(io::interface_hosts());
+        if (!is_local && !has_host(own.hosts) && !has_host(own.addresses)) {
+            continue;
+        }
+        if (has_port(machine.listen) || has_port(machine.advertise)) {
+            return std::nullopt;
+        }
+        if (is_local || has_port(first_listeners)) {
+            closed = seed;
+        }
+    }
+    return closed;
 }
 
 }  // namespace
@@ -353,6 +384,19 @@ router::ProcessFigures Server::figures() {
         std::vector<std::string> warnings = state_.warnings();
         if (!next_start_warning_.empty()) {
             warnings.push_back(next_start_warning_);
+        }
+        if (configuration_.last_failed_unix_ms > configuration_.last_loaded_unix_ms) {
+            warnings.push_back("the last reload of " + options_.machine.name +
+                               " was refused, and its next start may fail: correct what its log "
+                               "names, and reload");
+        }
+        if (const auto seed =
+                tls_ && issuer_role_.is_issuer()
+                    ? seed_at_closed_port(options_.machine, *tls_->own(), first_listeners_)
+                    : std::nullopt) {
+            warnings.push_back("tokens lead to " + seed->text() +
+                               ", but the issuer doesn't listen at that port: correct `seeds` or "
+                               "`listen`. If the port is forwarded, add it to `advertise`");
         }
         if (!mesh_config_.in_force().warning().empty()) {
             warnings.push_back(mesh_config_.in_force().warning());

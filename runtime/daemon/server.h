@@ -170,6 +170,7 @@ private:
     base::Instant stopping_since_ = base::never;
     std::uint64_t bytes_dropped_before_stop_ = 0;
     std::optional<router::Dropped> dropped_;
+    std::vector<base::Address> first_listeners_ = options_.machine.listen;
     std::string next_start_warning_;
     std::function<void()> on_shut_down_;
 };

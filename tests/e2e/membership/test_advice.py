@@ -5,6 +5,7 @@ import json
 import os
 import shlex
 import shutil
+import signal
 import socket
 import ssl
 import struct
@@ -83,6 +84,40 @@ class Advice(StandbyMesh):
         until(lambda: "token" not in self.alarms(), 30, every=0.2)
         self.succeeds(self.on("second", "standby", "--remove"))
         self.assertIn("has withdrawn", self.alarms())
+
+    def test_an_alarm_lasts_as_long_as_its_cause(self):
+        file, key = self.file("hub"), self.certs("hub") / "ca.key"
+        text = file.read_text()
+        file.write_text("[")
+        self.routers["hub"].signal(signal.SIGHUP)
+        until(lambda: "the last reload of hub was refused" in self.alarms(), 30, every=0.2)
+        file.write_text(text)
+        away = key.rename(key.with_name("away"))
+        self.reload("hub")
+        self.assertIn("ca.key", self.alarms())
+        away.rename(key)
+        self.assertEqual(self.alarms(), "")
+        file.write_text(self.free_address().join(text.rsplit(self.hub_address, 1)))
+        self.reload("hub")
+        self.assertIn("doesn't listen at that port", self.alarms())
+        file.write_text(text)
+        self.reload("hub")
+        self.assertNotIn("doesn't listen at that port", self.alarms())
+
+    def test_a_former_issuer_joins_again(self):
+        self.add("second")
+        self.appoint()
+        token = self.invite("laptop")
+        self.stop("hub")
+        self.assertRegex(self.join("laptop", token).stderr, "connection refused.*The issuer hub has not answered")
+        self.succeeds(self.on("second", "standby", "--promote"))
+        self.succeeds(self.on("second", "revoke", "hub"))
+        (self.certs("hub") / "ca.key").unlink()
+        token = self.succeeds(self.on("second", "invite", "hub")).split()[-1]
+        self.succeeds(run_jetway("join", token, "--file", self.file("hub")))
+        self.start("hub")
+        until(lambda: self.certificate("hub")["issuer"] == "second", 60)
+        self.assertNotRegex(self.alarms(), "can't issue|ca.key|this is the standby")
 
     def test_strangers_raise_no_alarm(self):
         host, port = self.hub_address.rsplit(":", 1)

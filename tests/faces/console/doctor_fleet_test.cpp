@@ -64,6 +64,45 @@ TEST_SUITE("console.doctor_fleet") {
         CHECK(findings(1, "") == 1);
     }
 
+    TEST_CASE("a refused dial is a finding only while the router has no link") {
+        RouterAnswers hub{.machine = "hub"};
+        hub.events["events"][0] = {{"level", "warning"},
+                                   {"event", base::event::machine_doesnt_answer},
+                                   {"fields", {{"code", "ECONNREFUSED"}}}};
+        CHECK(examine({hub}).size() == 1);
+        hub.neighbours["neighbours"][0] = {{"machineId", "app"}, {"state", "up"}};
+        CHECK(examine({hub}).empty());
+    }
+
+    TEST_CASE("a join with an expired or used token is a note") {
+        for (const unsigned uses : {0U, 1U}) {
+            enrollment::Invitation invitation;
+            invitation.uses_left = uses;
+            const std::string why = enrollment::check_is_open(invitation, 1).error().detail;
+            RouterAnswers hub{.machine = "hub"};
+            hub.events["events"][0] = {{"level", "warning"},
+                                       {"event", base::event::limit_reached},
+                                       {"fields", {{"limit", "joins"}, {"why", why}}}};
+            CHECK(examine({hub}).at(0).severity == Finding::Severity::note);
+        }
+    }
+
+    TEST_CASE("a handshake that ends just after the peer's goodbye is no finding") {
+        const auto findings = [](unsigned age_ms, const char* peer) {
+            RouterAnswers hub{.machine = "hub"};
+            hub.events["events"][0] = {{"event", base::event::link_down},
+                                       {"ageMs", age_ms},
+                                       {"fields", {{"peer", peer}, {"code", "shutdown"}}}};
+            hub.events["events"][1] = {{"level", "warning"},
+                                       {"event", base::event::tls_failed},
+                                       {"fields", {{"peer", "app"}, {"causeCode", "hang-up"}}}};
+            return examine({hub}).size();
+        };
+        CHECK(findings(20, "app") == 0);
+        CHECK(findings(20, "laptop") == 1);
+        CHECK(findings(60'000, "app") == 1);
+    }
+
     TEST_CASE("a handshake that the peer's restart has cut off is no finding") {
         const auto findings = [](unsigned uptime_ms, const char* peer, const char* cause) {
             RouterAnswers hub{.machine = "hub"};
