@@ -25,6 +25,9 @@ PYTHON_CLASSES = [
     ("jetway.Client", "client", "Client"),
     ("Envelope", "messages", "Envelope"),
     ("Reply", "messages", "Reply"),
+    ("jetway.blocking.Subscription", "pubsub", "BlockingSubscription"),
+    ("jetway.Subscription", "pubsub", "Subscription"),
+    ("Message", "subscriber", "Message"),
     ("JetwayError", "messages", "JetwayError"),
     ("Cancellation", "cancellation", "Cancellation"),
     ("Latch", "shutdown", "Latch"),
@@ -156,6 +159,8 @@ def python_page() -> Iterator[str]:
         (node,) = (one for one in ast.parse(source).body if isinstance(one, ast.ClassDef) and one.name == name)
         members = [one for one in python_members(node, lines)
                    if one.name == "__init__" or not (one.name.startswith("_") or one.name in PYTHON_INTERNALS)]
+        if module == "pubsub":  # only the library makes subscriptions
+            members = [one for one in members if one.name != "__init__"]
         # Blocks that are marked `python` are examples, which a test checks with mypy. These are only signatures.
         yield from section(Declaration(title, lines[node.lineno - 1], ast.get_docstring(node) or "", members), "py")
 

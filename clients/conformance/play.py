@@ -15,7 +15,8 @@ POSSIBLE_DUPLICATE = 4
 # What the driver can be told, and the arguments that need no name.
 ORDERS = {"connect": (), "request": ("call", "to", "data"), "request_all": ("call", "to", "data"),
           "send": ("call", "to", "data"), "serve": ("call", "name", "handler"), "finish": ("name", "data"),
-          "stream": ("call", "to", "data"),
+          "stream": ("call", "to", "data"), "publish": ("call", "topic", "data"), "flush": ("call",),
+          "subscribe": ("call", "filter"), "next": ("call", "subscription"), "unsubscribe": ("call", "subscription"),
           "cancel": ("call",), "close": ("call",), "run": ("call",), "threads": ("call", "to", "threads", "requests")}
 
 # What can come of a call: the arguments that need no name, and what else the driver must say.
@@ -108,6 +109,10 @@ class Play:
             got = {**got, "answers": sorted(got["answers"], key=lambda answer: answer["source"])}
         self._compare(expected, got)
 
+    async def _client_awaits(self, _, call):
+        if said := self.driver.inbox.take(lambda said: said.get("call") == call):
+            raise Failed(f"the call has ended: {short(said)}")
+
     async def _client_says(self, patience, text):
         expected = value(text)
         event = expected["event"]
@@ -138,6 +143,15 @@ class Play:
         else:
             await self._gets(self.router.inbox, patience, *what)
 
+    async def _router_skips(self, patience, _to, kind, text):
+        await self._gets_any(patience, kind, value(text))
+
+    async def _router_counts(self, patience, filter, text):
+        def wrong():
+            return differs(value(text), self._client().topics.credit_of(filter), self.bound, "the credit")
+        if not await self.router.inbox.until(lambda: not wrong(), patience):
+            raise Failed(wrong())
+
     async def _gets_any(self, patience, kind, expected):
         """The first frame of this kind that is as expected. Those before it are skipped."""
         inbox = self.router.inbox
@@ -156,6 +170,8 @@ class Play:
     async def _router_sends(self, _, kind, *rest):
         if kind == "bytes":
             return self._client().send_bytes(bytes.fromhex(rest[0]))
+        if kind == "TOPIC":
+            return self._client().send(kind, self._client().topics.body_of(fill(value(rest[0]), self.bound)))
         flags = POSSIBLE_DUPLICATE if rest[1:] == ("again",) else 0
         return self._client().send(kind, fill(value(rest[0]), self.bound), flags)
 
@@ -193,10 +209,12 @@ class Play:
             self.router.greets = answers
         elif kind == "PING":
             self.router.answer_pings(answers)
+        elif kind == "sync":
+            self.router.answer_syncs(answers)
         elif kind == "CANCEL":
             self.router.shows_cancels = answers
         else:
-            raise ScriptError(f"the router ignores and answers HELLO, PING and CANCEL, but not {kind}")
+            raise ScriptError(f"the router ignores and answers HELLO, PING, CANCEL and sync, but not {kind}")
 
     async def _router_knows(self, _, feature):
         self.router.features[feature] = True

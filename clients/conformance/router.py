@@ -8,8 +8,9 @@ import time
 from inbox import Frame, Inbox
 from sessions import Intake, in_order, is_session
 from streamed_calls import ENDS, StreamedCalls
+from topics import Topics
 from values import Packed, short
-from wire import frame, pack, read_frame, unpack
+from wire import AFTER_LENGTH, frame, pack, read_frame, unpack
 
 MACHINE = "machine-a"
 PING_EVERY, PATIENCE = 1.0, 6.0  # seconds; a real router, too, ends a connection that is silent for so long
@@ -33,6 +34,7 @@ class Connection:
         self.pinging = None    # the task that sends PINGs
         self.session = None    # from its HELLO
         self.intake = Intake()
+        self.topics = None     # only if both HELLOs had `topics`
         self.knows_jobs = False  # the router's HELLO had `jobs`
         self.greeted = False
         self.leaving = False   # it has said GOODBYE
@@ -78,10 +80,10 @@ class Router:
         self.inbox = Inbox()
         self.faults = []
         self.client = None          # the client's latest connection
-        self.forbidden = set()      # names that nobody may attach
+        self.forbidden = set()      # names that nobody may attach, publish or subscribe to
         self.refuses = None         # the code that new connections get instead of a HELLO
         self.dismisses = None       # the code that new connections get after the HELLO
-        self.greets = self.answers_pings = True
+        self.greets = self.answers_pings = self.answers_syncs = True
         self.shows_cancels = True   # CANCEL waits for the script
         self.max_frame = 16 << 20
         self.features = {}          # further keys of its HELLO
@@ -126,6 +128,12 @@ class Router:
             for body in connection.pings:
                 connection.send("PONG", Packed(body))
             connection.pings.clear()
+
+    def answer_syncs(self, answers):
+        self.answers_syncs = answers
+        for connection in self._connections if answers else ():
+            while connection.topics and connection.topics.syncs:
+                connection.send("TOPIC", ["synced", connection.topics.syncs.pop(0)])
 
     async def _serve(self, reader, writer, is_peer):
         """The first frame tells whether this is the connection of a streamed call."""
@@ -198,6 +206,8 @@ class Router:
         elif kind == "ENVELOPE":
             connection.intake.envelopes.append(got.value)
             self._route(connection, got)
+        elif kind == "TOPIC":
+            self._take_topic(connection, got)
         elif kind == "PONG" and body in connection.asked:
             connection.asked.remove(body)
         else:
@@ -205,6 +215,22 @@ class Router:
                 self._keep(got)
             self._obey(connection, got)
         self.inbox.wake()
+
+    def _take_topic(self, connection, got):
+        if connection.topics is None:
+            raise ValueError("TOPIC, although one HELLO lacked `topics`")
+        if AFTER_LENGTH + len(got.body) > self.max_frame:
+            raise ValueError(f"a TOPIC of {len(got.body)} bytes")
+        refusals = set()
+        for seen in connection.topics.take(got.value):
+            name = str(seen[1]).partition("/")[0]
+            if name in self.forbidden:
+                refusals.add(("ended", got.value[1]) if seen[0] == "subscribe" else ("refused", name))
+            else:
+                self._keep(Frame("TOPIC", value=seen))
+        for refusal in refusals:
+            connection.send("TOPIC", [*refusal, "forbidden", "the script says so"])
+        self.answer_syncs(self.answers_syncs)
 
     def _obey(self, connection, got):
         if got.kind == "HELLO":
@@ -236,6 +262,7 @@ class Router:
             connection.dismiss(self.refuses or "forbidden")
         elif self.greets:
             connection.greeted, connection.names = True, names
+            connection.topics = Topics() if self.features.get("topics") and hello.get("topics") is True else None
             session = {} if connection.is_peer else self._begin_session(connection, hello.get("session"))
             connection.send("HELLO", {**self._hello(), "address": connection.address, **session})
             if self.dismisses:

@@ -86,6 +86,7 @@ class Driver:
         self.blocking = blocking
         self.client = None
         self.calls = {}
+        self.subscriptions = {}
         self.waiting = defaultdict(deque)  # by name, for each handler `wait`: where it gets what it shall return
 
     async def do(self, order):
@@ -149,6 +150,41 @@ class Driver:
         options = {"interrupt": True} if order["handler"] == "until-cancelled" and not self.blocking else {}
         await self.client.serve(order["name"], self.handler(order["name"], order["handler"]),
                                 concurrency=order.get("concurrency", 1), timeout=order.get("timeout"), **options)
+
+    async def do_publish(self, order):
+        topic, data = order["topic"], order.get("data")
+        values = ([number, data] for number in range(order["count"])) if "count" in order else [data]
+        if self.blocking:
+            await asyncio.to_thread(lambda: [self.client.client.publish(topic, value) for value in values])
+        else:
+            for value in values:
+                await self.client.publish(topic, value)
+
+    async def do_flush(self, order):
+        await self.client.flush()
+
+    async def do_subscribe(self, order):
+        options = {key: order[key] for key in ("latest", "direct", "ahead") if key in order}
+        self.subscriptions[order["call"]] = await self.client.subscribe(order["filter"], **options)
+
+    async def do_next(self, order):
+        subscription, timeout = self.subscriptions[order["subscription"]], order.get("timeout")
+        times = range(order.get("count", 1))
+        try:
+            if self.blocking:
+                messages = await asyncio.to_thread(lambda: [subscription.get(timeout) for _ in times])
+            else:
+                messages = [await subscription.get(timeout) for _ in times]
+        except jetway.JetwayError as error:
+            if error.code != "closed":
+                raise
+            return {"data": "end"}
+        return {"data": {**vars(messages[-1]), "dropped": subscription.dropped}}
+
+    async def do_unsubscribe(self, order):
+        closing = self.subscriptions[order["subscription"]].close()
+        if not self.blocking:
+            await closing
 
     async def do_finish(self, order):
         self.waiting[order["name"]].popleft().put(order.get("data"))

@@ -9,6 +9,8 @@ from .legacy import KEYS, VERSION, frame, left
 from .messages import (ACK, AFTER_LENGTH, ANNOUNCE, ATTACH, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,
                        HOLD, PING, PONG, RESUME)
 from .protocol import Envelope, JetwayError, Reply
+from .pubsub import Subscription as Subscription
+from .subscriber import Message as Message  # not in __all__, where they could replace a program's own names
 
 __version__ = "0.5.0"
 

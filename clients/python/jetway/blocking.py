@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import os
 import ssl
 import threading
 from collections import deque
@@ -15,16 +16,20 @@ from types import TracebackType
 from typing import Any, Callable, Deque, Dict, Generator, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import client as _asyncio
-from . import forks, greenlets, maps, streams, trace
+from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
 from .messages import not_run
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
-from .records import REQUEST, SEND
+from .publications import checked_name, publication_of
+from .records import FLUSH, REQUEST, SEND
 from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
 from .signals import Listener
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
+
+Message = subscriber.Message
+Subscription = pubsub.BlockingSubscription
 
 
 class Client:
@@ -137,6 +142,41 @@ class Client:
             return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter)
         self._call_directly(SEND, {"destination": destination, **({"replyTo": reply_to} if reply_to else {}),
                                    **({} if id is None else {"id": id})}, data, headers, seconds, begin)
+
+    def publish(self, topic: str, data: Any = None) -> None:
+        """Publishes a message, such as one of the topic `temp/hall`. It never waits for subscribers, and needs none.
+
+        The first message of a name waits for the router, and raises its refusal. Later refusals go to `on_error`.
+        While there is no router, the client keeps the newest 8 MiB for the next one.
+        """
+        name, message = checked_name(topic), publication_of(topic, data)
+        engine = self._client._engine
+        if engine is not None and (batch := engine.core.topics.outbox.batch).try_add(name, message, engine.loop.time()):
+            if not batch.is_announced:
+                batch.is_announced = True
+                self._schedule(engine.proceed)
+            return
+
+        def begin(engine: Engine, waiter: Any) -> Call:
+            now = engine.loop.time()
+            return engine.core.topics.publish(name, message, now, now + self._client.timeout, waiter)
+        _flush_at_exit_of(os.getpid())
+        self._call(begin)
+        if engine is not None:
+            batch.renew(engine.loop.time())
+
+    def flush(self, timeout: Optional[float] = None) -> None:
+        """Waits until the router has handled all that was published."""
+        self._call(pubsub.syncing(FLUSH, self._client.timeout if timeout is None else timeout))
+
+    def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
+        """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
+
+        It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
+        newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
+        Returns when the router has the subscription, and raises its refusal.
+        """
+        return Subscription(subscriber.Subscriber(filter, latest, direct, ahead), self._call, self._client.timeout)
 
     def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes. Only the main thread heeds signals.
@@ -305,6 +345,19 @@ class Client:
             self._loop_ended.set()
             loop.close()
             self._refuse_calls()
+
+
+@functools.cache  # once for each process
+def _flush_at_exit_of(process: int) -> None:
+    def flush_all() -> None:
+        for client in list(_asyncio.clients) if os.getpid() == process else ():
+            engine = client._client._engine if isinstance(client, Client) else None
+            try:
+                if engine is not None and engine.core.topics.needs_flush:
+                    Client.flush(client)
+            except JetwayError as error:
+                pubsub.log_failed_flush(error)
+    pubsub.call_at_exit(flush_all)
 
 
 class _Waiter:

@@ -10,13 +10,17 @@ import weakref
 from types import TracebackType
 from typing import Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional, Sequence, Type, TypeVar
 
-from . import map_worker, maps, streams, trace
+from . import map_worker, maps, pubsub, streams, trace
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
 from .find_router import named_router
 from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError
+from .publications import checked_name, publication_of
+from .pubsub import Subscription
+from .records import FLUSH
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
+from .subscriber import Subscriber
 
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
@@ -136,6 +140,45 @@ class Client:
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
                                 now + (self.timeout if timeout is None else timeout), waiter)
         await self._end(call, waiter)
+
+    async def publish(self, topic: str, data: Any = None) -> None:
+        """Publishes a message, such as one of the topic `temp/hall`. It never waits for subscribers, and needs none.
+
+        The first message of a name waits for the router, and raises its refusal. Later refusals go to `on_error`.
+        While there is no router, the client keeps the newest 8 MiB for the next one.
+        """
+        name, message = checked_name(topic), publication_of(topic, data)
+        engine = self.engine()
+        topics, now = engine.core.topics, engine.loop.time()
+        batch = topics.outbox.batch
+        if batch.try_add(name, message, now):
+            if not batch.is_announced:
+                batch.is_announced = True
+                engine.loop.call_soon(engine.proceed)
+            return
+        if engine.last_flush is None:
+            engine.last_flush = engine.loop.create_task(pubsub.flush_when_cancelled(engine, self.timeout))
+        await pubsub.call_on_loop(
+            engine, lambda _, waiter: topics.publish(name, message, now, now + self.timeout, waiter))
+        await asyncio.sleep(0)  # a task that only publishes must not keep the client from reading
+        batch.renew(engine.loop.time())
+
+    async def flush(self, timeout: Optional[float] = None) -> None:
+        """Waits until the router has handled all that was published."""
+        await pubsub.call_on_loop(self.engine(), pubsub.syncing(FLUSH, self.timeout if timeout is None else timeout))
+
+    def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
+        """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
+
+        It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
+        newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
+        The subscription begins at once. Await the result to know that the router has it.
+        """
+        subscriber, engine = Subscriber(filter, latest, direct, ahead), self.engine()
+        engine.proceed()  # earlier messages go first
+        engine.core.topics.subscribe(subscriber, engine.loop.time())
+        engine.proceed()
+        return Subscription(subscriber, engine, self.timeout)
 
     async def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes.

@@ -26,7 +26,8 @@ from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
 from .messages import cancellation_of, error_fields, explain, trace_of
 from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
-from .records import Service, is_one_way
+from .records import OF_TOPICS, Service, is_one_way
+from .subscriber import Subscriber
 
 logger = logging.getLogger("jetway")
 
@@ -65,6 +66,7 @@ class Engine:
         self._log = _Log()
         self.workers = _Workers(self.loop)
         self.lending: Optional[Lending] = None  # only for the blocking client
+        self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
@@ -79,12 +81,12 @@ class Engine:
         self._timer: Optional[asyncio.TimerHandle] = None
         self._has_finished_job = False  # since the last proceed()
         self._is_ending = False
-        self._inherited = False         # this is the copy in a forked child
+        self.is_inherited = False       # this is the copy in a forked child
         self._connect()
 
     def forked(self) -> None:
         """The program is a forked child now. This copy lets go of the connection, and does nothing more."""
-        self._inherited = True
+        self.is_inherited = True
         forks.keep_alive(self)
         transports = [self._stream.transport if self._stream else None, *(one.transport for one in self._channels)]
         for connection in [transport.get_extra_info("socket") for transport in transports if transport is not None]:
@@ -93,7 +95,7 @@ class Engine:
 
     def proceed(self) -> None:
         """Carries out what the core wants. Call it after each call to the core."""
-        if self._inherited:
+        if self.is_inherited:
             return
         if trace.current.get() is not None:  # timers, readers and callbacks must not inherit a handler's context
             return trace.within(None, self.proceed)
@@ -110,7 +112,7 @@ class Engine:
             events, core.events = core.events, []
             for event in events:
                 if type(event) is Call:
-                    waiter, has_ended_work = event.waiter, True
+                    waiter, has_ended_work = event.waiter, has_ended_work or event.kind not in OF_TOPICS
                     if waiter is None or waiter.done():
                         pass
                     elif event.error is None:
@@ -153,6 +155,12 @@ class Engine:
         if self.lending is not None:
             self.lending.take_back()
 
+    def unsubscribe(self, subscriber: Subscriber) -> None:
+        if not self.is_inherited:
+            self.take_back()
+            self.core.topics.unsubscribe(subscriber)
+            self.proceed()
+
     def _tick(self) -> None:
         self._timer = None
         self.take_back()
@@ -182,7 +190,7 @@ class Engine:
     # The connection.
 
     def _connect(self) -> None:
-        if not (self._is_ending or self._inherited):
+        if not (self._is_ending or self.is_inherited):
             self._connecting = self.loop.create_task(self._keep_connected())
             self._connecting.add_done_callback(self._connect_when_lost)
 
@@ -387,7 +395,7 @@ class Engine:
                           f"the handler of {job.service.name} failed, and nobody gets its error: "
                           "{code}: {message}".format_map(error_fields(error)))
             return error
-        is_given_up = job not in job.service.running or self._inherited
+        is_given_up = job not in job.service.running or self.is_inherited
         if isinstance(error, asyncio.CancelledError) and cancellation_of(job.envelope) and not is_given_up:
             deadline = cancellation_of(job.envelope).deadline
             is_late = deadline is not None and self.loop.time() >= deadline - 0.001

@@ -27,13 +27,14 @@ from .backlog import Backlog
 from .discards import Discards
 from .holds import Hold
 from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE,
-                       HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, WORK, Envelope,
-                       Frame, FrameReader, JetwayError, Reply, UnreadableData, as_begun, cancellation_of, error_fields,
-                       frame, not_run, read_envelope, trace_of, unpack)
-from .records import (ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields, is_one_way,
-                      origin_of, wants_answer)
+                       HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, TOPIC, WORK,
+                       Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, as_begun, cancellation_of,
+                       error_fields, frame, not_run, read_envelope, trace_of, unpack)
+from .records import (ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields,
+                      is_one_way, origin_of, wants_answer)
 from .restart import REDIAL_PAUSE, RESTART_WAITS, Restart, envelope_in
 from .session import Session
+from .topics import Topics
 from .work import Progress
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
@@ -124,6 +125,8 @@ class Core:
         self.closed = False
         self.events: List[Event] = []
         self.session = Session(has_session)
+        self.topics = Topics(lambda call: self.events.append(call), lambda error: self.events.append(Problem(error)),
+                             self._at)
         self._restart = Restart()
         self._token, self._network = token, network
         self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
@@ -172,6 +175,7 @@ class Core:
         self.is_needed: Callable[[], bool] = lambda: False  # by the handlers of other clients, while it drains
         self._detached = b""            # the PING that follows the DETACHs
         self._drain_ends = FOREVER
+        self._kept_until = FOREVER      # how long the drain lets published messages wait for a router
         self._out_of_time = False
         self._goodbye = ""              # "", "due", or "taken"
 
@@ -231,6 +235,8 @@ class Core:
 
     def cancel(self, call: Call) -> None:
         """Nobody waits for this call any more. If it isn't being written yet, it never will be."""
+        if call.kind in OF_TOPICS:
+            return self.topics.cancel(call)
         if call.number in self._asked:
             self.cancel_handler(call)
         self.forget(call)
@@ -279,6 +285,7 @@ class Core:
         if self._draining:
             return self._proceed(now)
         self._draining = True
+        self.topics.unsubscribe_all()  # a handler that iterates over a subscription would never finish
         for service in list(self._services.values()):
             if service.call is not None:
                 self._fail(service.call, "closed", "the client was closed")
@@ -321,7 +328,7 @@ class Core:
         """It is connected, and nothing is under way in either direction."""
         busy = (self._calls or self._working or self._inbox or self._control or self._ready or self._held or
                 self._writing or self._attaching or self._draining or self._restart.is_under_way or
-                self.session.awaits_pong or self._discards)
+                self.session.awaits_pong or self._discards or not self.topics.is_idle)
         return bool(self.address) and self._streaming and not busy and self._reader.is_between_frames
 
     @property
@@ -376,7 +383,7 @@ class Core:
             hello["token"] = self._token
         if self.session.id:
             hello["session"] = self.session.id
-            hello["backlog"] = True
+            hello["backlog"] = hello["topics"] = True
         self._control = [frame(HELLO, self._pack(hello))]
         self._at(now + GREETING, self._no_greeting, self._connection)
 
@@ -388,6 +395,8 @@ class Core:
             for kind, flags, _, body in self._reader.read(data):
                 if kind == ENVELOPE and self.address:
                     self._envelope(body, flags, now)
+                elif kind == TOPIC and self.address:
+                    self.topics.received(body)
                 elif kind == PING:
                     self._control.append(frame(PONG, body))
                 elif kind == PONG:
@@ -444,6 +453,7 @@ class Core:
         elif greeted and self.session.is_active:
             self._at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
         self._held.clear()
+        self.topics.lost(reason, self._said_no, unsent)
         self._make_ready(sorted(waiting, key=lambda call: call.rank))
         if restarts and self._answers and not self._out_of_time:
             self._goodbye = ""  # the next router gets what this one has not taken, and then the GOODBYE
@@ -477,6 +487,8 @@ class Core:
         """The next bytes to write. Don't ask for more before written()."""
         if self._discards and self.address and not self._restart.is_under_way:
             self._report_discards()
+        if self.topics.is_used and self._goodbye != "taken":
+            self._control += self.topics.take(now)
         if self._goodbye == "taken" or not (self._control or self._ready or self._goodbye or self.session.is_ping_due):
             return b""
         parts, self._control = self._control, []
@@ -500,6 +512,8 @@ class Core:
 
     def written(self, now: float) -> None:
         """The operating system has all that take() returned."""
+        if self.topics.is_used:
+            self.topics.written()
         if self._writing:
             writing, self._writing = self._writing, []
             for call in writing:
@@ -740,6 +754,7 @@ class Core:
         self._refusal = None
         self._greeted_at = now
         self._go_on(hello, now)
+        self.topics.greeted(hello.get("topics") is True, self._max_frame, now)
         if not self._draining:
             for service in self._services.values():
                 self._attach(service)
@@ -787,6 +802,8 @@ class Core:
 
     def _hold(self, hold: Any, now: float) -> None:
         destination = hold["destination"]
+        if destination == "*":
+            self.topics.hold()
         held = self._held.get(destination)
         if held is None:
             held = self._held[destination] = Hold()
@@ -809,6 +826,8 @@ class Core:
 
     def _resume(self, destination: str, now: float) -> None:
         self._progress_at = now
+        if destination == "*":
+            self.topics.resume()
         for number, call in self._held.pop(destination, Hold()).items():
             call.queue = self._queue_for(call)
             call.queue[number] = call
@@ -850,6 +869,7 @@ class Core:
             self._send_work(now, asked=True)
         elif kind == ACK and not self._restart.is_under_way:
             self._restart.is_under_way = True
+            self.topics.hold()
             self._queue_untaken(unpack(body), now)
             self.written(now)  # the router has these envelopes, or the next one gets them
         elif kind == RETURN and self._restart.is_under_way:
@@ -1203,6 +1223,12 @@ class Core:
             return
         if not self._out_of_time and self.is_needed():
             return
+        if not self._out_of_time and self.topics.awaits_router and now < self._kept_until:
+            if self._kept_until == self._drain_ends == FOREVER:
+                self._kept_until = now + ROUTER_WAITS
+                self._at(self._kept_until, lambda _, later: self._proceed(later), None)
+            return
+        self.topics.refuse_new_calls()
         if self.address:
             self._goodbye = "due"
             limit = now + ROUTER_WAITS if self._drain_ends == FOREVER else self._drain_ends
@@ -1216,6 +1242,7 @@ class Core:
 
     def _close(self) -> None:
         self.closed = True
+        self.topics.close()
         for call in [*self._asked.values(), *self._writing, *self._unwritten()]:
             if call.kind is not ANSWER:
                 self._fail(call, "closed", "the client was closed")

@@ -11,6 +11,7 @@ from .messages import Envelope, JetwayError, cancellation_of, trace_of
 
 # No caller waits for an ANSWER. So a one-way envelope that is sent again has this kind, too.
 REQUEST, GATHER, SEND, ANSWER, SERVE = "request", "gather", "send", "answer", "serve"
+OF_TOPICS = PUBLISH, FLUSH, SUBSCRIBE, NEXT = "publish", "flush", "subscribe", "next"  # `jetway.topics` keeps these
 
 # What WORK says of a job: its service, when it arrived, its deadline, and its `source`, `replyTo` and `id`. An answer
 # keeps this instead of the envelope, whose data may be large.
