@@ -15,6 +15,7 @@ const NO_MSGPACK = ["STREAM", "DATA"];
 
 let client;
 const cancels = new Map(); // by call
+const subscriptions = new Map(); // by call
 const waiting = new Map(); // by name: the handlers `wait` that have not been finished
 
 const say = (what) => console.log(JSON.stringify(what));
@@ -117,6 +118,22 @@ const orders = {
     };
     return client.serve(name, handle, { concurrency, timeout: ms(timeout), signal });
   },
+  async publish({ topic, data, count }) {
+    await Promise.all(Array.from({ length: count ?? 1 }, (_, number) => client.publish(topic, count === undefined ? data : [number, data])));
+  },
+  flush: ({ timeout }) => client.flush({ timeout: ms(timeout) }),
+  async subscribe({ call, filter, latest, direct, ahead }) {
+    subscriptions.set(call, await client.subscribe(filter, { latest, direct, ahead }));
+  },
+  async next({ subscription: name, count = 1, timeout }) {
+    const subscription = subscriptions.get(name);
+    let message;
+    for (let number = 0; number < count; ++number) {
+      message = await subscription.get({ timeout: ms(timeout) });
+    }
+    return { data: message === undefined ? "end" : toJson({ ...message, dropped: subscription.dropped }) };
+  },
+  unsubscribe: ({ subscription }) => subscriptions.get(subscription).close(),
   finish: ({ name, data }) => waiting.get(name).shift()(data),
   cancel: ({ call }) => cancels.get(call).abort(),
   close: ({ timeout }) => client.close({ timeout: ms(timeout) }),

@@ -19,6 +19,8 @@ import { Queue } from "./queue.js";
 import { Sent } from "./sent.js";
 import { FIRST_REMINDER } from "./shutdown.js";
 import * as streams from "./streams.js";
+import type { SubscribeOptions } from "./subscriber.js";
+import { type Subscription, TopicCalls } from "./topic_calls.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { Work } from "./work.js";
@@ -93,6 +95,7 @@ export class BaseClient {
   readonly #platform: Platform;
   readonly #options: Options;
   readonly #protocol: Protocol;
+  readonly #topics: TopicCalls;
   readonly #log = new Log();
   readonly #dialers = new Set<Dialer>(); // of streamed calls
   readonly #withTracebacks = new WeakSet<Service>();
@@ -113,15 +116,16 @@ export class BaseClient {
     this.#platform = platform;
     this.#options = options;
     this.#catchUp = new CatchUp(platform, () => within(undefined, () => this.#tick()));
+    const report = (error: JetwayError) => {
+      this.#log.warn("refused", `refused: ${error.code}: ${error.message}`);
+      this.#tell(() => options.onError?.(error));
+    };
     this.#protocol = new Protocol({
       open: () => within(undefined, () => this.#open()), // a handler may make the first call
       drop: () => this.#drop(),
       finish: () => this.#transport?.finish(),
       connected: (address) => this.#tell(() => options.onConnect?.(address)),
-      refused: (error) => {
-        this.#log.warn("refused", `refused: ${error.code}: ${error.message}`);
-        this.#tell(() => options.onError?.(error));
-      },
+      refused: report,
       closed: () => {
         this.#dialers.forEach((dialer) => dialer.close(new JetwayError("closed", "the client was closed")));
         this.#log.flush();
@@ -130,7 +134,13 @@ export class BaseClient {
       warn: (kind, text) => this.#log.warn(kind, text),
       warnAlways: (text) => this.#log.warnAlways(text),
     }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random,
-      backlog: platform.alwaysReads ? "deep" : "usual" });
+      backlog: platform.alwaysReads ? "deep" : "usual", topics: true });
+    this.#topics = new TopicCalls(this.#protocol, {
+      timeout: () => options.timeout ?? TIMEOUT,
+      turn: () => this.#turn(),
+      soon: (work) => platform.soon(work),
+      report,
+    });
   }
 
   /** The connection's own address. Empty while there is none. */
@@ -268,6 +278,27 @@ export class BaseClient {
   }
 
   /**
+   * Publishes a message, and never waits for subscribers. Awaiting it is optional: it limits a loop to the router's pace,
+   * and the first call for a name throws the router's refusal. Errors that nobody awaits go to `onError`.
+   */
+  publish(topic: string, data?: unknown): Promise<void> {
+    return this.#topics.publish(topic, data);
+  }
+
+  /** Resolves when the router has handled all that was published so far. close() does this, too. */
+  flush(options: { timeout?: number } = {}): Promise<void> {
+    return traced(this.#topics.wait("flushed", options.timeout));
+  }
+
+  /**
+   * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
+   * that the router has accepted it. It goes on after a reconnect.
+   */
+  subscribe<T = any>(filter: string, options: SubscribeOptions = {}): Subscription<T> & PromiseLike<Subscription<T>> {
+    return this.#topics.subscribe(filter, options);
+  }
+
+  /**
    * Serves until close(), SIGTERM or SIGINT. After a signal it finishes all jobs, however long they take. A second
    * signal or `shutdownTimeout` gives them up. Signals that the program handles itself are left to it.
    */
@@ -294,6 +325,7 @@ export class BaseClient {
    */
   close({ timeout = this.#wasClosed ? Infinity : TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
     this.#wasClosed = true;
+    this.#protocol.topics.unsubscribeAll();
     this.#protocol.close(timeout, performance.now());
     this.#turn();
     this.#stopping.abort();

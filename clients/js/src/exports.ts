@@ -4,6 +4,8 @@ export { type Asked, type Envelope, type Id, Reply, type Served } from "./envelo
 export type { Parts } from "./streams.js";
 export { type Failure, JetwayError } from "./error.js";
 export type { Mapping } from "./map.js";
+export type { SubscribeOptions, TopicMessage } from "./subscriber.js";
+export type { Subscription } from "./topic_calls.js";
 export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
 

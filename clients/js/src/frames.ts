@@ -21,6 +21,7 @@ export const WORK = 20;
 export const RETURN = 21;
 export const BACKLOG = 23;
 export const DISCARD = 24;
+export const TOPIC = 25;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
 

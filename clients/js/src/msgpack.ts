@@ -411,6 +411,23 @@ export class Reader {
     return this.#size;
   }
 
+  /** Begins an array, and returns how many items follow. */
+  array(): number {
+    if (this.#head() !== "array") {
+      throw bad("an array was expected");
+    }
+    return this.#size;
+  }
+
+  /** Reads nil, or bytes without copying them. */
+  binary(): Uint8Array | null {
+    const kind = this.#head();
+    if (kind !== "bytes" && kind !== "nil") {
+      throw bad("bytes were expected");
+    }
+    return kind === "nil" ? null : this.#bytes.subarray(this.#take(), this.#at);
+  }
+
   /** Passes over the next value, and returns its bytes. */
   skip(): Uint8Array {
     const begin = this.#at;

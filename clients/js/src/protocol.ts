@@ -14,7 +14,7 @@ import { type Arrived, isOneWay, readEnvelope, wantsAnswer } from "./envelope.js
 import { describe, JetwayError, notRun } from "./error.js";
 import {
   ACK, ATTACH, BACKLOG, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
-  RESUME, RETURN, WORK,
+  RESUME, RETURN, TOPIC, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
@@ -25,6 +25,7 @@ import { Progress, recordOf } from "./progress.js";
 import { readReturned, type ReturnBody } from "./returned.js";
 import { Session } from "./session.js";
 import { Shutdown } from "./shutdown.js";
+import { Topics } from "./topics.js";
 import type { Trace } from "./trace.js";
 
 const MiB = 1 << 20;
@@ -86,6 +87,8 @@ export interface Settings {
   network: boolean;
   /** Without it, the client reports no backlog. A `deep` one is longer from the start. */
   backlog?: "usual" | "deep";
+  /** The client asks for TOPIC frames. */
+  topics?: true;
   random(): number;
 }
 
@@ -94,6 +97,11 @@ export class Protocol {
   address = "";
   /** When to call tick(). */
   wake = Infinity;
+  readonly topics = new Topics({
+    report: (error) => this.#host.refused(error),
+    due: (time) => this.#due(time),
+    noRouter: (timeout) => this.#noRouter(timeout),
+  });
 
   readonly #host: Host;
   readonly #settings: Settings;
@@ -122,6 +130,7 @@ export class Protocol {
   #urgent: Uint8Array[] = []; // frames that go before all envelopes
   #outbox = new Outbox<Message>();
   #writing: Message[] = [];
+  #wroteTopics = false; // topics and envelopes take turns
   #messages = new Set<Message>(); // all that aren't done
   #asked = new Map<number, Message>();
   readonly #firstNumber: number;
@@ -146,10 +155,19 @@ export class Protocol {
 
   /** False if next() has nothing to return. */
   get hasOutput(): boolean {
-    return this.#urgent.length > 0 || this.#outbox.bytes > 0 || !this.#discards.isEmpty;
+    return this.#urgent.length > 0 || this.#outbox.bytes > 0 || !this.#discards.isEmpty || this.topics.hasOutput;
   }
 
   // What the program does
+
+  /** Connects for the sake of `topics`. Throws JetwayError if the client is closed or refused. */
+  connect(now: number): void {
+    const refusal = this.#phase === "leaving" || this.#phase === "closed" ? ended() : this.#refusal;
+    if (refusal !== undefined) {
+      throw unsent(refusal);
+    }
+    this.#begin(now);
+  }
 
   /** Begins a call. Returns what cancel() takes, or nothing if the call has failed already. */
   call(call: Call, now: number): Message | undefined {
@@ -268,14 +286,21 @@ export class Protocol {
   // What the connection does
 
   opened(now: number): void {
-    const { token, session, backlog } = this.#settings;
+    const { token, session, backlog, topics } = this.#settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, session }));
+    this.#urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, topics, session }));
     this.#enter("greeting", now + TO_CONNECT);
   }
 
   /** The bytes to write now: whole frames. Ask again after written(). */
   next(now: number): Uint8Array | undefined {
+    const others = this.#wroteTopics || this.#urgent.length > 0 ? this.#nextOthers(now) : undefined;
+    const topics = others === undefined && this.topics.hasOutput ? this.topics.next(now) : undefined;
+    this.#wroteTopics = topics !== undefined;
+    return others ?? topics ?? this.#nextOthers(now);
+  }
+
+  #nextOthers(now: number): Uint8Array | undefined {
     const pieces: Uint8Array[] = [];
     let size = 0;
     const fits = (more: number) => size === 0 || size + more <= MOST_AT_ONCE;
@@ -358,6 +383,7 @@ export class Protocol {
     this.#urgent = [];
     this.#pings = [];
     this.#writing = [];
+    this.topics.lost(now);
     this.#outbox.resumeAll();
     this.#outbox.prepend(resent.filter((message) => this.#messages.has(message)));
     this.#due(this.#session.graceEnds);
@@ -385,6 +411,7 @@ export class Protocol {
     }
     this.#due(this.#phaseEnds);
     this.#keepAlive(now);
+    this.topics.tick(now);
     if (now >= this.#session.graceEnds) {
       this.#session.graceEnds = Infinity;
       this.#failWritten(this.#why);
@@ -497,6 +524,8 @@ export class Protocol {
       this.#urgent.push(frame(PONG, new Packed(body)));
     } else if (kind === ENVELOPE) {
       this.#arrive({ kind, flags, hops, body }, now);
+    } else if (kind === TOPIC) {
+      this.topics.received(body);
     } else if (kind === WORK && this.#session.isActive) {
       this.#urgent.push(this.#progress.report(now, true));
     } else if (kind === BACKLOG && this.#hasBacklog) {
@@ -515,8 +544,10 @@ export class Protocol {
         this.#ponged(value);
       } else if (kind === HOLD) {
         this.#outbox.hold(String(value?.destination), Number(value?.allow ?? 0), now);
+        this.topics.hold(this.#outbox.held("*") || this.#session.isStopping, now);
       } else if (kind === RESUME) {
         this.#outbox.resume(String(value?.destination), now);
+        this.topics.hold(this.#outbox.held("*") || this.#session.isStopping, now);
       } else if (kind === CANCEL) {
         this.#cancelled(value?.source, value?.id, now);
       } else if (kind === GOODBYE) {
@@ -539,6 +570,7 @@ export class Protocol {
     this.#since = now;
     this.#enter("attaching", now + TO_CONNECT);
     this.#beginSession(hello, now);
+    this.topics.connected(hello?.topics === true, this.#longest, now);
     if (!this.#shutdown.hasBegun) {
       this.#inbox.attachments.forEach((attachment) => this.#attach(attachment));
     }
@@ -593,6 +625,9 @@ export class Protocol {
 
   #dismissed(error: JetwayError, now: number): void {
     const unwanted = this.#phase === "greeting" && !PASSING.includes(error.code);
+    if (unwanted) {
+      this.topics.refuse(error);
+    }
     this.#host.drop();
     this.lost(describe(error), now);
     if (unwanted) {
@@ -629,6 +664,7 @@ export class Protocol {
     const untaken = [...requests, ...others].sort((a, b) => a.ordinal - b.ordinal);
     untaken.forEach((message) => this.#keep(message));
     this.#session.stop(untaken);
+    this.topics.hold(true, now);
     this.#endSends();
     this.#urgent.filter((bytes) => kindOf(bytes) === CANCEL).forEach((bytes) => this.#session.keepCancel(bytes));
   }
@@ -736,6 +772,10 @@ export class Protocol {
       this.#due(now + SIBLING_POLL_INTERVAL);
       return false;
     }
+    if (!this.topics.flushToClose(now)) {
+      shutdown.routerDeadline = Infinity;
+      return false;
+    }
     if (this.address !== "" && unconfirmed.needsPing) {
       this.#urgent.push(unconfirmed.ping());
     }
@@ -774,6 +814,7 @@ export class Protocol {
   }
 
   #dropAll(): void {
+    this.#urgent = this.#urgent.concat(this.topics.close(ended()));
     this.#failCalls(ended());
     this.#messages.forEach((message) => this.#discard(message, "the client was closed"));
   }

@@ -16,6 +16,7 @@ const PROGRAMS = {
   "example.mts": "examples/service.js",
   "documented.mts": "../../tests/clients/typed/documented.mts",
   "subclasses.mts": "../../tests/clients/typed/subclasses.mts",
+  "topics.mts": "../../tests/clients/typed/topics.mts",
   "earlier.mts": "../../tests/compat/178577a/client_types.mts",
 };
 
@@ -27,7 +28,7 @@ test("documented and earlier programs compile", async (test) => {
   for (const [name, source] of Object.entries(PROGRAMS)) {
     copyFileSync(join(ours, source), join(folder, name));
   }
-  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```js\n(.*?)^```$/gms)];
+  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```(?:js|javascript)\n(.*?)^```$/gms)];
   assert.notEqual(examples.length, 0);
   for (const [number, [, code]] of examples.entries()) {
     writeFileSync(join(folder, `readme_${number}.mts`), code);
