@@ -1,17 +1,29 @@
-"""deploy/pipeline, with ffmpeg, pyte and Pillow."""
+"""deploy/pipeline, with ffmpeg, pyte and Pillow. With JETWAY_LONG=1, a page is frozen for a minute."""
 
 import os
+import re
 import shutil
 import subprocess
 import unittest
 
 from tests.fixtures.harness import ROOT
 from tests.fixtures.meshes.square import BINARY, SLOW, Netns, TestCase, until
+from tests.fixtures.programs.browser import WHY_NOT, Browser
 
 PIPELINE = ROOT / "deploy/pipeline"
 ADDRESSES = {f"machine-{letter}": f"10.0.0.{number}" for number, letter in enumerate("abc", 1)}
 A, B, C = ADDRESSES
 BLUE_SCREEN = r"printf '\033[44m%1919s' ''"
+LONG = bool(os.environ.get("JETWAY_LONG"))
+# Notes the number and the time of each picture that the page draws.
+WATCH = """window.drawn = [];
+new MutationObserver(() => drawn.push([Number(/frame (\\d+)/.exec(details.textContent)[1]), Date.now()]))
+    .observe(details, {childList: true})"""
+IS_BLUE = """{
+  const pixel = new OffscreenCanvas(1, 1).getContext("2d");
+  pixel.drawImage(document.querySelector("canvas"), -400, -240);
+  pixel.getImageData(0, 0, 1, 1).data[2] > 200;
+}"""
 
 
 class Pipeline(TestCase):
@@ -41,6 +53,48 @@ class Pipeline(TestCase):
 
     def test_on_one_machine(self):
         self.assert_complete(self.record("--deployment", PIPELINE / "one-machine.yml", "--command", BLUE_SCREEN))
+
+    def open_page(self, url):
+        page = Browser(width=900, height=660)
+        self.addCleanup(page.close)
+        page.open(url)
+        until(lambda: page.text("#state") == "Live", 60, "the first picture", every=0.1)
+        page.evaluate(WATCH)
+        return page
+
+    @unittest.skipIf(WHY_NOT, WHY_NOT)
+    def test_a_frozen_page_delays_nobody_and_then_shows_the_current_picture(self):
+        paint, end = self.world.folder / "paint", self.world.folder / "end"
+        os.mkfifo(paint)
+        os.mkfifo(end)
+        process = self.record("--live", "--command", f"cat {paint}; {BLUE_SCREEN}; cat {end}")
+        url = re.search(r"http://\S+", process.stdout.readline())[0]
+        healthy, frozen = self.open_page(url), self.open_page(url)
+
+        def newest(page):
+            return page.evaluate("drawn.at(-1)?.[0] ?? 0")
+        frozen.call("Emulation.setFocusEmulationEnabled", enabled=False)  # Chromium freezes only hidden pages
+        frozen.call("Page.setWebLifecycleState", state="frozen")
+        first, seen = until(lambda: newest(healthy), 30), frozen.evaluate("drawn.length")
+        paint.write_text("")
+        until(lambda: newest(healthy) >= first + (600 if LONG else 20) and healthy.evaluate(IS_BLUE), 120, every=0.2)
+        self.assertFalse(frozen.evaluate(IS_BLUE), "the page is really frozen")
+        current, thawed_at = newest(healthy), healthy.evaluate("Date.now()")
+        frozen.call("Page.setWebLifecycleState", state="active")
+        until(lambda: newest(frozen) >= current, 30, "the current picture", every=0.1)
+        self.assertTrue(frozen.evaluate(IS_BLUE))
+        after = frozen.evaluate("drawn")[seen:]
+        stale = sum(frame < current for frame, _ in after)
+        self.assertLessEqual(stale, 1, "only the picture that it had asked for before it froze")
+        if LONG:
+            times = [time for frame, time in healthy.evaluate("drawn") if first < frame <= current]
+            gap = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
+            print(f"healthy: {len(times)} of {current - first} frames in {times[-1] - times[0]} ms, "
+                  f"longest gap {gap} ms. frozen: {stale} stale, current after {after[stale][1] - thawed_at} ms")
+            self.assertGreaterEqual(len(times), 0.9 * (current - first))
+        self.assertEqual(healthy.errors + frozen.errors, [])
+        end.write_text("")
+        self.assert_complete(process)
 
     def test_every_frame_arrives_while_links_are_cut(self):
         if why := Netns.why_not():
