@@ -1,4 +1,4 @@
-"""Serves display.html and the JavaScript library on loopback. The page gets its pictures from a router, not from here."""
+"""Serves display.html and the JavaScript library on loopback. The page gets its pictures from a router."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

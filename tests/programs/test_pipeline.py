@@ -62,6 +62,27 @@ class Pipeline(TestCase):
         page.evaluate(WATCH)
         return page
 
+    def assert_catches_up(self, healthy, frozen, thaw):
+        """Leaves the page frozen for a while, and then thaws it."""
+        def newest(page):
+            return page.evaluate("drawn.at(-1)?.[0] ?? 0")
+        first = until(lambda: newest(healthy), 30)
+        until(lambda: newest(healthy) >= first + (600 if LONG else 15), 120, "more pictures", every=0.2)
+        current, thawed_at = newest(healthy), healthy.evaluate("Date.now()")
+        thaw()
+        until(lambda: newest(frozen) > current, 30, "the current picture", every=0.1)
+        drawn = frozen.evaluate("drawn")
+        after = [(frame, time) for frame, time in drawn if time >= thawed_at]
+        self.assertFalse([frame for frame, time in drawn if frame >= current and time < thawed_at], "not frozen")
+        stale = sum(frame < current for frame, _ in after)
+        self.assertLessEqual(stale, 1, "only the picture that it had asked for before it froze")
+        if LONG:
+            times = [time for frame, time in healthy.evaluate("drawn") if first < frame <= current]
+            gap = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
+            print(f"healthy: {len(times)} of {current - first} frames in {times[-1] - times[0]} ms, "
+                  f"longest gap {gap} ms. frozen: {stale} stale, current after {after[stale][1] - thawed_at} ms")
+            self.assertGreaterEqual(len(times), 0.9 * (current - first))
+
     @unittest.skipIf(WHY_NOT, WHY_NOT)
     def test_a_frozen_page_delays_nobody_and_then_shows_the_current_picture(self):
         paint, end = self.world.folder / "paint", self.world.folder / "end"
@@ -71,27 +92,19 @@ class Pipeline(TestCase):
         url = re.search(r"http://\S+", process.stdout.readline())[0]
         healthy, frozen = self.open_page(url), self.open_page(url)
 
-        def newest(page):
-            return page.evaluate("drawn.at(-1)?.[0] ?? 0")
-        frozen.call("Emulation.setFocusEmulationEnabled", enabled=False)  # Chromium freezes only hidden pages
+        # A page whose script stands still keeps its connection.
+        frozen.call("Debugger.enable")
+        frozen.evaluate("setTimeout(() => { debugger; })")
+        self.assert_catches_up(healthy, frozen, lambda: frozen.call("Debugger.disable"))
+
+        # Chromium freezes only hidden tabs, and closes their WebSockets.
+        frozen.call("Emulation.setFocusEmulationEnabled", enabled=False)
         frozen.call("Page.setWebLifecycleState", state="frozen")
-        first, seen = until(lambda: newest(healthy), 30), frozen.evaluate("drawn.length")
         paint.write_text("")
-        until(lambda: newest(healthy) >= first + (600 if LONG else 20) and healthy.evaluate(IS_BLUE), 120, every=0.2)
-        self.assertFalse(frozen.evaluate(IS_BLUE), "the page is really frozen")
-        current, thawed_at = newest(healthy), healthy.evaluate("Date.now()")
-        frozen.call("Page.setWebLifecycleState", state="active")
-        until(lambda: newest(frozen) >= current, 30, "the current picture", every=0.1)
+        until(lambda: healthy.evaluate(IS_BLUE), 30, "the blue screen", every=0.1)
+        self.assertFalse(frozen.evaluate(IS_BLUE))
+        self.assert_catches_up(healthy, frozen, lambda: frozen.call("Page.setWebLifecycleState", state="active"))
         self.assertTrue(frozen.evaluate(IS_BLUE))
-        after = frozen.evaluate("drawn")[seen:]
-        stale = sum(frame < current for frame, _ in after)
-        self.assertLessEqual(stale, 1, "only the picture that it had asked for before it froze")
-        if LONG:
-            times = [time for frame, time in healthy.evaluate("drawn") if first < frame <= current]
-            gap = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
-            print(f"healthy: {len(times)} of {current - first} frames in {times[-1] - times[0]} ms, "
-                  f"longest gap {gap} ms. frozen: {stale} stale, current after {after[stale][1] - thawed_at} ms")
-            self.assertGreaterEqual(len(times), 0.9 * (current - first))
         self.assertEqual(healthy.errors + frozen.errors, [])
         end.write_text("")
         self.assert_complete(process)

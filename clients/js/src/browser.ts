@@ -48,8 +48,10 @@ class Browser implements Platform {
     };
     return {
       write(bytes) {
-        socket.send(bytes as BufferSource);
-        queueMicrotask(written);
+        if (socket.readyState === WebSocket.OPEN) { // after a tab was frozen, its code can run before `onclose`
+          socket.send(bytes as BufferSource);
+          queueMicrotask(written);
+        }
       },
       read() {}, // a WebSocket can't pause
       finish: () => socket.close(),
