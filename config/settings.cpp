@@ -219,6 +219,8 @@ std::vector<Setting> make_settings() {
         setting("limits.backlog", Size{KiB, GiB}, FIELD(router.terminal.backlog),
                 "Bytes that may wait in a program for the handler of one name, before "
                 "[backpressure](backpressure.md) begins."),
+        setting("limits.topics", Size{64 * KiB, 64 * GiB}, FIELD(router.topic_memory),
+                "Bytes of all messages that a router keeps for [topics](topics.md)."),
         setting("limits.held", Size{KiB, 64 * GiB}, FIELD(router.terminal.held),
                 "Bytes that wait for destinations on hold, in all."),
         setting(

@@ -1,5 +1,6 @@
 #include "envelope/announce.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -203,6 +204,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "jobs"        ? cursor.read_boolean(catalog.jobs)
             : key == "ownsJobs"    ? cursor.read_boolean(catalog.owns_jobs)
             : key == "transfers"   ? cursor.read_boolean(catalog.transfers)
+            : key == "topics"      ? cursor.read_boolean(catalog.takes_feeds)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
@@ -224,6 +226,9 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             return false;
         }
     }
+    const auto is_topic = [](const CatalogService& one) { return one.address == topic_address; };
+    std::ranges::copy_if(catalog.services, std::back_inserter(catalog.topics), is_topic);
+    std::erase_if(catalog.services, is_topic);
     return !catalog.machine_id.empty();
 }
 
@@ -405,7 +410,7 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
                (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
-               (catalog.ephemeral ? 1U : 0U) +
+               (catalog.ephemeral ? 1U : 0U) + (catalog.takes_feeds ? 1U : 0U) +
                (catalog.role_proof.empty() && !catalog.confined ? 0U : 1U) +
                (catalog.farewell.empty() ? 0U : 1U));
     packer.text("machineId").text(catalog.machine_id);
@@ -429,6 +434,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.transfers) {
         packer.text("transfers").boolean(true);
+    }
+    if (catalog.takes_feeds) {
+        packer.text("topics").boolean(true);
     }
     if (catalog.ephemeral) {
         packer.text("ephemeral").boolean(true);
@@ -455,7 +463,7 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
             packer.text(address);
         }
     }
-    packer.text("services").array(catalog.services.size());
+    packer.text("services").array(catalog.services.size() + catalog.topics.size());
     for (const CatalogService& entry : catalog.services) {
         const bool is_standby = entry.health == Health::standby;
         const std::string_view reason = is_standby ? reason_standby : entry.reason;
@@ -474,6 +482,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
             packer.text("policy").text(entry.policy);
             packer.text("policyRevision").number(entry.policy_revision);
         }
+    }
+    for (const CatalogService& entry : catalog.topics) {
+        packer.map(2).text("name").text(entry.service.name).text("address").text(topic_address);
     }
     return raw;
 }

@@ -60,6 +60,7 @@ struct CatalogService {
 };
 
 inline constexpr std::size_t max_addresses = 8;  // of a machine
+inline constexpr std::string_view topic_address = "topic://";
 
 // Routers act on these values of `reason` (docs/protocol.md, "ANNOUNCE").
 inline constexpr std::string_view reason_router_stops = "its router stops";
@@ -92,6 +93,10 @@ struct Catalog {
     bool transfers = false;    // its router reports the jobs and answers that it carries
     std::string farewell{};    // why an agent leaves, in its own words
     bool confined = false;     // its neighbours set this by its certificate
+    bool takes_feeds = false;  // its router knows topics
+    // The names that it publishes. In `raw` they are services at topic_address, so that older routers
+    // filter them and pass them on.
+    std::vector<CatalogService> topics{};
 };
 
 // A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part

@@ -40,6 +40,7 @@ enum class Kind : std::uint8_t {
     direct = 22,
     backlog = 23,
     discard = 24,
+    topic = 25,
 };
 
 namespace flag {

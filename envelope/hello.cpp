@@ -17,12 +17,12 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 29> hello_keys = {
+constexpr std::array<std::string_view, 30> hello_keys = {
     "protocol",     "role",    "machineId", "incarnation",  "services", "token",     "session",
     "received",     "address", "limits",    "catalogParts", "streams",  "carries",   "connect",
     "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",     "accept",
     "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames", "lastPath",
-    "backlog"};
+    "backlog",      "topics"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -130,6 +130,9 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
+    }
+    if (key == "topics") {
+        return cursor.read_boolean(hello.topics);
     }
     if (key == "backlog") {
         return cursor.read_boolean(hello.backlog);
@@ -310,7 +313,7 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
                (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
-               (hello.backlog ? 1U : 0U));
+               (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -360,6 +363,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.backlog) {
         packer.text("backlog").boolean(true);
+    }
+    if (hello.topics) {
+        packer.text("topics").boolean(true);
     }
     if (hello.jobs) {
         packer.text("jobs").boolean(true);

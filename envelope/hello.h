@@ -54,6 +54,7 @@ struct Hello {
     bool own_frames = false;  // this router sees mutual TLS, and knows flag::is_protected on links
     bool last_path = false;   // this direct link may carry routes and records
     bool backlog = false;     // the sender understands BACKLOG, DISCARD and allowances
+    bool topics = false;      // the sender understands TOPIC
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

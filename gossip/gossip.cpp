@@ -156,6 +156,13 @@ void Gossip::set_services(Services ours, base::Instant now) {
     own_catalog_changed();
 }
 
+void Gossip::set_topics(std::vector<std::string> names, base::Instant now) {
+    begin_call(now);
+    make_own_catalog();
+    own_topics_ = std::move(names);
+    revise_own_catalog();
+}
+
 void Gossip::set_addresses(std::vector<std::string> addresses, base::Instant now) {
     begin_call(now);
     if (addresses == own_addresses_) {
@@ -242,6 +249,10 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->stopping = stopping_;
     catalog->farewell = farewell_;
     catalog->calls = catalog->jobs = catalog->owns_jobs = catalog->transfers = true;
+    catalog->takes_feeds = true;
+    for (const std::string& name : own_topics_) {
+        catalog->topics.emplace_back().service.name = name;
+    }
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;
     catalog->ephemeral = is_ephemeral_;

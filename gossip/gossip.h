@@ -104,6 +104,8 @@ public:
     // catalog. It gets a new revision if the services are really different.
     using Services = std::function<std::vector<envelope::CatalogService>()>;
     void set_services(Services ours, base::Instant now);
+    // The names that this machine publishes.
+    void set_topics(std::vector<std::string> names, base::Instant now);
     // Where other routers can dial this machine.
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
     // Our catalog says whether this router makes direct links.
@@ -313,6 +315,7 @@ private:
     Machines machines_;  // including our own
     Record* own_;
     std::vector<std::string> own_addresses_;
+    std::vector<std::string> own_topics_;
     mutable Services own_services_;  // not in our catalog yet; null if there are none
     mutable base::Instant own_made_at_ = base::Instant::min();  // when we last made our catalog
     mutable bool own_offered_ = false;  // the links know of our present catalog

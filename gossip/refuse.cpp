@@ -168,7 +168,7 @@ void Gossip::filter_again(Record& record) {
         });
     };
     auto next = std::make_shared<envelope::Catalog>(*machine.catalog);
-    if (std::erase_if(next->services, gone) > 0) {
+    if (std::erase_if(next->services, gone) + std::erase_if(next->topics, gone) > 0) {
         next->raw = envelope::make_catalog_raw(*next);
         machine.catalog = std::move(next);
         ++version_;

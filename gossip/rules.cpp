@@ -47,15 +47,16 @@ std::uint32_t Rules::filter(std::string_view neighbour, envelope::Catalog& catal
         !further.services) {
         return 0;
     }
-    return static_cast<std::uint32_t>(
-        std::erase_if(catalog.services, [&](const envelope::CatalogService& entry) {
-            const bool may = may_list(neighbour, catalog.machine_id, entry.service.name) &&
-                             further.allows_service(entry.service.name);
-            if (!may && first.empty()) {
-                first = entry.service.name;
-            }
-            return !may;
-        }));
+    const auto is_refused = [&](const envelope::CatalogService& entry) {
+        const bool may = may_list(neighbour, catalog.machine_id, entry.service.name) &&
+                         further.allows_service(entry.service.name);
+        if (!may && first.empty()) {
+            first = entry.service.name;
+        }
+        return !may;
+    };
+    const std::size_t services = std::erase_if(catalog.services, is_refused);
+    return static_cast<std::uint32_t>(services + std::erase_if(catalog.topics, is_refused));
 }
 
 }  // namespace jetway::gossip

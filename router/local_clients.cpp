@@ -130,6 +130,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     of_.calls.tracer().choose_next(connection.forwarding, of_.now);
     envelope::Hello ours = hello_to_client(of_.options);
     ours.address = connection.address;
+    ours.topics = hello.topics;
 #ifndef JETWAY_WITHOUT_BACKLOGS  // a test build without them: the simulator must find the loss
     ours.backlog = connection.forwarding.backlog.is_reported = hello.backlog;
 #endif

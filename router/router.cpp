@@ -69,8 +69,10 @@ Router::Router(Options options, base::Random random, base::Instant now,
       streams_(options_, connections_, paths_, gossip_, traffic_),
       stream_transport_(options_, gossip_, paths_, streams_, tunnels_, now_,
                         base::Random(base::Random(random).next())),
+      topics_({options_, now_, connections_, gossip_, paths_, stream_transport_,
+               forwarder_.refusal_log()}),
       stream_ends_({options_, now_, services_, streams_, forwarder_, calls_, stream_transport_,
-                    limits_, feed_.reports(), availability_.machines()}),
+                    limits_, feed_.reports(), availability_.machines(), &topics_}),
       direct_paths_({{options_, connections_, limits_, traffic_, feed_.reports()},
                      peering_,
                      gossip_,
@@ -106,7 +108,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  now,
                  &stream_ends_,
                  &records_,
-                 &direct_paths_},
+                 &direct_paths_,
+                 &topics_},
                 forwarder_) {
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
@@ -272,6 +275,7 @@ void Router::on_ended(Connection& connection) {
         forwarder_.discards().report(std::move(lost), &connection, now_);
     }
     calls_.pools().on_client_ended(connection, now_);
+    topics_.on_client_ended(terminal.id());
     if (connection.kind != LinkKind::ordinary) {
         connection.kind == LinkKind::direct ? direct_paths_.links().on_ended(connection)
                                             : tunnels_.on_ended(connection, now_);
@@ -511,6 +515,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::discard:
             clients_.on_discard(connection, frame.body);
             break;
+        case Kind::topic:
+            topics_.on_frame(connection, frame.body);
+            break;
         case Kind::attach:
             clients_.on_attach(connection, frame.body);
             break;
@@ -582,6 +589,7 @@ void Router::record(const Cause& cause) {
         stream_transport_.on_way(machine, streams_.note_changed(machine));
         const std::optional<gossip::Gossip::MachineView> view =
             gossip_.find(machine, gossip::RouteOrder::selected_first);
+        topics_.on_machine_changed(machine, view ? view->catalog.get() : nullptr);
         if (view && view->selected != nullptr && view->catalog != nullptr &&
             !view->catalog->farewell.empty() && machine != options_.machine &&
             !availability_.machines().has_said_farewell(machine)) {
@@ -729,7 +737,7 @@ base::Instant Router::next_deadline() const {
          availability_.machines().next_sweep(), forwarder_.refusal_log().next_report(),
          requests_.next_deadline(), tunnels_.next_deadline(), tunnels_.next_review(),
          stream_ends_.next_deadline(), direct_paths_.next_deadline(), table_.next_expiry(),
-         records_.roles().next_deadline(), records_.next_deadline()});
+         records_.roles().next_deadline(), records_.next_deadline(), topics_.next_deadline(now_)});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -769,6 +777,9 @@ void Router::end_turn(base::Instant now) {
         stream_transport_.cut_off(machine, {"forbidden", machine + " is revoked"});
     }
     direct_paths_.turn();
+    if (!topics_.is_idle() || topics_.next_deadline(now) <= now) {
+        topics_.turn();
+    }
     if (stream_ends_.needs_turn()) {
         refresh();
         stream_ends_.turn();
@@ -903,6 +914,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     });
     peering_.reconfigure(now);
     stream_transport_.reconfigure();
+    topics_.reconfigure();
     if (options_.access != options.access || options_.locals != options.locals) {
         stream_ends_.apply_access_rules();
     }

@@ -42,6 +42,7 @@
 #include "router/local_clients.h"
 #include "router/services/local_services.h"
 #include "router/stream_ends/stream_ends.h"
+#include "router/topics/topics.h"
 
 namespace jetway::router {
 
@@ -102,7 +103,7 @@ public:
     // The same, but byte streams may have had traffic, too.
     bool has_only_streamed() const {
         return !has_news_ && forwarder_.is_idle() && calls_.is_idle() && !paths_.has_news() &&
-               !tunnels_.has_opens() && !feed_.has_reports();
+               !tunnels_.has_opens() && !feed_.has_reports() && topics_.is_idle();
     }
     // Does only the byte streams' part of a turn. A whole turn must follow by streaming_deadline(),
     // because direct links learn of the traffic there.
@@ -362,6 +363,7 @@ public:
     const Paths& paths() const { return paths_; }
     const Forwarder& forwarder() const { return forwarder_; }
     const Calls& calls() const { return calls_; }
+    const Topics& topics() const { return topics_; }
     const gossip::Gossip& gossip() const { return gossip_; }
     const History& history() const { return history_; }
     const Traffic& traffic() const { return traffic_; }
@@ -449,6 +451,7 @@ private:
     LocalClients clients_;
     StreamForwarder streams_;
     StreamTransport stream_transport_;
+    Topics topics_;
     StreamEnds stream_ends_;
     DirectPaths direct_paths_;
     History history_;

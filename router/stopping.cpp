@@ -48,6 +48,7 @@ void Router::begin_shutdown(base::Instant now) {
     availability_.stop();
     calls_.pools().stop(now);
     forwarder_.on_table_changed(now);
+    topics_.stop();
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged
     direct_paths_.stop();
     peering_.stop();

@@ -170,6 +170,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::work:
         case Kind::backlog:
         case Kind::discard:
+        case Kind::topic:
             return !is_router();
         default:
             return false;

@@ -81,6 +81,7 @@ struct Options {
     bool direct_links = false;           // on in a mesh with discovery and certificates
     std::size_t direct_links_max = 64;   // limits.direct_links
     bool relays = true;                  // it carries traffic between other machines
+    std::size_t topic_memory = std::size_t{64} << 20U;  // limits.topics
 };
 
 // The parts of the options that Gossip and LocalServices take.

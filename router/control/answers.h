@@ -26,6 +26,7 @@ class DirectPaths;
 class MeshRecords;
 class RequestQueue;
 class StreamEnds;
+class Topics;
 class Traffic;
 
 // Answers the requests that can change this machine's services: drain, undrain, register,
@@ -71,6 +72,7 @@ struct RouterState {
     const StreamEnds* stream_ends = nullptr;
     const MeshRecords* records = nullptr;
     const DirectPaths* direct_paths = nullptr;
+    const Topics* topics = nullptr;
     base::Instant now{};
     const RequestQueue* requests = nullptr;  // set by Requests
 
@@ -91,6 +93,7 @@ Answer answer_history(const RouterState& router, const ControlRequest& request);
 Answer answer_terminals(const RouterState& router, const ControlRequest& request);
 Answer answer_streams(const RouterState& router, const ControlRequest& request);
 Answer answer_pools(const RouterState& router, const ControlRequest& request);
+Answer answer_topics(const RouterState& router, const ControlRequest& request);
 Answer answer_neighbours(const RouterState& router, const ControlRequest& request);
 Answer answer_explain(const RouterState& router, const ControlRequest& request);
 Answer answer_refusals(const RouterState& router, const ControlRequest& request);
@@ -108,6 +111,7 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
+nlohmann::ordered_json topic_totals_json(const RouterState& router);
 nlohmann::ordered_json direct_links_json(const RouterState& router);
 nlohmann::ordered_json direct_counters_json(const RouterState& router);
 // Whether traffic to that machine is direct. Null in a mesh whose file has all links.

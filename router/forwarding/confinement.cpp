@@ -75,14 +75,16 @@ std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& 
             entry.policy_revision = 0;
         }
     }
-    std::erase_if(catalog.services, [&](const envelope::CatalogService& entry) {
+    const auto is_refused = [&](const envelope::CatalogService& entry) {
         const bool is_beyond =
             !limits.may_offer(entry.service.name) && is_enforced(ConfinementCheck::services);
         if (is_beyond) {
             why = envelope::beyond_limits(catalog.machine_id, limits, "offer", entry.service.name);
         }
         return is_beyond;
-    });
+    };
+    std::erase_if(catalog.services, is_refused);
+    std::erase_if(catalog.topics, is_refused);
     if (is_enforced(ConfinementCheck::addresses)) {
         catalog.addresses.clear();
     }

@@ -5,6 +5,7 @@
 
 #include "base/address.h"
 #include "router/services/slots.h"
+#include "router/topics/topics.h"
 
 namespace jetway::router {
 
@@ -306,6 +307,9 @@ void StreamEnds::take(const StreamTransport::Asked& asked) {
         envelope::read_stream_request(asked.request);
     if (!request) {
         return streams.reset(asked.stream, request.error());
+    }
+    if (of_.topics != nullptr && request->address.starts_with(envelope::topic_address)) {
+        return of_.topics->on_feed(asked, *request);
     }
     Incoming incoming{.end = make_end(nullptr)};
     StreamEnd& end = *incoming.end;

@@ -24,6 +24,8 @@
 
 namespace jetway::router {
 
+class Topics;
+
 class StreamEnds final : private StreamEnd::Owner {
 public:
     // The other parts of the router. They must outlive this object.
@@ -38,6 +40,7 @@ public:
         ConnectionLimits& limits;
         std::vector<base::Report>& reports;
         const Reachability& machines;
+        Topics* topics = nullptr;  // it takes the streams that are feeds
     };
     explicit StreamEnds(Shared shared)
         : of_(shared),

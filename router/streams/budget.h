@@ -38,6 +38,7 @@ public:
     std::size_t piece_bytes() const;
     // The latest one; 0 before the first.
     base::Duration round_trip() const { return round_trip_; }
+    base::Duration base_round_trip() const { return base_round_trip_; }
 
     bool is_measured() const { return base_round_trip_ > base::Duration{}; }
     // Any answer shows that the base round trip is no longer than its delay.

@@ -212,6 +212,13 @@ std::size_t Streams::room(StreamId id) const {
     return stream == nullptr ? 0 : most - std::min(most, stream->end.out().unsent());
 }
 
+Streams::Progress Streams::progress(StreamId id) const {
+    const Stream* stream = find(id);
+    return stream == nullptr || stream->broken
+               ? Progress{}
+               : Progress{stream->end.out().kept(), &stream->peer->budget};
+}
+
 void Streams::on_message(base::ByteView body, const std::shared_ptr<base::Bytes>* owner,
                          base::Instant now) {
     now_ = now;
@@ -324,6 +331,9 @@ void Streams::on_data(Stream& stream, Message message) {
     // Each call may end the stream.
     if (news->opened && stream.handler != nullptr) {
         stream.handler->on_opened();
+    }
+    if (news->received > 0 && stream.handler != nullptr) {
+        stream.handler->on_acknowledged();
     }
     if (!news->fresh.bytes.empty() && stream.handler != nullptr) {
         stream.handler->on_bytes(news->fresh.bytes, shared(news->fresh.bytes, message.owner));

@@ -91,6 +91,8 @@ public:
     virtual void on_end() = 0;
     // room() was 0, and isn't any more.
     virtual void on_room() = 0;
+    // The other end has received more bytes: see Streams::progress().
+    virtual void on_acknowledged() {}
     // Both programs have ended their side, and everything has arrived. The stream is gone.
     virtual void on_finished() = 0;
     // The stream is gone, and bytes may be lost. Show the program a broken connection.
@@ -157,6 +159,12 @@ public:
     // How many bytes the stream takes now. send() always takes all, but read nothing more from the
     // program while this is 0.
     std::size_t room(StreamId stream) const;
+    // For a program that chooses its next bytes as late as possible.
+    struct Progress {
+        std::size_t unacknowledged = 0;
+        const Budget* budget = nullptr;  // null if the stream is gone
+    };
+    Progress progress(StreamId stream) const;
     // How much to read from the program at once. Never 0, and about room() when memory is short.
     std::size_t read_bytes_max(StreamId stream) const;
     // The program has taken so many of the bytes that on_bytes() has brought.

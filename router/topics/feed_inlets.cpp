@@ -1,0 +1,137 @@
+#include "router/topics/feed_inlets.h"
+
+#include "router/topics/filter.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+constexpr base::Duration travel_time_max = std::chrono::milliseconds(500);
+// The other end may have given up during an outage, and a final value would wait until we ask.
+constexpr base::Duration feed_probe_interval = std::chrono::seconds(10);
+
+}  // namespace
+
+FeedInlet::FeedInlet(Context& context, FeedInlets& all, const FeedKey& key)
+    : context_(context),
+      all_(all),
+      stream_(context, *this, key, [this](const Record& record) { on_record(record); }),
+      began_at_(context.now) {}
+
+std::uint64_t FeedInlet::want(FedFlow& flow) {
+    wants_[++want_count_] = &flow;
+    context_.wake(*this);
+    return want_count_;
+}
+
+void FeedInlet::cancel(std::uint64_t want) {
+    wants_.erase(want);
+    if (want <= wants_sent_) {
+        stream_.write({.verb = Record::Verb::cancel, .want = want});
+    }
+    context_.wake(*this);
+}
+
+// A want ages on its way. So it asks for a little more, and loses nothing that is published meanwhile.
+void FeedInlet::send_wants() {
+    const base::Duration travel_time = std::min(*stream_.opened_at - began_at_, travel_time_max);
+    for (auto at = wants_.upper_bound(std::exchange(wants_sent_, want_count_)); at != wants_.end();
+         ++at) {
+        const Start start = at->second->resume_at();
+        const auto age =
+            std::chrono::ceil<std::chrono::milliseconds>(context_.now - start.at + travel_time);
+        stream_.write({.verb = Record::Verb::want,
+                       .want = at->first,
+                       .number = start.after,
+                       .source = at->second->interest.source,
+                       .incarnation = start.incarnation,
+                       .age_ms = static_cast<std::uint64_t>(age.count()),
+                       .topic = at->second->interest.filter});
+    }
+}
+
+void FeedInlet::run() {
+    while (stream_.ended && !wants_.empty()) {
+        wants_.extract(wants_.begin()).mapped()->on_want_ended(*stream_.ended);
+    }
+    if (wants_.empty()) {
+        all_.inlets_.erase(key());
+    } else if (stream_.opened_at) {
+        send_wants();
+        stream_.flush();
+    }
+}
+
+void FeedInlet::on_record(const Record& record) {
+    if (record.verb == Record::Verb::message) {
+        return on_message(record);
+    }
+    const auto found = wants_.find(record.want);
+    if (found == wants_.end()) {
+        return;
+    }
+    FedFlow& flow = *found->second;
+    if (record.verb == Record::Verb::horizon && key().is_latest) {
+        flow.on_horizon(record.number);
+    } else if (record.verb == Record::Verb::dropped) {
+        for (Reader* reader : flow.readers) {
+            reader->outlet.queue.untold_drops[reader->id] += record.number;
+        }
+    } else if (record.verb == Record::Verb::refusal) {
+        wants_.erase(found);
+        context_.wake(*this);
+        flow.on_want_ended(
+            {envelope::as_printable(record.code, 32), envelope::as_printable(record.why, 512)});
+    }
+}
+
+void FeedInlet::on_message(const Record& record) {
+    ++context_.counters.received;
+    MessagePtr message;
+    for (const Record::Target& target : record.targets) {
+        const auto found = wants_.find(target.want);
+        if (found == wants_.end()) {
+            continue;
+        }
+        FedFlow& flow = *found->second;
+        if ((!message && !is_topic(record.topic)) || !matches(flow.interest.filter, record.topic) ||
+            (!record.data && !key().is_latest) ||
+            (message && (message->origin->machine != flow.interest.source ||
+                         message->origin->incarnation != flow.incarnation))) {
+            const base::Error why{"bad-frame", "the feed has brought a message that nobody wanted"};
+            context_.note_refusal(why, key().name, key().peer);
+            return stream_.close(why);
+        }
+        if (!message) {
+            message = std::make_shared<Message>(context_.memory, flow.origin, record.stamp,
+                                                record.topic, record.data);
+        }
+        flow.on_message(message, target.missed);
+    }
+}
+
+FeedInlet& FeedInlets::to(const FeedKey& key) {
+    std::shared_ptr<FeedInlet>& inlet = inlets_[key];
+    if (!inlet) {
+        inlet = std::make_shared<FeedInlet>(context_, *this, key);
+        inlet->stream_.open();
+    }
+    return *inlet;
+}
+
+void FeedInlets::apply_rules() {
+    for (const auto& [key, inlet] : inlets_) {
+        inlet->stream_.apply_rules();
+    }
+}
+
+void FeedInlets::review() {
+    for (const auto& [key, inlet] : inlets_) {
+        if (inlet->stream_.heard_at + feed_probe_interval <= context_.now) {
+            inlet->stream_.heard_at = context_.now;
+            inlet->cancel(0);
+        }
+    }
+}
+
+}  // namespace jetway::router::topics

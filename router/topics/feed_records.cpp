@@ -1,0 +1,147 @@
+#include "router/topics/feed_records.h"
+
+#include <algorithm>
+#include <array>
+
+#include "envelope/cursor.h"
+#include "envelope/frame.h"
+#include "envelope/packer.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+// Every message is written with this. Packer would grow the vector for each number.
+class HeadWriter {
+public:
+    void write(const char* bytes, std::size_t size) {
+        std::memcpy(buffer_.data() + size_, bytes, size);
+        size_ += size;
+    }
+    void missed(Missed count) {
+        count == missed_unknown ? pack.pack_nil() : pack.pack_uint64(count);
+    }
+    void text(std::string_view text) {
+        const auto size = static_cast<std::uint32_t>(std::min<std::size_t>(text.size(), 1'024));
+        pack.pack_str(size);
+        if (size > 0) {
+            pack.pack_str_body(text.data(), size);
+        }
+    }
+    void data(std::optional<base::ByteView> bytes) {
+        bytes ? pack.pack_bin(static_cast<std::uint32_t>(bytes->size())) : pack.pack_nil();
+    }
+    base::ByteView written() const { return {buffer_.data(), size_}; }
+
+    msgpack::packer<HeadWriter> pack{*this};
+
+private:
+    std::array<std::uint8_t, record_head_max> buffer_;
+    std::size_t size_ = 0;
+};
+
+bool read_message_record(envelope::Cursor& from, Record& record) {
+    std::uint32_t numbers = 0;
+    if (!from.read_array(numbers) || numbers % 2 != 0 || numbers > 2 * targets_max) {
+        return false;
+    }
+    record.targets.assign(numbers / 2, {0, missed_unknown});
+    for (Record::Target& target : record.targets) {
+        if (!from.read_unsigned(target.want) ||
+            !(from.read_unsigned(target.missed) || from.read_nil())) {
+            return false;
+        }
+    }
+    Stamp& stamp = record.stamp;
+    record.data.reset();
+    return from.read_unsigned(stamp.serial) && from.read_unsigned(stamp.previous) &&
+           from.read_unsigned(stamp.first) && from.read_unsigned(stamp.count) &&
+           from.read_unsigned(stamp.publisher) && from.read_text(record.topic) &&
+           stamp.serial > 0 && (from.read_nil() || from.read_binary(record.data.emplace()));
+}
+
+}  // namespace
+
+bool read_record(base::ByteView body, Record& record) {
+    using Verb = Record::Verb;
+    envelope::Cursor from(body);
+    std::uint32_t size = 0;
+    std::uint64_t verb = 0;
+    if (!from.read_array(size) || !from.read_unsigned(verb)) {
+        return false;
+    }
+    record.verb = static_cast<Verb>(std::min(verb, static_cast<std::uint64_t>(Verb::unknown)));
+    switch (record.verb) {
+        case Verb::want:
+            return from.read_unsigned(record.want) && from.read_text(record.source) &&
+                   from.read_unsigned(record.incarnation) && from.read_text(record.topic) &&
+                   from.read_unsigned(record.number) && from.read_unsigned(record.age_ms);
+        case Verb::cancel:
+            return from.read_unsigned(record.want);
+        case Verb::message:
+            return read_message_record(from, record);
+        case Verb::horizon:
+        case Verb::dropped:
+            return from.read_unsigned(record.want) && from.read_unsigned(record.number);
+        case Verb::refusal:
+            return from.read_unsigned(record.want) && from.read_text(record.code) &&
+                   from.read_text(record.why);
+        default:
+            return true;
+    }
+}
+
+void append_record(base::Bytes& to, const Record& record) {
+    using Verb = Record::Verb;
+    constexpr std::array<std::uint32_t, 7> sizes = {7, 2, 9, 3, 3, 4, 2};
+    HeadWriter head;
+    const auto verb = static_cast<std::uint8_t>(record.verb);
+    head.pack.pack_array(sizes[verb]).pack_uint8(verb);
+    if (record.verb == Verb::message) {
+        head.pack.pack_array(static_cast<std::uint32_t>(2 * record.targets.size()));
+        for (const Record::Target& target : record.targets) {
+            head.pack.pack_uint64(target.want);
+            head.missed(target.missed);
+        }
+        const Stamp& stamp = record.stamp;
+        for (const std::uint64_t number :
+             {stamp.serial, stamp.previous, stamp.first, stamp.count, stamp.publisher}) {
+            head.pack.pack_uint64(number);
+        }
+        head.text(record.topic);
+        head.data(record.data);
+    } else {
+        head.pack.pack_uint64(record.want);
+    }
+    if (record.verb == Verb::want) {
+        head.text(record.source);
+        head.pack.pack_uint64(record.incarnation);
+        head.text(record.topic);
+        head.pack.pack_uint64(record.number).pack_uint64(record.age_ms);
+    } else if (record.verb == Verb::horizon || record.verb == Verb::dropped) {
+        head.pack.pack_uint64(record.number);
+    } else if (record.verb == Verb::refusal) {
+        head.text(record.code);
+        head.text(record.why);
+    }
+    envelope::append_header(to, {.kind = envelope::Kind::topic, .pin = {}},
+                            head.written().size() + (record.data ? record.data->size() : 0));
+    base::append(to, head.written());
+}
+
+void append_for_client(base::Bytes& to, std::string_view topic, Missed missed,
+                       std::optional<base::ByteView> data) {
+    HeadWriter head;
+    head.pack.pack_array(3);
+    head.text(topic);
+    head.missed(missed);
+    head.data(data);
+    base::append(to, head.written());
+}
+
+base::Instant time_before(base::Instant now, std::uint64_t age_ms) {
+    constexpr std::uint64_t age_ms_max = std::uint64_t{1} << 38U;  // more could overflow
+    return now - std::chrono::milliseconds(std::min(age_ms, age_ms_max));
+}
+
+}  // namespace jetway::router::topics

@@ -1,0 +1,176 @@
+#include "router/topics/message.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace jetway::router::topics {
+
+namespace {
+
+constexpr std::size_t allocation_overhead = 48;
+constexpr std::size_t value_entry_bytes = 80;
+
+// The most that each one may keep, so that the sum is within `limit`.
+std::size_t fair_level(std::vector<std::size_t> amounts, std::size_t limit) {
+    std::ranges::sort(amounts);
+    for (std::size_t i = 0; i < amounts.size(); ++i) {
+        if (const std::size_t level = limit / (amounts.size() - i); amounts[i] > level) {
+            return level;
+        }
+        limit -= amounts[i];
+    }
+    return SIZE_MAX;
+}
+
+}  // namespace
+
+Message::Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp& numbers,
+                 std::string_view topic, std::optional<base::ByteView> data)
+    : origin(std::move(from)),
+      stamp(numbers),
+      memory_(&memory),
+      older_(memory.newest_),
+      topic_size_(static_cast<std::uint16_t>(topic.size())),
+      is_gone_(!data),
+      is_last_(!data) {
+    const base::ByteView rest = data.value_or(base::ByteView());
+    bytes_.reserve(topic.size() + rest.size());
+    base::append(bytes_, base::as_bytes(topic));
+    base::append(bytes_, rest);
+    (older_ != nullptr ? older_->newer_ : memory.oldest_) = this;
+    memory.newest_ = this;
+    hold(sizeof(Message) + allocation_overhead + bytes_.size());
+}
+
+std::uint64_t Message::key() const {
+    const std::hash<std::string_view> hash;
+    return hash(topic()) + 31 * hash(origin->machine);
+}
+
+void Message::hold(std::size_t bytes) {
+    if (memory_ != nullptr) {
+        weight_ += bytes;
+        memory_->used_ += bytes;
+    }
+}
+
+void Message::release(std::size_t bytes) {
+    if (memory_ != nullptr) {
+        weight_ -= bytes;
+        memory_->used_ -= bytes;
+    }
+}
+
+void Message::hold_as_current() {
+    ++stores_;
+    hold(value_entry_bytes);
+}
+
+void Message::release_as_current(bool is_last) {
+    --stores_;
+    is_last_ = is_last_ || is_last;
+    release(value_entry_bytes);
+}
+
+void Message::evict() {
+    if (memory_ != nullptr) {
+        release(weight_);
+        (older_ != nullptr ? older_->newer_ : memory_->oldest_) = newer_;
+        (newer_ != nullptr ? newer_->older_ : memory_->newest_) = older_;
+        memory_ = nullptr;
+    }
+}
+
+Shares::Owner& Shares::owner_of(const Message& message) {
+    if (recent_origin_ != message.origin) {
+        recent_origin_ = message.origin;
+        recent_owner_ = &owners_[message.origin->owner];
+    }
+    return *recent_owner_;
+}
+
+void Shares::add(const Message& message, std::size_t bytes) {
+    Owner& owner = owner_of(message);
+    owner.publishers[message.stamp.publisher] += bytes;
+    owner.bytes += bytes;
+    total_ += bytes;
+}
+
+void Shares::limit_to(std::size_t bytes) {
+    limit_ = bytes;
+    std::vector<std::size_t> amounts;
+    amounts.reserve(owners_.size());
+    for (const auto& [name, owner] : owners_) {
+        amounts.push_back(owner.bytes);
+    }
+    const std::size_t level = fair_level(amounts, bytes);
+    for (auto& [name, owner] : owners_) {
+        amounts.clear();
+        for (const auto& [publisher, amount] : owner.publishers) {
+            amounts.push_back(amount);
+        }
+        owner.level = fair_level(amounts, level);
+    }
+}
+
+bool Shares::gives_up(const Message& message, std::size_t bytes) {
+    if (total_ <= limit_) {
+        return false;
+    }
+    Owner& owner = owner_of(message);
+    std::size_t& kept = owner.publishers[message.stamp.publisher];
+    if (kept <= owner.level) {
+        return false;
+    }
+    kept -= bytes;
+    total_ -= bytes;
+    return true;
+}
+
+// A connection's output may outlive this object, and still have a message.
+Memory::~Memory() {
+    while (oldest_ != nullptr) {
+        oldest_->evict();
+    }
+}
+
+std::size_t Memory::used_for(Message::Use use) const {
+    std::size_t bytes = 0;
+    for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
+        bytes += one->use() == use ? one->weight_ : 0;
+    }
+    return bytes;
+}
+
+// Returns the bytes that are left for that use.
+std::size_t Memory::limit_use(Message::Use use, std::size_t bytes) {
+    Shares shares;
+    std::size_t left = 0;
+    for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
+        if (one->use() == use) {
+            shares.add(*one, one->weight_);
+            left += one->weight_;
+        }
+    }
+    shares.limit_to(bytes);
+    for (Message* one = oldest_; one != nullptr && left > bytes; one = one->newer_) {
+        if (one->use() == use && shares.gives_up(*one, one->weight_)) {
+            left -= one->weight_;
+            one->evict();
+        }
+    }
+    return left;
+}
+
+bool Memory::has_too_many_values(std::size_t limit) const {
+    return used_for(Message::Use::current) > limit / 4 * 3;
+}
+
+void Memory::evict(std::size_t limit) {
+    std::size_t room = limit / 8 * 7 - limit_use(Message::Use::current, limit / 4 * 3);
+    room -= limit_use(Message::Use::last, room - limit / 16);
+    limit_use(Message::Use::history, room);
+}
+
+}  // namespace jetway::router::topics

@@ -1,0 +1,146 @@
+// Message: one published value, or the news that a value is gone. All stores and queues share it.
+// Memory: counts the bytes of all messages, and chooses which ones to evict.
+// Shares: chooses among publishers, so that only those who have the most lose messages.
+#pragma once
+
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/bytes.h"
+#include "base/time.h"
+
+namespace jetway::router::topics {
+
+// How many messages of a topic were skipped before this one.
+using Missed = std::uint64_t;
+inline constexpr Missed missed_unknown = std::numeric_limits<Missed>::max();
+
+inline Missed add_missed(Missed a, Missed b) {
+    return a > missed_unknown - b ? missed_unknown : a + b;
+}
+
+struct Origin {
+    std::string machine;
+    std::uint64_t incarnation = 0;
+    std::string owner;  // of a share of memory: the machine, or a user of this one
+};
+
+// The numbers that the source gives a message (docs/protocol.md, "Feeds").
+struct Stamp {
+    std::uint64_t serial = 0;
+    std::uint64_t previous = 0;
+    std::uint64_t first = 0;
+    std::uint64_t count = 0;  // 0 for a value that was restored after a restart
+    std::uint64_t publisher = 0;
+};
+
+class Memory;
+
+class Message {
+public:
+    enum class Use : std::uint8_t {
+        current,  // it is a topic's newest value
+        last,     // it says that a value is gone, or it is that value
+        history,
+    };
+
+    // Without `data`, the value is gone.
+    Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp& numbers,
+            std::string_view topic, std::optional<base::ByteView> data);
+    Message(const Message&) = delete;
+    Message& operator=(const Message&) = delete;
+    ~Message() { evict(); }
+
+    std::string_view topic() const { return base::as_text(bytes_).substr(0, topic_size_); }
+    base::ByteView data() const { return base::ByteView(bytes_).subspan(topic_size_); }
+    bool is_gone() const { return is_gone_; }
+    // A hash of its source and topic.
+    std::uint64_t key() const;
+    // What it counts for limits.queue.
+    std::size_t size() const { return bytes_.size() + 64; }
+    // Lets a connection or a stream send data() without a copy.
+    static std::shared_ptr<base::Bytes> owner(const std::shared_ptr<Message>& message) {
+        return {message, &message->bytes_};
+    }
+
+    // A holder adds the bytes of its own entry, and takes them back when it lets go.
+    void hold(std::size_t bytes);
+    void release(std::size_t bytes);
+    void hold_as_current();
+    void release_as_current(bool is_last);
+    Use use() const { return stores_ > 0 ? Use::current : is_last_ ? Use::last : Use::history; }
+    // Holders must let go of an evicted message.
+    bool is_evicted() const { return memory_ == nullptr; }
+
+    std::shared_ptr<const Origin> origin;
+    Stamp stamp;
+
+private:
+    friend class Memory;
+    void evict();
+
+    base::Bytes bytes_;  // the topic, and then the data
+    Memory* memory_;
+    Message* older_;
+    Message* newer_ = nullptr;
+    std::size_t weight_ = 0;
+    std::uint32_t stores_ = 0;
+    std::uint16_t topic_size_;
+    bool is_gone_;
+    bool is_last_;
+};
+
+using MessagePtr = std::shared_ptr<Message>;
+
+// Max-min fairness, first among owners, and then among each one's publishers.
+class Shares {
+public:
+    void add(const Message& message, std::size_t bytes);
+    // Call it after all add().
+    void limit_to(std::size_t bytes);
+    // Call it for the same messages, the oldest first. True if this one must go.
+    bool gives_up(const Message& message, std::size_t bytes);
+
+private:
+    struct Owner {
+        std::map<std::uint64_t, std::size_t> publishers;
+        std::size_t bytes = 0;
+        std::size_t level = 0;  // what each publisher may keep
+    };
+    Owner& owner_of(const Message& message);
+
+    std::map<std::string, Owner> owners_;
+    std::shared_ptr<const Origin> recent_origin_;
+    Owner* recent_owner_ = nullptr;
+    std::size_t total_ = 0;
+    std::size_t limit_ = 0;
+};
+
+class Memory {
+public:
+    Memory() = default;
+    Memory(const Memory&) = delete;
+    Memory& operator=(const Memory&) = delete;
+    ~Memory();
+
+    std::size_t used() const { return used_; }
+    // True if evict() would take current values.
+    bool has_too_many_values(std::size_t limit) const;
+    // Marks messages as evicted, until an eighth of the limit is free. Current values may keep three
+    // quarters. This visits every message, and the free eighth makes that rare.
+    void evict(std::size_t limit);
+
+private:
+    friend class Message;
+    std::size_t used_for(Message::Use use) const;
+    std::size_t limit_use(Message::Use use, std::size_t bytes);
+
+    Message* oldest_ = nullptr;
+    Message* newest_ = nullptr;
+    std::size_t used_ = 0;
+};
+
+}  // namespace jetway::router::topics

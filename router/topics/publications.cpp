@@ -1,0 +1,287 @@
+#include "router/topics/publications.h"
+
+#include "envelope/address.h"
+#include "envelope/packer.h"
+#include "router/topics/feed_records.h"
+#include "router/topics/filter.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+constexpr std::size_t published_names_max = 4'096;
+
+base::Error bad_topic() {
+    return {"bad-topic",
+            "a topic is a service's name, and then any number of `/part`, without wildcards"};
+}
+
+}  // namespace
+
+class Publications::OwnFlow final : public Flow {
+public:
+    OwnFlow(Publications& all, Name& name, const std::string& filter, bool is_latest)
+        : Flow({all.context_.options.machine, filter, is_latest}, name.store),
+          all_(all),
+          name_(name),
+          place_(name.flows.emplace(prefix_of(filter), this)) {
+        incarnation = all.context_.options.incarnation;
+        horizon = all.serial_;
+    }
+    ~OwnFlow() override {
+        name_.flows.erase(place_);
+        if (name_.flows.empty() && name_.publishers.empty()) {
+            all_.names_.erase(all_.names_.find(name_of(interest.filter)));
+        }
+    }
+    void run() override { set_horizon(all_.serial_); }
+
+private:
+    Publications& all_;
+    Name& name_;
+    FlowsByPrefix::iterator place_;
+};
+
+std::shared_ptr<Flow> Publications::flow(const std::string& filter, bool is_latest) {
+    Name& name = names_[std::string(name_of(filter))];
+    for (auto [at, end] = name.flows.equal_range(prefix_of(filter)); at != end; ++at) {
+        if (at->second->interest.filter == filter && at->second->interest.is_latest == is_latest) {
+            return {at->second->shared_from_this(), at->second};
+        }
+    }
+    return std::make_shared<OwnFlow>(*this, name, filter, is_latest);
+}
+
+template <typename Visit>
+void Publications::for_each_match(Name& name, std::string_view topic, const Visit& visit) {
+    for (std::size_t size = 0; size != std::string_view::npos && !name.flows.empty();) {
+        size = topic.find('/', size + 1);
+        for (auto [at, end] = name.flows.equal_range(topic.substr(0, size)); at != end; ++at) {
+            if (Flow& flow = *at->second; matches(flow.interest.filter, topic)) {
+                if (flow.interest.is_latest) {
+                    context_.wake(flow);
+                }
+                visit(flow);
+            }
+        }
+    }
+}
+
+Refused Publications::why_forbidden(const Connection& client, std::string_view name) const {
+    const Options& options = context_.options;
+    if (Refused why =
+            client.rules != nullptr ? why_not_attach(*client.rules, name) : std::nullopt) {
+        return why;
+    }
+    if (options.strict_services &&
+        !gossip::gives(*options.strict_services, options.machine, name)) {
+        return "the deployment does not list `" + std::string(name) +
+               "` at this machine (strict_services)";
+    }
+    return options.access.why_not_offer(name, options.machine);
+}
+
+base::Result<Publications::Name*> Publications::admit(const Connection& client,
+                                                      Publisher& publisher, std::string_view name) {
+    if (const auto known = publisher.names.find(name); known != publisher.names.end()) {
+        return known->second;
+    }
+    if (!is_topic(name)) {
+        return bad_topic();
+    }
+    if (const Refused why = why_forbidden(client, name)) {
+        return base::Error{"forbidden", *why};
+    }
+    if (!is_published(name)) {
+        Quota::Lease entry =
+            catalog_entries_.take({client.owner, client.client}, 1, published_names_max);
+        if (!entry) {
+            return base::Error{"overloaded",
+                               "too many names are published here: use keys, as in `name/key`"};
+        }
+        Name& added = names_[std::string(name)];
+        added.catalog_entry = std::move(entry);
+        added.store->began_at = context_.now;
+        has_new_names_ = true;
+    }
+    Name& admitted = names_.find(name)->second;
+    admitted.publishers[publisher.number] = base::never;
+    publisher.names.emplace(name, &admitted);
+    return &admitted;
+}
+
+void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_restored) {
+    Publisher& publisher = publishers_[client.terminal.id()];
+    if (publisher.number == 0) {
+        publisher.number = ++publisher_count_;
+        publisher.origin = std::make_shared<const Origin>(
+            Origin{context_.options.machine, context_.options.incarnation, client.owner});
+    }
+    std::map<std::string_view, std::pair<base::Error, std::uint64_t>> refused;
+    while (!pairs.at_end() && refused.size() < published_names_max) {
+        std::string_view topic;
+        base::ByteView data;
+        if (!pairs.read_text(topic) || !pairs.read_binary(data)) {
+            refuse(client, name_of(topic), {"bad-envelope", "a message is a str and a bin"}, 1);
+            break;
+        }
+        const base::Result<Name*> name = admit(client, publisher, name_of(topic));
+        if (const base::Result<void> added =
+                name ? add(**name, publisher, topic, data, is_restored) : name.error();
+            !added) {
+            ++refused.try_emplace(name_of(topic), added.error(), 0).first->second.second;
+        }
+    }
+    for (const auto& [name, refusal] : refused) {
+        refuse(client, name, refusal.first, refusal.second);
+    }
+}
+
+base::Result<void> Publications::add(Name& name, const Publisher& publisher, std::string_view topic,
+                                     base::ByteView data, bool is_restored) {
+    const Options& options = context_.options;
+    const Values::Value* known = name.store->values.find(topic);
+    if (known == nullptr && !is_topic(topic)) {
+        return bad_topic();
+    }
+    if (data.size() + record_head_max > options.terminal.max_frame ||
+        data.size() > options.topic_memory / 2) {
+        return base::Error{
+            "too-large",
+            "a message must fit into limits.max_frame, and into half of limits.topics"};
+    }
+    Stamp stamp{serial_ + 1, 0, serial_ + 1, is_restored ? 0U : 1U, publisher.number};
+    if (known != nullptr) {
+        Stamp& before = known->message->stamp;
+        if (is_restored && std::ranges::equal(known->message->data(), data)) {
+            before.publisher = publisher.number;
+            return {};
+        }
+        if (is_restored && name.publishers.at(before.publisher) == base::never) {
+            return {};  // another client's value is probably newer
+        }
+        stamp.previous = before.serial;
+        stamp.first = before.first;
+        stamp.count = before.count + 1;
+    }
+    ++serial_;
+    const auto message =
+        std::make_shared<Message>(context_.memory, publisher.origin, stamp, topic, data);
+    name.store->values.set(known, message, context_.now);
+    if (!is_restored) {
+        name.store->log.add({message, 0, context_.now}, options.terminal.queue);
+        ++context_.counters.published;
+        ++name.messages;
+        name.bytes += data.size();
+    }
+    for_each_match(name, topic, [&](Flow& flow) {
+        if (flow.interest.is_latest || !is_restored) {
+            flow.deliver(message, 0);
+        }
+    });
+    return {};
+}
+
+void Publications::refuse(Connection& client, std::string_view name, const base::Error& why,
+                          std::uint64_t count) {
+    const std::string shown = envelope::as_printable(name, envelope::max_name);
+    context_.note_refusal(why, shown, client.address, count);
+    base::Bytes body;
+    envelope::Packer(body).array(4).text("refused").text(shown).text(why.code).text(why.detail);
+    context_.tell(client, body);
+}
+
+void Publications::on_client_ended(TerminalId client) {
+    if (const auto publisher = publishers_.extract(client)) {
+        for (const auto& [text, name] : publisher.mapped().names) {
+            name->publishers[publisher.mapped().number] = context_.now + gone_after;
+        }
+    }
+}
+
+void Publications::apply_rules() {
+    for (auto& [id, publisher] : publishers_) {
+        Connection& client = *context_.connections.find(id);
+        for (auto next = publisher.names.begin(); next != publisher.names.end();) {
+            const auto at = next++;
+            if (const Refused why = why_forbidden(client, at->first)) {
+                refuse(client, at->first, {"forbidden", *why}, 1);
+                at->second->publishers[publisher.number] = context_.now;
+                publisher.names.erase(at);
+            }
+        }
+    }
+    review();
+}
+
+void Publications::end_values(Name& name, const std::vector<MessagePtr>& values) {
+    for (const MessagePtr& value : values) {
+        Stamp stamp = value->stamp;
+        stamp.serial = ++serial_;
+        const auto gone = std::make_shared<Message>(context_.memory, value->origin, stamp,
+                                                    value->topic(), std::nullopt);
+        for_each_match(name, value->topic(), [&](Flow& flow) { flow.deliver_gone(gone, value); });
+    }
+}
+
+void Publications::review() {
+    const auto has_left = [this](const auto& publisher) {
+        return publisher.second <= context_.now;
+    };
+    for (auto at = names_.begin(); at != names_.end();) {
+        Name& name = at->second;
+        if (std::erase_if(name.publishers, has_left) > 0) {
+            end_values(name, name.store->values.take_if([&name](const Values::Value& value) {
+                return !name.publishers.contains(value.message->stamp.publisher);
+            }));
+        }
+        const bool has_ended = name.publishers.empty();
+        name.store->log.trim(has_ended ? 0 : SIZE_MAX, context_.now);
+        if (has_ended && std::exchange(name.catalog_entry, nullptr)) {
+            has_new_names_ = true;
+        }
+        at = has_ended && name.flows.empty() ? names_.erase(at) : std::next(at);
+    }
+}
+
+void Publications::remove_evicted() {
+    for (auto& [text, name] : names_) {
+        name.store->log.remove_evicted();
+        const std::vector<MessagePtr> evicted = name.store->values.take_if(
+            [](const Values::Value& value) { return value.message->is_evicted(); });
+        context_.counters.evicted += evicted.size();
+        end_values(name, evicted);
+    }
+}
+
+bool Publications::is_published(std::string_view name) const {
+    const auto found = names_.find(name);
+    return found != names_.end() && !found->second.publishers.empty();
+}
+
+std::optional<std::vector<std::string>> Publications::take_new_names() {
+    if (!std::exchange(has_new_names_, false)) {
+        return std::nullopt;
+    }
+    std::vector<std::string> all;
+    for (const auto& [text, name] : names_) {
+        if (!name.publishers.empty()) {
+            all.push_back(text);
+        }
+    }
+    return all;
+}
+
+void Publications::report(Report& to) const {
+    for (const auto& [text, name] : names_) {
+        if (!name.publishers.empty()) {
+            const auto clients = std::ranges::count_if(
+                name.publishers, [](const auto& one) { return one.second == base::never; });
+            to.published.push_back({text, context_.options.machine,
+                                    static_cast<std::size_t>(clients),
+                                    name.store->values.all().size(), name.messages, name.bytes});
+        }
+    }
+}
+
+}  // namespace jetway::router::topics

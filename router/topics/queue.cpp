@@ -1,0 +1,188 @@
+#include "router/topics/queue.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+constexpr std::size_t queue_entry_bytes = 128;
+
+}  // namespace
+
+Queue::~Queue() {
+    while (!entries_.empty()) {
+        pop(&QueueCounts::cancelled);
+    }
+}
+
+void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
+    count(&QueueCounts::entered);
+    message->hold(queue_entry_bytes);
+    if (!skipped_.empty()) {
+        missed = add_missed(missed, skipped_.take(message->key() + reader).value_or(0));
+    }
+    if (const auto lost = untallied_until_.find(reader); lost != untallied_until_.end() &&
+                                                         message->stamp.count > 1 &&
+                                                         message->stamp.previous <= lost->second) {
+        missed = missed_unknown;
+    }
+    if (is_latest_ && replace(message, reader, missed)) {
+        return;
+    }
+    const bool is_free = is_latest_ || (!entries_.empty() && entries_.back().message == message);
+    entries_.push_back({message, reader, missed, context_.now, is_free ? 0 : message->size()});
+    bytes_ += entries_.back().bytes;
+    if (is_latest_) {
+        by_key_.emplace(message->key(), std::prev(entries_.end()));
+    } else if (bytes_ > context_.options.terminal.queue) {
+        shorten();
+    }
+}
+
+Queue::Place Queue::find(const Message& like, ReaderId reader, bool is_gone) {
+    for (auto [at, end] = by_key_.equal_range(like.key()); at != end; ++at) {
+        const Entry& entry = *at->second;
+        if (entry.reader == reader && entry.message->is_gone() == is_gone &&
+            entry.message->topic() == like.topic()) {
+            return at->second;
+        }
+    }
+    return entries_.end();
+}
+
+// `gone` never replaces a value, because the final value must arrive.
+bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
+    const auto gone = find(*message, reader, true);
+    const auto value = message->is_gone() ? entries_.end() : find(*message, reader, false);
+    const auto place = value != entries_.end() ? value : gone;
+    if (place == entries_.end()) {
+        return false;
+    }
+    if (gone != entries_.end() && !message->is_gone()) {
+        missed = missed_unknown;  // nobody has counted while the value was gone
+    }
+    if (gone != place && gone != entries_.end()) {
+        remove(gone, &QueueCounts::replaced);
+    }
+    const bool was_published = place == value && place->message->stamp.count > 0;
+    place->missed = add_missed(add_missed(place->missed, was_published ? 1 : 0), missed);
+    std::exchange(place->message, message)->release(queue_entry_bytes);
+    count(&QueueCounts::replaced);
+    return true;
+}
+
+Queue::Entry Queue::remove(Place place, Outcome outcome) {
+    Entry entry = std::move(*place);
+    if (entry.message) {
+        count(outcome);
+        entry.message->release(queue_entry_bytes);
+        bytes_ -= entry.bytes;
+        if (is_latest_) {
+            by_key_.erase(std::find_if(by_key_.lower_bound(entry.message->key()), by_key_.end(),
+                                       [place](const auto& one) { return one.second == place; }));
+        }
+    }
+    entries_.erase(place);
+    return entry;
+}
+
+std::optional<Queue::Entry> Queue::pop_copy(const Message& message) {
+    if (!entries_.empty() && entries_.front().message.get() == &message) {
+        return pop(&QueueCounts::sent);
+    }
+    if (is_latest_ && !message.is_gone()) {
+        for (auto [at, end] = by_key_.equal_range(message.key()); at != end; ++at) {
+            if (at->second->message.get() == &message) {
+                return remove(at->second, &QueueCounts::sent);
+            }
+        }
+    }
+    return std::nullopt;
+}
+
+void Queue::withdraw_if(const std::function<bool(const Entry&)>& is_withdrawn) {
+    for (auto next = entries_.begin(); next != entries_.end();) {
+        if (const auto at = next++; at->message && is_withdrawn(*at)) {
+            remove(at, &QueueCounts::replaced);
+        }
+    }
+}
+
+void Queue::cancel_if(const std::function<bool(ReaderId)>& has_ended) {
+    for (auto next = entries_.begin(); next != entries_.end();) {
+        if (const auto at = next++; has_ended(at->reader)) {
+            if (next != entries_.end() && next->message == at->message) {
+                next->bytes += std::exchange(at->bytes, 0);
+            }
+            remove(at, &QueueCounts::cancelled);
+        }
+    }
+    for (auto* by_reader : {&untold_drops, &untallied_until_}) {
+        std::erase_if(*by_reader, [&](const auto& one) { return has_ended(one.first); });
+    }
+}
+
+void Queue::drop_if(const std::function<bool(const Entry&)>& is_dropped) {
+    struct Skipped {
+        Missed missed = 0;
+        ReaderId reader = 0;
+        std::uint64_t serial = 0;
+    };
+    std::map<std::uint64_t, Skipped> skipped;
+    for (auto next = entries_.begin(); next != entries_.end();) {
+        const auto at = next++;
+        if (at->message && is_dropped(*at)) {
+            const Entry entry = remove(at, &QueueCounts::dropped);
+            Skipped& one = skipped[entry.message->key() + entry.reader];
+            one = {
+                add_missed(add_missed(one.missed, entry.message->is_gone() ? 0 : 1), entry.missed),
+                entry.reader, entry.message->stamp.serial};
+            ++untold_drops[entry.reader];
+            dropped_at_ = context_.now;
+        } else if (at->message && !skipped.empty()) {
+            if (const auto node = skipped.extract(at->message->key() + at->reader)) {
+                at->missed = add_missed(at->missed, node.mapped().missed);
+            }
+        }
+    }
+    for (const auto& [key, one] : skipped) {
+        if (Missed* tally = skipped_.at(key)) {
+            *tally = add_missed(*tally, one.missed);
+        } else {
+            untallied_until_[one.reader] = std::max(untallied_until_[one.reader], one.serial);
+        }
+    }
+}
+
+void Queue::remove_evicted() {
+    drop_if([](const Entry& entry) { return entry.message->is_evicted(); });
+}
+
+// It makes room for many messages at once, because it visits all of them. The newest one stays.
+void Queue::shorten() {
+    Shares shares;
+    for (const Entry& entry : entries_) {
+        shares.add(*entry.message, entry.bytes);
+    }
+    shares.limit_to(context_.options.terminal.queue / 4 * 3);
+    const Message* newest = entries_.back().message.get();
+    bool is_dropped = false;
+    drop_if([&](const Entry& entry) {
+        if (entry.bytes > 0) {
+            is_dropped =
+                entry.message.get() != newest && shares.gives_up(*entry.message, entry.bytes);
+        }
+        return is_dropped;
+    });
+}
+
+Report::Receiver Queue::report() const {
+    return {
+        .who = {},
+        .filter = {},
+        .is_latest = is_latest_,
+        .counts = counts_,
+        .oldest_wait = entries_.empty() ? base::Duration{} : context_.now - entries_.front().since,
+        .dropped_at = dropped_at_};
+}
+
+}  // namespace jetway::router::topics

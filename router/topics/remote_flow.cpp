@@ -1,0 +1,298 @@
+#include "router/topics/remote_flow.h"
+
+#include "router/topics/filter.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+// Until then, a backlog can still arrive, and a source that returns continues where it was.
+constexpr base::Duration unlisted_timeout = std::chrono::minutes(10);
+constexpr base::Duration first_want_retry = std::chrono::milliseconds(100);
+constexpr int want_retry_doublings = 5;
+// A new rule or role reaches the two routers at different times.
+constexpr int denials_tolerated = 3;
+
+}  // namespace
+
+RemoteFlow::RemoteFlow(Sources& sources, const Interest& wanted, const Start& start)
+    : FedFlow(wanted, std::make_shared<Store>()),
+      sources_(sources),
+      context_(sources.context_),
+      place_(sources.flows_.emplace(wanted, this)),
+      name_(name_of(wanted.filter)),
+      began_at_(start.at),
+      tallies_(sources.context_),
+      listed_at_(sources.context_.now) {
+    if (const envelope::Catalog* catalog = sources.catalog_of(wanted.source)) {
+        follow_incarnation(*catalog);
+    }
+    if (!wanted.is_latest && start.incarnation == incarnation && start.after != 0) {
+        store->log.lost_serial = highest_serial_ = start.after;
+        store->log.lost_at = context_.now;
+    }
+}
+
+RemoteFlow::~RemoteFlow() {
+    cancel_want();
+    sources_.flows_.erase(place_);
+}
+
+bool RemoteFlow::covers(const Start& start) const {
+    if (interest.is_latest) {
+        return true;
+    }
+    return start.incarnation == incarnation && start.after != 0
+               ? highest_serial_ != 0 && start.after >= store->log.lost_serial
+               : std::max(start.at, context_.now - Log::age_max) >= store->log.lost_at;
+}
+
+bool RemoteFlow::needs_protection() const {
+    const envelope::Catalog* catalog = sources_.catalog_of(interest.source);
+    return is_protected_ || (catalog != nullptr && catalog->confined) ||
+           takes_tunnel(context_.options, FeedKey{interest.source, name_}.use(true));
+}
+
+bool RemoteFlow::may_relay() const {
+    return context_.options.relays && !is_incomplete_ && !needs_protection();
+}
+
+// --- The want
+
+void RemoteFlow::run() {
+    const base::Instant now = context_.now;
+    if (const envelope::Catalog* catalog = sources_.catalog_of(interest.source)) {
+        follow_incarnation(*catalog);
+    }
+    if (!may_relay()) {
+        end_readers(true, {"not-relayed", context_.options.machine + " doesn't relay this topic"});
+    }
+    const bool is_listed = sources_.listings_.contains({name_, interest.source});
+    const bool has_route = context_.gossip.selected(interest.source) != nullptr;
+    listed_at_ = is_listed ? now : listed_at_;
+    store->log.trim(SIZE_MAX, now);
+    if (interest.is_latest) {
+        expire_values(has_route);
+    }
+    if (listed_at_ + unlisted_timeout <= now) {
+        end_values([](const Values::Value&) { return true; });
+        end_readers(false, {"no-route", interest.source + " no longer publishes it"});
+    } else if (now < retry_at_) {
+        context_.review_by(retry_at_);
+    } else if (is_listed && has_route && origin && !readers.empty() && !context_.is_stopped) {
+        move_want();
+    }
+}
+
+void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
+    const std::uint64_t present = catalog.started != 0 ? catalog.started : catalog.incarnation;
+    if (origin && present == incarnation) {
+        return;
+    }
+    cancel_want();
+    end_readers(true, {"no-route", interest.source + " has restarted"});
+    incarnation = present;
+    origin = std::make_shared<const Origin>(Origin{interest.source, present, interest.source});
+    store->log.trim(0, base::never);
+    store->log.lost_serial = highest_serial_ = horizon = 0;
+    store->log.lost_at = began_at_;
+    restored_at_ = context_.now + gone_after;
+    retry_at_ = base::Instant::min();
+    failures_ = 0;
+    for (Reader* reader : readers) {
+        reader->on_source_restarted();
+    }
+}
+
+void RemoteFlow::move_want() {
+    is_protected_ = needs_protection();
+    const Neighbour* next = context_.paths.next_hop(interest.source);
+    const envelope::Catalog* relay = next != nullptr ? sources_.catalog_of(next->machine) : nullptr;
+    const bool is_shared = !is_protected_ && !interest.is_direct && relay != nullptr &&
+                           relay->takes_feeds && relay->machine_id != refusing_relay_;
+    const FeedKey key{is_shared ? relay->machine_id : interest.source, name_, interest.is_latest,
+                      is_protected_};
+    if (inlet_ != nullptr && inlet_->key() == key) {
+        if (retry_at_ <= context_.now - gone_after && inlet_->is_open()) {
+            on_progress();  // the topic is quiet, and no refusal has come
+        }
+        return;
+    }
+    cancel_want();
+    inlet_ = &sources_.inlets_.to(key);
+    want_ = inlet_->want(*this);
+    ++moves_;
+    awaits_horizon_ = true;
+    for (const Values::Value& value : store->values.all()) {
+        value.is_confirmed = false;
+    }
+}
+
+void RemoteFlow::cancel_want() {
+    if (inlet_ != nullptr) {
+        std::exchange(inlet_, nullptr)->cancel(want_);
+    }
+}
+
+void RemoteFlow::on_want_ended(const base::Error& why) {
+    const FeedKey& feed = std::exchange(inlet_, nullptr)->key();
+    const bool is_denied = why.code == "forbidden";
+    problem_since_ = problem_.empty() ? context_.now : problem_since_;
+    problem_ = envelope::as_printable(why.code + ": " + why.detail, 512);
+    context_.wake(*this);
+    if (feed.peer != interest.source &&
+        (is_denied || why.code == "not-relayed" || why.code == "overloaded")) {
+        refusing_relay_ = feed.peer;
+        return;
+    }
+    if (is_denied && !std::exchange(is_protected_, true)) {
+        return;
+    }
+    retry_at_ = context_.now + first_want_retry * (1 << failures_);
+    failures_ = std::min(failures_ + 1, want_retry_doublings);
+    if (is_denied && ++denials_ > denials_tolerated) {
+        // A confined member must not be able to end a subscription.
+        const envelope::Catalog* catalog = sources_.catalog_of(interest.source);
+        is_forbidden = catalog != nullptr && !catalog->confined;
+        for (Reader* reader : readers) {
+            reader->outlet.on_forbidden(*reader,
+                                        {why.code, envelope::as_printable(why.detail, 512)});
+        }
+    }
+}
+
+void RemoteFlow::on_progress() {
+    problem_.clear();
+    failures_ = denials_ = 0;
+    is_forbidden = false;
+}
+
+void RemoteFlow::end_readers(bool only_feeds, const base::Error& why) {
+    for (auto next = readers.begin(); next != readers.end();) {
+        if (Reader& reader = **next++; reader.outlet.is_feed || !only_feeds) {
+            reader.outlet.end_reader(reader, why);
+        }
+    }
+}
+
+// --- Messages
+
+// The source's count also shows what was lost with a relay. Queues only report their own drops.
+Missed RemoteFlow::missed_since(const Tally& known, const Stamp& stamp, Missed carried) const {
+    // If a topic's count has begun anew, the end of the old one may have been lost between two feeds.
+    if (known.first != 0 && (known.incarnation != incarnation ||
+                             (known.first != stamp.first && known.moves != moves_))) {
+        return missed_unknown;
+    }
+    return known.first == stamp.first && stamp.count > known.count ? stamp.count - known.count - 1
+                                                                   : carried;
+}
+
+void RemoteFlow::on_message(const MessagePtr& message, Missed missed) {
+    on_progress();
+    const Stamp& stamp = message->stamp;
+    const std::uint64_t before =
+        std::exchange(highest_serial_, std::max(highest_serial_, stamp.serial));
+    if (interest.is_latest) {
+        return on_value(message, missed);
+    }
+    if (stamp.serial <= before) {
+        return;
+    }
+    if (before == 0) {
+        store->log.lost_serial = stamp.serial - 1;
+    }
+    if (Tally* tally = tallies_.at(message->key())) {
+        missed = missed_since(
+            std::exchange(*tally, {incarnation, stamp.first, stamp.count, moves_}), stamp, missed);
+    }
+    store->log.add({message, missed, context_.now}, context_.options.terminal.queue);
+    deliver(message, missed);
+}
+
+void RemoteFlow::on_value(const MessagePtr& message, Missed missed) {
+    const Values::Value* known = store->values.find(message->topic());
+    if (message->is_gone()) {
+        if (known != nullptr) {
+            deliver_gone(message, store->values.take(*known));
+        }
+        return;
+    }
+    const Stamp& stamp = message->stamp;
+    if (known != nullptr) {
+        known->is_confirmed = true;
+        const Message& old = *known->message;
+        if (old.origin->incarnation == incarnation && old.stamp.serial >= stamp.serial) {
+            return;
+        }
+        missed = missed_since({old.origin->incarnation, old.stamp.first, old.stamp.count}, stamp,
+                              missed);
+    }
+    store->values.set(known, message,
+                      missed + 1 == stamp.count ? context_.now : base::Instant::min());
+    deliver(message, missed);
+}
+
+void RemoteFlow::on_horizon(std::uint64_t serial) {
+    on_progress();
+    if (std::exchange(awaits_horizon_, false)) {
+        end_values([this](const Values::Value& value) {
+            return !value.is_confirmed && value.message->origin->incarnation == incarnation;
+        });
+    }
+    set_horizon(std::max(horizon, serial));
+}
+
+// --- Values that end here, without a word from the source
+
+void RemoteFlow::expire_values(bool has_route) {
+    const base::Instant now = context_.now;
+    const bool is_wanted = has_route && inlet_ != nullptr;
+    const bool is_empty = horizon == 0 && store->values.all().empty();
+    expire_at_ = is_empty || (is_wanted && problem_.empty())
+                     ? base::never
+                     : std::min(expire_at_, now + gone_after);
+    if ((!is_wanted && expire_at_ <= now) ||
+        !context_.options.access.may_offer(name_, interest.source)) {
+        cancel_want();
+        end_readers(true, {"no-route", interest.source + " can't be reached"});
+        end_values([](const Values::Value&) { return true; });
+        horizon = 0;
+    } else if (restored_at_ <= now && horizon != 0) {
+        restored_at_ = base::never;
+        end_values([this](const Values::Value& value) {
+            return value.message->origin->incarnation != incarnation;
+        });
+    }
+}
+
+void RemoteFlow::end_values(const std::function<bool(const Values::Value&)>& has_ended) {
+    for (const MessagePtr& value : store->values.take_if(has_ended)) {
+        deliver_gone(std::make_shared<Message>(context_.memory, value->origin, value->stamp,
+                                               value->topic(), std::nullopt),
+                     value);
+    }
+}
+
+// Other machines go to the source instead, so a relay's limit costs them no value.
+void RemoteFlow::remove_evicted() {
+    store->log.remove_evicted();
+    const auto is_evicted = [](const Values::Value& value) { return value.message->is_evicted(); };
+    if (const auto count = std::ranges::count_if(store->values.all(), is_evicted); count > 0) {
+        context_.counters.evicted += static_cast<std::uint64_t>(count);
+        is_incomplete_ = true;
+        end_readers(true, {"not-relayed",
+                           "the values exceed limits.topics of " + context_.options.machine});
+        end_values(is_evicted);
+    }
+}
+
+Report::Want RemoteFlow::report() const {
+    const bool is_listed = sources_.listings_.contains({name_, interest.source});
+    return {interest.source,    interest.filter,
+            interest.is_latest, inlet_ != nullptr ? inlet_->key().peer : std::string(),
+            is_protected_,      is_listed ? problem_ : std::string(),
+            problem_since_};
+}
+
+}  // namespace jetway::router::topics

@@ -1,0 +1,109 @@
+// RemoteFlow: a flow from another machine. It keeps one want on the right feed, moves it when the
+// route changes, and discards what the next feed repeats.
+// Sources: knows which machines publish which names, and has all remote flows.
+#pragma once
+
+#include <set>
+
+#include "router/topics/feed_inlets.h"
+
+namespace jetway::router::topics {
+
+class RemoteFlow;
+
+class Sources {
+public:
+    Sources(Context& context, FeedInlets& inlets) : context_(context), inlets_(inlets) {}
+
+    void on_machine_changed(const std::string& machine, const envelope::Catalog* catalog);
+    // Pairs of a name and a machine.
+    using Listings = std::set<std::pair<std::string, std::string>>;
+    const Listings& listings() const { return listings_; }
+    Listings take_new_listings() { return std::exchange(new_listings_, {}); }
+
+    // The source must be listed.
+    std::shared_ptr<Flow> for_subscriber(const Interest& interest, const Start& start);
+    // The error is the refusal of the want.
+    base::Result<std::shared_ptr<Flow>> for_feed(const Interest& interest, const Start& start);
+
+    void review();
+    void remove_evicted();
+    void report(Report& to) const;
+    bool empty() const { return flows_.empty(); }
+
+private:
+    friend class RemoteFlow;
+    using Flows = std::multimap<Interest, RemoteFlow*>;
+    std::shared_ptr<RemoteFlow> flow(const Interest& interest, const Start& start);
+    const envelope::Catalog* catalog_of(std::string_view machine) const;
+
+    Context& context_;
+    FeedInlets& inlets_;
+    std::map<std::string, std::set<std::string>> names_;  // by machine
+    Listings listings_;
+    Listings new_listings_;
+    Flows flows_;
+};
+
+class RemoteFlow final : public FedFlow {
+public:
+    RemoteFlow(Sources& sources, const Interest& wanted, const Start& start);
+    ~RemoteFlow() override;
+
+    void run() override;
+    // True if it has all that a reader with this start is owed.
+    bool covers(const Start& start) const;
+    bool may_relay() const;
+    void remove_evicted();
+    Report::Want report() const;
+
+private:
+    struct Tally {
+        std::uint64_t incarnation = 0;
+        std::uint64_t first = 0;
+        std::uint64_t count = 0;
+        std::uint64_t moves = 0;
+    };
+
+    Start resume_at() const override { return {incarnation, highest_serial_, began_at_}; }
+    void on_message(const MessagePtr& message, Missed missed) override;
+    void on_horizon(std::uint64_t serial) override;
+    void on_want_ended(const base::Error& why) override;
+
+    Missed missed_since(const Tally& known, const Stamp& stamp, Missed carried) const;
+    void on_value(const MessagePtr& message, Missed missed);
+    void on_progress();
+    void follow_incarnation(const envelope::Catalog& catalog);
+    void expire_values(bool has_route);
+    bool needs_protection() const;
+    void move_want();
+    void cancel_want();
+    void end_readers(bool only_feeds, const base::Error& why);
+    void end_values(const std::function<bool(const Values::Value&)>& has_ended);
+
+    Sources& sources_;
+    Context& context_;
+    Sources::Flows::iterator place_;
+    std::string name_;
+    base::Instant began_at_;
+    std::uint64_t highest_serial_ = 0;
+    Tallies<Tally> tallies_;  // without `latest`
+
+    FeedInlet* inlet_ = nullptr;
+    std::uint64_t want_ = 0;
+    std::uint64_t moves_ = 0;      // counts the wants
+    bool is_protected_ = false;    // once it is, its store is never relayed
+    bool is_incomplete_ = false;   // values were evicted
+    bool awaits_horizon_ = false;  // the first one of this want
+    std::string refusing_relay_;
+    std::string problem_;
+    base::Instant problem_since_{};
+    int failures_ = 0;
+    int denials_ = 0;
+    base::Instant retry_at_ = base::Instant::min();
+    base::Instant listed_at_;
+    base::Instant expire_at_ = base::never;    // its values, unless the source is reached again
+    base::Instant restored_at_ = base::never;  // then the values of an earlier incarnation are gone
+};
+
+}  // namespace jetway::router::topics

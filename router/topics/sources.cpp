@@ -1,0 +1,96 @@
+#include "router/topics/filter.h"
+#include "router/topics/remote_flow.h"
+
+namespace jetway::router::topics {
+
+namespace {
+
+constexpr std::size_t equal_flows_max = 16;
+
+}  // namespace
+
+const envelope::Catalog* Sources::catalog_of(std::string_view machine) const {
+    const auto view = context_.gossip.find(machine, gossip::RouteOrder::selected_first);
+    return view ? view->catalog.get() : nullptr;
+}
+
+void Sources::on_machine_changed(const std::string& machine, const envelope::Catalog* catalog) {
+    if (machine == context_.options.machine) {
+        return;
+    }
+    const auto before = names_.extract(machine);
+    if (before) {
+        for (const std::string& name : before.mapped()) {
+            listings_.erase({name, machine});
+        }
+    }
+    for (std::size_t i = 0; catalog != nullptr && i < catalog->topics.size(); ++i) {
+        const std::string& name = catalog->topics[i].service.name;
+        names_[machine].insert(name);
+        listings_.emplace(name, machine);
+        if (!before || !before.mapped().contains(name)) {
+            new_listings_.emplace(name, machine);
+            context_.schedule.has_news = true;
+        }
+    }
+    for (auto at = flows_.lower_bound({machine, {}});
+         at != flows_.end() && at->first.source == machine; ++at) {
+        context_.wake(*at->second);
+    }
+}
+
+// After a relay's restart, its readers return at different serials. One that is behind all flows gets
+// another flow, which fetches the gap. The feed still carries each new message once.
+std::shared_ptr<RemoteFlow> Sources::flow(const Interest& interest, const Start& start) {
+    std::size_t count = 0;
+    for (auto [at, end] = flows_.equal_range(interest); at != end; ++at) {
+        if (at->second->covers(start) || ++count == equal_flows_max) {
+            return {at->second->shared_from_this(), at->second};
+        }
+    }
+    auto added = std::make_shared<RemoteFlow>(*this, interest, start);
+    context_.wake(*added);
+    return added;
+}
+
+std::shared_ptr<Flow> Sources::for_subscriber(const Interest& interest, const Start& start) {
+    return flow(interest, start);
+}
+
+base::Result<std::shared_ptr<Flow>> Sources::for_feed(const Interest& interest,
+                                                      const Start& start) {
+    const std::string& here = context_.options.machine;
+    if (!listings_.contains({std::string(name_of(interest.filter)), interest.source})) {
+        return base::Error{"no-route", here + " knows no such publisher"};
+    }
+    const std::shared_ptr<RemoteFlow> found = flow(interest, start);
+    if (!found->may_relay()) {
+        return base::Error{"not-relayed", here + " doesn't relay this topic"};
+    }
+    return std::shared_ptr<Flow>(found);
+}
+
+void Sources::review() {
+    for (const auto& [interest, one] : flows_) {
+        context_.wake(*one);
+    }
+}
+
+void Sources::remove_evicted() {
+    for (auto next = flows_.begin(); next != flows_.end();) {
+        RemoteFlow& one = *(next++)->second;
+        const std::shared_ptr<Task> alive = one.shared_from_this();
+        one.remove_evicted();
+    }
+}
+
+void Sources::report(Report& to) const {
+    for (const auto& [name, machine] : listings_) {
+        to.published.push_back({name, machine});
+    }
+    for (const auto& [interest, one] : flows_) {
+        to.wants.push_back(one->report());
+    }
+}
+
+}  // namespace jetway::router::topics

@@ -1,0 +1,158 @@
+#include "router/topics/topics.h"
+
+#include "envelope/packer.h"
+#include "router/topics/feed_outlets.h"
+#include "router/topics/subscriptions.h"
+
+namespace jetway::router {
+
+namespace {
+
+constexpr base::Duration topic_review_interval = std::chrono::seconds(1);
+
+}  // namespace
+
+// Each part refers only to those before it.
+struct Topics::Parts {
+    Parts(const topics::Surroundings& router, topics::Schedule& schedule)
+        : context(router, schedule) {}
+
+    void run_tasks() {
+        for (; !context.awake.empty(); context.awake.pop_front()) {
+            if (const std::shared_ptr<topics::Task> task = context.awake.front().lock()) {
+                task->is_awake = false;
+                task->run();
+            }
+        }
+    }
+
+    void for_each_outlet(const std::function<void(topics::Outlet&)>& visit) {
+        outlets.for_each(visit);
+        subscriptions.for_each(visit);
+    }
+
+    void free_memory() {
+        if (context.memory.has_too_many_values(context.options.topic_memory)) {
+            for_each_outlet(&topics::Outlet::rewind);
+        }
+        const std::uint64_t evicted = context.counters.evicted;
+        context.memory.evict(context.options.topic_memory);
+        publications.remove_evicted();
+        sources.remove_evicted();
+        for_each_outlet([](topics::Outlet& outlet) {
+            outlet.queue.remove_evicted();
+            outlet.wake();
+        });
+        if (context.counters.evicted != evicted) {
+            context.counters.evicted_at = context.now;
+        }
+    }
+
+    topics::Context context;
+    topics::Publications publications{context};
+    topics::FeedInlets inlets{context};
+    topics::Sources sources{context, inlets};
+    topics::FeedOutlets outlets{context, publications, sources};
+    topics::Subscriptions subscriptions{context, publications, sources};
+};
+
+Topics::Topics(const topics::Surroundings& router)
+    : parts_(std::make_unique<Parts>(router, schedule_)) {}
+
+Topics::~Topics() = default;
+
+void Topics::on_frame(Connection& client, base::ByteView body) {
+    schedule_.has_news = true;
+    envelope::Cursor from(body);
+    std::uint32_t size = 0;
+    std::string_view verb;
+    std::uint64_t id = 0;
+    std::uint64_t amount = 0;
+    const bool has_verb = from.read_array(size) && from.read_text(verb);
+    if (verb == "publish" || verb == "restore") {
+        return parts_->publications.publish(client, from, verb == "restore");
+    }
+    verb = has_verb && from.read_unsigned(id) ? verb : std::string_view();
+    if (verb == "credit" && from.read_unsigned(amount)) {
+        parts_->subscriptions.add_credit(client.terminal.id(), id, amount);
+    } else if (verb == "subscribe") {
+        parts_->subscriptions.subscribe(client, id, from);
+    } else if (verb == "unsubscribe") {
+        parts_->subscriptions.unsubscribe(client.terminal.id(), id);
+    } else if (verb == "sync") {
+        base::Bytes answer;
+        envelope::Packer(answer).array(2).text("synced").number(id);
+        parts_->context.tell(client, answer);
+    } else {
+        ++client.terminal.counters().skipped;
+    }
+}
+
+void Topics::on_client_ended(TerminalId client) {
+    parts_->publications.on_client_ended(client);
+    parts_->subscriptions.on_client_ended(client);
+}
+
+void Topics::on_feed(const StreamTransport::Asked& asked, const envelope::StreamRequest& request) {
+    parts_->outlets.accept(asked, request);
+}
+
+void Topics::on_machine_changed(const std::string& machine, const envelope::Catalog* catalog) {
+    parts_->sources.on_machine_changed(machine, catalog);
+}
+
+void Topics::reconfigure() {
+    schedule_.has_news = true;
+    parts_->outlets.apply_rules();
+    parts_->inlets.apply_rules();
+    parts_->subscriptions.apply_rules();
+    parts_->publications.apply_rules();
+    parts_->sources.review();
+}
+
+void Topics::stop() {
+    parts_->context.is_stopped = true;
+    reconfigure();
+}
+
+void Topics::turn() {
+    Parts& parts = *parts_;
+    topics::Context& context = parts.context;
+    if (schedule_.review_at <= context.now) {
+        schedule_.review_at = base::never;
+        parts.publications.review();
+        parts.sources.review();
+        parts.inlets.review();
+        parts.subscriptions.review();
+    }
+    parts.subscriptions.begin_turn();
+    parts.run_tasks();
+    while (context.memory.used() > context.options.topic_memory) {
+        parts.free_memory();
+        parts.run_tasks();
+    }
+    if (auto names = parts.publications.take_new_names()) {
+        context.gossip.set_topics(std::move(*names), context.now);
+    }
+    if (!parts.publications.empty() || !parts.sources.empty()) {
+        context.review_by(context.now + topic_review_interval);
+    }
+    schedule_.has_news = false;
+}
+
+topics::Report Topics::report() const {
+    topics::Report all;
+    parts_->publications.report(all);
+    parts_->sources.report(all);
+    parts_->subscriptions.report(all);
+    parts_->outlets.report(all);
+    all.counters = parts_->context.counters;
+    all.memory = memory();
+    return all;
+}
+
+std::size_t Topics::memory() const {
+    return parts_->context.memory.used();
+}
+
+}  // namespace jetway::router

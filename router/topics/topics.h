@@ -1,0 +1,81 @@
+// Topics: live data that programs publish and subscribe to (docs/topics.md).
+//
+//   client ─► Publications ─► Flow ─► FeedOutlets ═══► FeedInlets ─► Flow ─► Subscriptions ─► client
+//             numbers, stores   │      a Queue each      Sources       │      a Queue each
+//                               └─► Subscriptions                      └─► FeedOutlets, at a relay
+//
+// A Flow is one source's messages for one filter and mode. Its readers share it, so the flows of all
+// routers form a tree. Nothing ever waits for a reader: its Queue replaces or drops messages instead.
+//
+// This class passes the router's events to these parts.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "envelope/stream_request.h"
+#include "router/forwarding/refusal_log.h"
+#include "router/stream_ends/stream_transport.h"
+
+namespace jetway::router {
+
+namespace topics {
+
+struct Report;
+
+// The other parts of the router. They must outlive Topics.
+struct Surroundings {
+    const Options& options;
+    const base::Instant& now;
+    ConnectionTable& connections;
+    gossip::Gossip& gossip;
+    const Paths& paths;
+    StreamTransport& transport;
+    RefusalLog& refusals;
+};
+
+// When the parts need the next turn.
+struct Schedule {
+    bool has_news = false;
+    bool awaits_write = false;  // a subscriber's connection is full
+    base::Instant review_at = base::never;
+};
+
+}  // namespace topics
+
+class Topics {
+public:
+    explicit Topics(const topics::Surroundings& router);
+    Topics(const Topics&) = delete;
+    Topics& operator=(const Topics&) = delete;
+    ~Topics();
+
+    void on_frame(Connection& client, base::ByteView body);
+    void on_client_ended(TerminalId client);
+    void on_feed(const StreamTransport::Asked& asked, const envelope::StreamRequest& request);
+    // Its route or its catalog may have changed. `catalog` is null if the machine is unknown.
+    void on_machine_changed(const std::string& machine, const envelope::Catalog* catalog);
+    // Applies the present access rules and limits.
+    void reconfigure();
+    // Ends all feeds, and opens no more.
+    void stop();
+
+    bool is_idle() const { return !schedule_.has_news && !schedule_.awaits_write; }
+    base::Instant next_deadline(base::Instant now) const {
+        return schedule_.has_news ? now : schedule_.review_at;
+    }
+    void turn();
+
+    topics::Report report() const;  // see report.h
+    std::size_t memory() const;     // after a turn, at most Options::topic_memory
+
+private:
+    struct Parts;
+
+    topics::Schedule schedule_;
+    std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace jetway::router
