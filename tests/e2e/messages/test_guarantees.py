@@ -25,6 +25,7 @@ import unittest
 
 from tests.fixtures.harness import BINARY, ROOT, SLOW, TestCase, free_address, run_jetway, until
 from tests.fixtures.meshes.relayed_mesh import Gate
+from tests.fixtures.meshes.topic_mesh import data_until, publish_all, read_until
 from tests.fixtures.pages import block_with
 
 from jetway.blocking import Client, JetwayError  # isort: skip
@@ -435,6 +436,62 @@ class Queues(DetourMesh):
             response.read()
         self.assertEqual(whole.getresponse().read(), b"done")
         self.assertEqual([path for path in paths if path != "/health"], list(responses))
+
+
+class Topics(DetourMesh):
+    def setUp(self):
+        super().setUp()
+        self.publisher = self.client(self.server, on_error=self.errors.append)
+        self.ordered, self.latest = (self.caller.subscribe("count/*", latest=latest) for latest in (False, True))
+        self.publisher.publish("count/0", 0)
+        for subscription in self.ordered, self.latest:
+            read_until(subscription, 0)
+
+    @shows(TWICE, "topic")
+    @shows(ORDER, "topic", "topic with `latest`")
+    def test_a_stall_and_a_change_of_route_neither_repeat_nor_reorder(self):
+        def publish_and_read(numbers, then=lambda: None):
+            for number in numbers:
+                self.publisher.publish(f"count/{number % 2}", number)
+            self.publisher.flush()
+            then()
+            self.assertEqual(data_until(self.ordered, numbers[-1]), list(numbers))
+            while set(newest.values()) != set(numbers[-2:]):
+                message = self.latest.get(TIMEOUT)
+                self.assertGreater(message.data, newest.get(message.topic, 0))
+                newest[message.topic] = message.data
+        newest = {}
+        self.pause(self.usual)
+        publish_and_read(range(1, 50), then=self.start_spare)
+        publish_and_read(range(50, 100), then=lambda: self.resume(self.usual))
+        until(lambda: self.caller.request("echo@usual"), 30, "the return of the relay")
+        publish_and_read(range(100, 150))
+
+    @shows(LOST, "topic", "topic with `latest`")
+    def test_a_slow_subscriber_gets_the_final_message_and_the_number_of_missed_ones(self):
+        count, watcher = 40, self.caller.subscribe("count/*")
+        for number in range(1, count):
+            self.publisher.publish("count/0", [number, bytes(1 << 20)])
+            self.assertEqual(watcher.get(TIMEOUT).data[0], number)
+        publish_all(self.publisher, "count/0", [[count]])
+        for subscription in self.ordered, self.latest:
+            messages = read_until(subscription, [count])
+            self.assertLess(len(messages), count)
+            self.assertEqual([message.data[0] for message in messages],
+                             list(itertools.accumulate(1 + message.missed for message in messages)))
+
+    @shows(LOST, "topic")
+    @shows(TWICE, "topic", "topic with `latest`")
+    def test_a_crash_of_the_source_loses_its_log_and_repeats_only_the_latest_value(self):
+        self.usual.kill()
+        publish_all(self.publisher, "count/1", ["lost", "restored"])
+        self.server.kill()
+        self.world.routers(self.file, ("server", "usual"))
+        values = filter(lambda message: not message.gone, iter(lambda: self.latest.get(TIMEOUT), None))
+        self.assertCountEqual(data_of(itertools.islice(values, 2)), [0, "restored"])
+        self.publisher.publish("count/0", "next")
+        message = self.ordered.get(TIMEOUT)
+        self.assertEqual((message.data, message.missed), ("next", None))
 
 
 if __name__ == "__main__":

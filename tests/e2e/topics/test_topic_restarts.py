@@ -1,0 +1,132 @@
+"""Topics while routers restart, crash and drain: docs/topics.md."""
+
+import concurrent.futures
+import contextlib
+import os
+import threading
+import unittest
+
+from tests.fixtures.harness import until
+from tests.fixtures.meshes.topic_mesh import TIMEOUT, TopicMesh, data_until, publish_all, read_until
+
+
+class Line(TopicMesh):
+    def setUp(self):
+        super().setUp()
+        self.start_line()
+        self.camera = self.client("camera")
+        self.ordered, self.latest = self.both = self.subscribe_in_both_modes("viewer", "video/door")
+        self.camera.publish("video/still", "published once")
+        self.assert_delivers(self.camera, self.both, 0)
+
+    def kill(self, machine):
+        self.routers.pop(machine).kill()
+
+
+class Restarts(Line):
+    @contextlib.contextmanager
+    def steady_traffic(self):
+        """Fills `published` meanwhile, and `in_order` and `newest` at the end."""
+        def publish():
+            while not is_over.wait(0.005):
+                self.camera.publish("video/door", len(self.published) + 1)
+                self.published.append(len(self.published) + 1)
+            self.camera.publish("video/door", "final")
+
+        self.published, is_over = [], threading.Event()
+        with concurrent.futures.ThreadPoolExecutor(3) as threads:
+            publisher = threads.submit(publish)
+            readers = [threads.submit(data_until, subscription, "final") for subscription in self.both]
+            try:
+                yield
+            finally:
+                is_over.set()
+        publisher.result()
+        self.in_order, self.newest = (reader.result()[:-1] for reader in readers)
+
+    def await_more(self):
+        count = len(self.published) + 10
+        until(lambda: len(self.published) > count, 30, "a publisher that doesn't wait")
+
+    def lost_in_restart(self, end, machine):
+        with self.steady_traffic():
+            self.await_more()
+            end(machine)
+            self.await_more()
+            self.last_before_start = self.published[-1]
+            self.start(machine)
+            self.await_settled()
+            self.await_more()
+        self.assertEqual(self.in_order, sorted(set(self.in_order)))
+        values = [value for value in self.newest if value is not None]  # after a slow restart, a value was gone
+        self.assertEqual(values, sorted(values))
+        self.assertEqual(self.client("viewer").subscribe("video/still", latest=True).get(TIMEOUT).data,
+                         "published once")
+        return sorted(set(self.published) - set(self.in_order))
+
+    def assert_one_gap_before_the_start(self, lost):
+        if lost:
+            self.assertEqual(lost, list(range(lost[0], lost[-1] + 1)))
+            self.assertLess(lost[-1], self.last_before_start)
+
+    def test_a_restart_of_the_relay_loses_nothing(self):
+        self.assertEqual(self.lost_in_restart(self.stop, "hub"), [])
+
+    def test_a_crash_of_the_relay_loses_nothing(self):
+        self.assertEqual(self.lost_in_restart(self.kill, "hub"), [])
+
+    def test_a_restart_of_the_subscribers_router_loses_nothing(self):
+        self.assertEqual(self.lost_in_restart(self.stop, "viewer"), [])
+
+    def test_a_crash_of_the_subscribers_router_loses_nothing(self):
+        self.assertEqual(self.lost_in_restart(self.kill, "viewer"), [])
+
+    def test_a_restart_of_the_source_loses_only_what_its_router_had(self):
+        self.assert_one_gap_before_the_start(self.lost_in_restart(self.stop, "camera"))
+
+    def test_a_crash_of_the_source_loses_only_what_its_router_had(self):
+        self.assert_one_gap_before_the_start(self.lost_in_restart(self.kill, "camera"))
+
+    def test_a_value_from_the_time_without_any_router_arrives(self):
+        self.stop("camera", "hub", "viewer")
+        self.camera.publish("video/door", "final")
+        for machine in "hub", "camera", "viewer":
+            self.start(machine)
+        for subscription in self.both:
+            self.assertEqual(data_until(subscription, "final"), ["final"])
+
+
+class Drains(Line):
+    def test_topics_delay_no_drain_and_lose_nothing(self):
+        for machine in self.routers:
+            self.succeeds(self.at(machine, "drain", "--all", "--keep-relaying", "--quiet", "10ms", "--timeout", "15s"))
+            publish_all(self.camera, "video/door", [f"{machine} is drained"])
+            self.succeeds(self.at(machine, "drain", "--all", "--undo"))
+            for subscription in self.both:
+                self.assertEqual(subscription.get(TIMEOUT).data, f"{machine} is drained")
+
+
+@unittest.skipUnless(os.environ.get("JETWAY_LONG"), "a value outlives its publisher by 10 s; with JETWAY_LONG=1")
+class Gone(Line):
+    def assert_gone_until_published_again(self):
+        message = self.latest.get(TIMEOUT)
+        self.assertEqual((message.topic, message.source, message.gone), ("video/door", "camera", True))
+        self.assert_delivers(self.client("hub"), self.both + self.subscribe_in_both_modes("viewer", "video/door"), 2)
+
+    def test_when_the_publisher_has_closed(self):
+        self.camera.publish("video/door", "final")
+        self.camera.close()
+        for subscription in self.both:
+            read_until(subscription, "final")
+        self.assert_gone_until_published_again()
+
+    def test_when_the_source_has_crashed(self):
+        self.kill("camera")
+        self.assert_gone_until_published_again()
+
+    def test_when_the_source_has_left_during_a_restart_of_the_subscribers_router(self):
+        self.stop("viewer")
+        self.camera.close()
+        self.stop("camera")
+        self.start("viewer")
+        self.assert_gone_until_published_again()
